@@ -1,6 +1,6 @@
 """antrea-controller behind a real kube-apiserver that holds a large cluster.
 
-    python -m benchmarks.cluster [--only ROW] [--json FILE] [--scale F] [--keep DIR] [--repeat N]
+    python -m benchmarks.cluster [--only ROW] [--json FILE] [--scale F] [--nodes N] [--keep DIR] [--repeat N]
 
 The cluster has 25,000 namespaces, 100,000 pods on 1,000 nodes and 75,000 policies; filling takes about four
 minutes on two idle cores. ``--keep DIR`` keeps etcd's data there and uses it again.
@@ -13,7 +13,8 @@ minutes on two idle cores. ``--keep DIR`` keeps etcd's data there and uses it ag
   controller's RSS grows at its peak.
 - **policy**: policies created one after the other while 40 nodes watch: ms from the Kubernetes API's answer
   to the event in the watch of a node that has a selected pod. An event that is there before the answer counts
-  as negative.
+  as negative. The controller's CPU is that for one policy created and deleted.
+- **kubectl**, **antctl**: the whole command by way of kube-apiserver, the median of three.
 """
 
 from __future__ import annotations
@@ -21,7 +22,10 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import resource
 import statistics
+import subprocess
+import sys
 import tempfile
 import time
 from argparse import Namespace
@@ -34,18 +38,26 @@ from benchmarks.common import Progress
 from client.resources import NAMESPACES as NAMESPACE_RESOURCE
 from client.resources import NETWORK_POLICIES, NODES, PODS
 from tests.controller.control_plane import ControlPlane, eventually
+from tests.kubernetes import binaries
 from tests.kubernetes.cluster import Cluster
 
 START, CONNECT, POLICY = "start", "connect", "policy"
-ROWS = [START, CONNECT, POLICY]
+COMMANDS = (
+    "kubectl get networkpolicies.controlplane.antrea.io",
+    "kubectl get appliedtogroups",
+    "antctl version",
+    "antctl get addressgroup",
+)
+ROWS = [START, CONNECT, POLICY, *COMMANDS]
 COLUMNS = [
     "row", "s", "peak RSS MB", "RSS growth MB", "sent MB", "API alone s", "API share %", "controller CPU s",
-    "API CPU s", "retries", "p50 ms", "p99 ms",
+    "API CPU s", "command CPU s", "retries", "p50 ms", "p99 ms",
 ]  # fmt: skip
 WATCHED = ("networkpolicies", "appliedtogroups", "addressgroups")
 WATCHERS = 40  # nodes that watch while policies are created
-SAMPLES, WARM_UP = 300, 20
+WARM_UP = 20
 PROTOBUF = "application/vnd.kubernetes.protobuf"
+AGGREGATED = "/apis/controlplane.antrea.io/v1beta2/egressgroups"
 COMPUTED = "Computed the first state"
 PATIENCE = 300.0
 AT_ONCE = 16  # requests for tokens
@@ -74,12 +86,17 @@ class Process:
 
 class Bench:
     def __init__(
-        self, cluster: Cluster, plane: ControlPlane, generator: load.Load, scale: float, progress: Progress
+        self,
+        cluster: Cluster,
+        plane: ControlPlane,
+        generator: load.Load,
+        size: filling.Size,
+        progress: Progress,
     ) -> None:
         self._cluster = cluster
         self._plane = plane
         self._generator = generator
-        self._content = filling.content(scale)
+        self._content = filling.content(size)
         self._progress = progress
         self._administrator = load.administrator(cluster)
 
@@ -198,7 +215,7 @@ class Bench:
 
     # --- policy ---
 
-    async def policy(self) -> common.Row:
+    async def policy(self, samples: int) -> common.Row:
         await self._running()
         await self._connect(WATCHERS)
         await asyncio.sleep(1)
@@ -208,8 +225,8 @@ class Bench:
             for namespace, pods in self._content.namespaces.items()
             for key in sorted({key for key, node in pods if node in watching})
         ]
-        times = []
-        for number in range(WARM_UP + SAMPLES):
+        times, cpu = [], self._controller.cpu()
+        for number in range(WARM_UP + samples):
             namespace, key = places[number % len(places)]
             name = f"measured-{number}"
             path = NETWORK_POLICIES.path(namespace=namespace)
@@ -228,9 +245,10 @@ class Bench:
             times.append((seen["first"] - seen["answer"]) * 1000)
             await self._change("DELETE", f"{path}/{name}", -1)
             await asyncio.sleep(0.02)
+        cpu = (self._controller.cpu() - cpu) / len(times)
         await self._generator("leave")
         cuts = statistics.quantiles(times[WARM_UP:], n=100)
-        return {"p50 ms": cuts[49], "p99 ms": cuts[98]}
+        return {"p50 ms": cuts[49], "p99 ms": cuts[98], "controller CPU s": cpu}
 
     async def _change(
         self, method: str, path: str, expect: int, body: dict[str, Any] | None = None, needle: str = ""
@@ -246,20 +264,45 @@ class Bench:
             seconds=60,
         )
 
+    # --- commands ---
+
+    async def command(self, line: str) -> common.Row:
+        await self._running()
+        await eventually(lambda: self._plane.json(AGGREGATED), "kube-apiserver passes requests on", PATIENCE)
+        runs = [await asyncio.to_thread(self._command, *line.split()) for _ in range(3)]
+        return {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+
+    def _command(self, name: str, *arguments: str) -> common.Row:
+        program = binaries.require(name) if name == "kubectl" else Path(sys.executable).with_name(name)
+        environment = {"KUBECONFIG": str(self._cluster.kubeconfig), "HOME": str(self._plane.directory)}
+        began, own, controller = time.perf_counter(), _children_cpu(), self._controller.cpu()
+        subprocess.run([program, *arguments], env=environment, stdout=subprocess.DEVNULL, check=True)
+        return {
+            "s": time.perf_counter() - began,
+            "command CPU s": _children_cpu() - own,
+            "controller CPU s": self._controller.cpu() - controller,
+        }
+
+
+def _children_cpu() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
 
 async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
     progress = Progress()
     rows = common.chosen(ROWS, arguments.only)
+    size = filling.Size(arguments.scale, arguments.nodes)
     measured: list[common.Row] = []
     with tempfile.TemporaryDirectory(prefix="bench-cluster-") as directory:
         scratch = Path(directory)
         async with AsyncExitStack() as stack:
             generator = await stack.enter_async_context(load.running())
-            filled = filling.filled(arguments.scale, arguments.keep, scratch, generator, progress)
+            filled = filling.filled(size, arguments.keep, scratch, generator, progress)
             cluster = await stack.enter_async_context(filled)
             plane = ControlPlane(scratch, cluster)
             stack.push_async_callback(plane.end)
-            bench = Bench(cluster, plane, generator, arguments.scale, progress)
+            bench = Bench(cluster, plane, generator, size, progress)
             await bench.prepare()
             for row in rows:
                 progress(row)
@@ -268,10 +311,12 @@ async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
                         found = await bench.start(arguments.repeat)
                     case "connect":
                         found = await bench.connect()
+                    case "policy":
+                        found = await bench.policy(arguments.samples)
                     case _:
-                        found = await bench.policy()
+                        found = await bench.command(row)
                 measured.append({"row": row, **found})
-    title = f"{filling.content(arguments.scale).summary}; {common.conditions()}"
+    title = f"{filling.content(size).summary}; {common.conditions()}"
     return title, measured
 
 
@@ -282,6 +327,8 @@ def main() -> None:
         "--keep", metavar="DIR", type=Path, help="keep the filled etcd there, and use it again"
     )
     parser.add_argument("--repeat", type=int, default=3, help="starts of the controller (default 3)")
+    parser.add_argument("--nodes", type=int, help="how many there are (default: 1,000 times the scale)")
+    parser.add_argument("--samples", type=int, default=300, help="policies that are created (default 300)")
     arguments = parser.parse_args()
     title, rows = asyncio.run(run(arguments))
     common.finish(title, COLUMNS, rows, arguments)

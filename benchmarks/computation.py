@@ -1,4 +1,4 @@
-"""How fast and how small the computation is, on the six clusters of upstream's start-up tests.
+"""How fast and how small the computation is, on the six clusters of upstream's start-up tests and a seventh.
 
     python -m benchmarks.computation [--only ROW] [--json FILE] [--repeat N]
 
@@ -9,8 +9,9 @@
 - **peak RSS**: of the process that does *start*, with everything imported that antrea-controller imports.
 - **events**: ADDED events of address groups, applied-to groups and policies.
 
-Each measurement is a fresh process; of several the median is shown. The last row changes one pod (its
-address, and back) against the full state of the first shape, until the events are encoded.
+Seconds are processor time: one thread does all of it, and waits for nothing. Each measurement is a fresh
+process; of several the median is shown. One row changes one pod (its address, and back) against the full
+state of the first shape, until the events are encoded.
 
 The rows of *steps* drive the middle of the controller (benchmarks.steps) with 1,000 nodes watching: for each
 event the longest step of the event loop, the longest turn (what a timer may have to wait), both in CPU time,
@@ -58,7 +59,6 @@ COLUMNS = [
     "seconds",
     "sent MB",
     "growth MB",
-    "note",
 ]
 
 
@@ -85,8 +85,8 @@ class Encoder:
         from apis import envelope
         from apis.record import Media
 
-        self._watch_frame = envelope.watch_frame
-        self._wrap = envelope.wrap_typed
+        self._watch_frame = envelope.watch_frame_typed
+        self._types = {each: envelope.watch_event_type(each) for each in ("ADDED", "MODIFIED", "DELETED")}
         self._protobuf = Media.PROTOBUF
         kinds = {
             "addressgroups": "AddressGroup",
@@ -112,22 +112,32 @@ class Encoder:
             else:
                 event = "DELETED"
                 body = change.old.tombstone(self._protobuf, str(version))
-            frame = self._watch_frame(event, self._wrap(self._prefixes[change.resource], body))
+            frame = self._watch_frame(self._types[event], self._prefixes[change.resource], body)
             self.bytes += len(frame)
             self.events[change.resource] += 1
 
 
-def measure_compute(directory: Path) -> dict[str, Any]:
+def inputs(graph: Any) -> list[tuple[str, Any, Any]]:
+    """For each file of a shape its name, its codec, and what takes its objects."""
+    from apis.antrea.codec import EXTERNAL_ENTITIES, POLICIES, TIERS
     from apis.kubernetes.codec import NAMESPACES, NETWORK_POLICIES, PODS
+
+    return [
+        ("namespaces", NAMESPACES, graph.upsert_namespace),
+        ("pods", PODS, graph.upsert_pod),
+        ("externalentities", EXTERNAL_ENTITIES, graph.upsert_external_entity),
+        ("tiers", TIERS, graph.upsert_tier),
+        ("networkpolicies", NETWORK_POLICIES, graph.upsert_network_policy),
+        ("antreapolicies", POLICIES, graph.upsert_antrea_policy),
+    ]
+
+
+def measure_compute(directory: Path) -> dict[str, Any]:
     from computation.graph import Graph
 
     decoded: list[tuple[Any, list[Any]]] = []
     graph, encoder = Graph(), Encoder()
-    for kind, codec, upsert in (
-        ("namespaces", NAMESPACES, graph.upsert_namespace),
-        ("pods", PODS, graph.upsert_pod),
-        ("networkpolicies", NETWORK_POLICIES, graph.upsert_network_policy),
-    ):
+    for kind, codec, upsert in inputs(graph):
         objects: list[Any] = []
         for page in shapes.pages(directory, kind):
             objects.extend(codec.page(page)[1])
@@ -135,17 +145,16 @@ def measure_compute(directory: Path) -> dict[str, Any]:
     gc.collect()
     gc.freeze()
     gc.disable()  # as the controller does while it loads
-    started = time.perf_counter()
+    started = time.process_time()
     for upsert, objects in decoded:
         for each in objects:
             upsert(each)
     encoder.encode(graph.flush())
-    return {"compute s": time.perf_counter() - started}
+    return {"compute s": time.process_time() - started}
 
 
 def load(directory: Path) -> tuple[Any, Encoder, float]:
     """The start of a controller: the graph, the encoder and the seconds it took."""
-    from apis.kubernetes.codec import NAMESPACES, NETWORK_POLICIES, PODS
     from computation.graph import Graph
 
     graph, encoder = Graph(), Encoder()
@@ -153,20 +162,15 @@ def load(directory: Path) -> tuple[Any, Encoder, float]:
     gc.freeze()
     gc.disable()
     seconds = 0.0
-    kinds: list[tuple[str, Any, Any]] = [
-        ("namespaces", NAMESPACES, graph.upsert_namespace),
-        ("pods", PODS, graph.upsert_pod),
-        ("networkpolicies", NETWORK_POLICIES, graph.upsert_network_policy),
-    ]
-    for kind, codec, upsert in kinds:
+    for kind, codec, upsert in inputs(graph):
         for page in shapes.pages(directory, kind):
-            started = time.perf_counter()
+            started = time.process_time()
             for each in codec.page(page)[1]:
                 upsert(each)
-            seconds += time.perf_counter() - started
-    started = time.perf_counter()
+            seconds += time.process_time() - started
+    started = time.process_time()
     encoder.encode(graph.flush())
-    seconds += time.perf_counter() - started
+    seconds += time.process_time() - started
     return graph, encoder, seconds
 
 
@@ -268,10 +272,6 @@ class Bench:
             shape, event = STEPS[row]
             return self._steps_of(shape, progress)[event]
         shape = next(iter(shapes.SHAPES)) if row in (LAST_ROW, CONNECT) else row
-        if shapes.SHAPES[shape] is None:
-            note = "waits for external entities, which are not built yet"
-            progress("  " + note)
-            return {"note": note}
         directory = self._directory(shape, progress)
         if row == LAST_ROW:
             progress("  loading, then changing one pod 4,000 times")
@@ -294,9 +294,7 @@ def main() -> None:
     parser.add_argument("--generate", choices=shapes.SHAPES, help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if arguments.generate:
-        shape = shapes.SHAPES[arguments.generate]
-        assert shape is not None
-        shapes.write(shape, arguments.data)
+        shapes.write(shapes.SHAPES[arguments.generate], arguments.data)
         return
     if arguments.measure:
         import_everything()

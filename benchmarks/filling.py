@@ -12,7 +12,7 @@ import random
 import shutil
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,14 @@ ARGUMENTS = (
 
 
 @dataclass(frozen=True)
+class Size:
+    """``scale`` is the part of the full cluster; ``nodes`` is that part of its nodes unless it is given."""
+
+    scale: float
+    nodes: int | None = None
+
+
+@dataclass(frozen=True)
 class Content:
     """What is in the cluster: where each namespace's Pods run, by their ``app-N`` label."""
 
@@ -50,10 +58,10 @@ def node_name(number: int) -> str:
     return f"node-{number}"
 
 
-def _shape(scale: float) -> tuple[shapes.Cluster, int]:
+def _shape(size: Size) -> tuple[shapes.Cluster, int]:
     made = shapes.Cluster()
-    shapes.small_namespaces(made, max(int(NAMESPACES * scale), 20))
-    return made, max(int(NODES * scale), 40)
+    shapes.small_namespaces(made, max(int(NAMESPACES * size.scale), 20))
+    return made, max(size.nodes or int(NODES * size.scale), 40)
 
 
 def _placement(pods: int, nodes: int) -> list[int]:
@@ -61,8 +69,8 @@ def _placement(pods: int, nodes: int) -> list[int]:
     return [chance.randrange(nodes) for _ in range(pods)]
 
 
-def content(scale: float) -> Content:
-    made, nodes = _shape(scale)
+def content(size: Size) -> Content:
+    made, nodes = _shape(size)
     namespaces: dict[str, list[tuple[str, str]]] = {}
     for (namespace, labels), node in zip(made.pods, _placement(len(made.pods), nodes), strict=True):
         namespaces.setdefault(namespace, []).append((next(iter(labels)), node_name(node)))
@@ -80,9 +88,9 @@ def _creation(document: dict[str, Any]) -> dict[str, Any]:
     return {**document, "metadata": metadata}
 
 
-def jobs(scale: float) -> Iterator[str]:
+def jobs(size: Size) -> Iterator[str]:
     """The requests that make the cluster."""
-    made, nodes = _shape(scale)
+    made, nodes = _shape(size)
     for number in range(nodes):
         document = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": node_name(number)}}
         yield load.job(("POST", "/api/v1/nodes", _text(document)))
@@ -111,14 +119,14 @@ def jobs(scale: float) -> Iterator[str]:
 
 @asynccontextmanager
 async def filled(
-    scale: float, keep: Path | None, scratch: Path, generator: load.Load, progress: Progress
+    size: Size, keep: Path | None, scratch: Path, generator: load.Load, progress: Progress
 ) -> AsyncIterator[Cluster]:
     """A running cluster with everything in it. ``keep``: a directory for etcd's data, used if complete."""
     cluster = Cluster(scratch / "cluster", controllers=(), arguments=ARGUMENTS, audit=False)
     complete = False
     if keep is not None:
         note = keep / COMPLETE
-        complete = note.exists() and json.loads(note.read_text())["scale"] == scale
+        complete = note.exists() and json.loads(note.read_text()) == asdict(size)
         if not complete:
             shutil.rmtree(keep / "etcd", ignore_errors=True)
             note.unlink(missing_ok=True)
@@ -131,13 +139,13 @@ async def filled(
             progress("  filling the Kubernetes API (not measured)")
             took = await generator.fill(
                 load.administrator(cluster),
-                jobs(scale),
+                jobs(size),
                 CONNECTIONS,
                 lambda done: progress(f"  {done:,} requests"),
             )
             progress(f"  filled with {took['requests']:,} requests in {took['seconds']:.0f} s")
             if keep is not None:
-                note.write_text(json.dumps({"scale": scale, "seconds": took["seconds"]}) + "\n")
+                note.write_text(json.dumps(asdict(size)) + "\n")
         yield cluster
     finally:
         await cluster.stop()

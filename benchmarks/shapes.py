@@ -1,4 +1,5 @@
-"""The clusters of upstream's start-up tests (networkpolicy_controller_perf_test.go, v2.7) as raw JSON lists.
+"""The clusters of upstream's start-up tests (networkpolicy_controller_perf_test.go, v2.7), and one with
+tiers, as raw JSON lists.
 
 Objects look as kube-apiserver returns them: with managedFields, volumes, tolerations and conditions a Pod has
 more than 3 kB. Lists come in pages of 500 objects, as clients ask for them. A data set is a directory with
@@ -31,6 +32,7 @@ class Cluster:
         self.namespaces: list[Document] = []
         self.pods: list[tuple[str, Labels]] = []
         self.policies: list[Document] = []
+        self.custom: dict[str, list[Document]] = {}  # Antrea's resources, by the name of their file
 
     def word(self) -> str:
         return "".join(self.random.choices(string.ascii_lowercase + string.digits, k=8))
@@ -78,11 +80,20 @@ class Cluster:
             }
         )
 
+    def resource(self, kind: str, spec: Document, **metadata: Any) -> None:
+        """One of Antrea's custom resources."""
+        metadata |= {"uid": self.uid(), "resourceVersion": "400", "generation": 1, "creationTimestamp": TIME}
+        metadata["managedFields"] = [_managed("spec", 4)]
+        self.custom.setdefault(kind, []).append({"metadata": metadata, "spec": spec})
+
+    def address(self) -> str:
+        return ".".join(str(self.random.randrange(256)) for _ in range(4))
+
     def raw_pods(self) -> Iterator[bytes]:
         """The Pods as JSON text. All have the same bulk; what differs is put into it."""
         before, after = _pod_text()
         for number, (namespace, labels) in enumerate(self.pods):
-            address = ".".join(str(self.random.randrange(256)) for _ in range(4))
+            address = self.address()
             head = {
                 "name": f"pod-{number}",
                 "namespace": namespace,
@@ -214,7 +225,7 @@ def _pod_text() -> tuple[str, str]:
     return text[:half], text[half:]
 
 
-# --- the six shapes -------------------------------------------------------------------------------------
+# --- the shapes -----------------------------------------------------------------------------------------
 
 
 def small_namespaces(cluster: Cluster, count: int = 25_000) -> None:
@@ -262,6 +273,22 @@ def policy_per_pod(cluster: Cluster) -> None:
         cluster.policy(name, f"np-{number}-b", two, egress={"podSelector": _selector(one)})
 
 
+def policy_per_entity(cluster: Cluster) -> None:
+    namespace = cluster.word()
+    cluster.namespace(namespace, {"app": namespace})
+    for number in range(5_000):
+        one, two = {"ee": f"scale-{cluster.word()}"}, {"ee": f"scale-{cluster.word()}"}
+        for name, own, peer in ((f"a-{number}", one, two), (f"b-{number}", two, one)):
+            entity = {"endpoints": [{"ip": cluster.address()}], "ports": [{"protocol": "TCP", "port": 8080}]}
+            cluster.resource("externalentities", entity, name=name, namespace=namespace, labels=own)
+            policy = {
+                "priority": 1,
+                "appliedTo": [{"externalEntitySelector": _selector(own)}],
+                "ingress": [{"action": "Allow", "from": [{"externalEntitySelector": _selector(peer)}]}],
+            }
+            cluster.resource("antreapolicies", policy, name=name, namespace=namespace)
+
+
 def cluster_scoped(cluster: Cluster) -> None:
     for number in range(1_000):
         company = f"company-{number % 100}"
@@ -275,15 +302,38 @@ def cluster_scoped(cluster: Cluster) -> None:
             cluster.policy(name, f"np-{each}", labels, ingress=peer)
 
 
+def tiers(cluster: Cluster) -> None:
+    """The groups of `cluster_scoped`, selected by Antrea's ClusterNetworkPolicies."""
+    for number in range(50):
+        cluster.resource("tiers", {"priority": number + 1}, name=f"tier-{number}")
+    for number in range(1_000):
+        name = cluster.word()
+        own, company = {"kubernetes.io/metadata.name": name}, {"company": f"company-{number % 100}"}
+        cluster.namespace(name, own | company)
+        for each in range(10):
+            labels = {"app": f"scale-{each}"}
+            for _ in range(10):
+                cluster.pod(name, labels)
+            peer = {"podSelector": _selector(labels), "namespaceSelector": _selector(company)}
+            policy = {
+                "tier": f"tier-{number % 50}",
+                "priority": 1 + number // 50 * 10 + each,
+                "appliedTo": [{"podSelector": _selector(labels), "namespaceSelector": _selector(own)}],
+                "ingress": [{"action": "Allow", "from": [peer], "ports": [{"protocol": "TCP", "port": 80}]}],
+            }
+            cluster.resource("antreapolicies", policy, name=f"{name}-{each}")
+
+
 Shape = Callable[[Cluster], None]
 
-SHAPES: dict[str, Shape | None] = {
+SHAPES: dict[str, Shape] = {
     "25k namespaces, 100k pods, 75k policies": small_namespaces,
     "100 namespaces, 100k pods, 10.1k policies": large_namespaces,
     "1 namespace, 10k pods × 10k policies": one_namespace,
     "a policy per pod, 10k": policy_per_pod,
-    "a policy per external entity, 10k": None,  # waits for external entities
+    "a policy per external entity, 10k": policy_per_entity,
     "1k namespaces, 100k pods, 10k policies, cluster-scoped peers": cluster_scoped,
+    "10k ClusterNetworkPolicies in 50 tiers, 100k pods": tiers,
 }
 
 
@@ -294,13 +344,12 @@ def write(shape: Shape, directory: Path) -> None:
     """Generate a shape into a directory."""
     cluster = Cluster()
     shape(cluster)
-    texts: dict[str, Iterable[bytes]] = {
-        "namespaces": (json.dumps(each, separators=(",", ":")).encode() for each in cluster.namespaces),
-        "pods": cluster.raw_pods(),
-        "networkpolicies": (json.dumps(each, separators=(",", ":")).encode() for each in cluster.policies),
-    }
+    documents = {"namespaces": cluster.namespaces, "networkpolicies": cluster.policies, **cluster.custom}
+    texts: dict[str, Iterable[bytes]] = {"pods": cluster.raw_pods()}
+    for kind, some in documents.items():
+        texts[kind] = (json.dumps(each, separators=(",", ":")).encode() for each in some)
     directory.mkdir(parents=True)
-    for kind in KINDS:
+    for kind in texts:
         with (directory / kind).open("wb") as file:
             page: list[bytes] = []
             for each in texts[kind]:
@@ -320,6 +369,8 @@ def _write_page(file: Any, items: list[bytes]) -> None:
 
 def pages(directory: Path, kind: str) -> Iterator[bytes]:
     """The pages of a kind, one at a time."""
+    if not (directory / kind).exists():
+        return
     with (directory / kind).open("rb") as file:
         while head := file.read(8):
             yield file.read(int.from_bytes(head, "big"))

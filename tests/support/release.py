@@ -64,12 +64,15 @@ def source() -> Path:
 
 
 class Installation:
-    """An environment with the project's commands: the released ones, until ``replace`` puts others there."""
+    """An environment with the project's commands: the released ones, until ``replace`` puts others there.
 
-    def __init__(self, directory: Path) -> None:
+    ``tree`` is another source than the released one.
+    """
+
+    def __init__(self, directory: Path, tree: Path | None = None) -> None:
         self.commands = directory / "bin"
         self.commands.mkdir(parents=True)
-        release = source()
+        release = tree or source()
         python = self.commands / "python"
         python.symlink_to(Path(sys.executable).resolve())
         (directory / "pyvenv.cfg").write_text(f"home = {Path(sys.executable).resolve().parent}\n")
