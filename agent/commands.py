@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import gc
+
 from runtime import sigterm
 
 
 def agent() -> None:
     sigterm.heed()
+    gc.disable()  # imports leave next to no garbage, and looking for it would take a tenth of their time
+    from agent import garbage, libraries
+
+    libraries.load()
     from agent.main import main
 
+    garbage.keep_collections_short()
     main()
 
 

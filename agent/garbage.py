@@ -1,0 +1,37 @@
+"""Keeps Python's garbage collections short, however much the agent knows.
+
+A full collection walks through every object while the event loop stands still. But what an agent has much of
+(code, rules, Services, flows) lives long and forms no cycles: it is freed by its reference counts. So
+whenever many objects have survived a full collection, they are frozen, and later collections pass them over.
+
+A cycle that is frozen and dies afterwards, such as a connection, would stay for ever. Hence everything is
+looked at again after THAW_AFTER freezes: one long collection for each ten million objects that grew old.
+"""
+
+from __future__ import annotations
+
+import gc
+
+THRESHOLDS = (2_000, 1, 1)  # a full collection after some 14,000 new objects
+MANY = 10_000
+THAW_AFTER = 1_000
+_OLDEST = 2
+
+
+def keep_collections_short() -> None:
+    """From now on, for the whole process. What is there by now is frozen."""
+    freezes = 0
+
+    def collected(phase: str, info: dict[str, int]) -> None:
+        nonlocal freezes
+        if phase == "stop" and info["generation"] == _OLDEST and len(gc.get_objects(_OLDEST)) >= MANY:
+            freezes += 1
+            if freezes % THAW_AFTER:
+                gc.freeze()
+            else:
+                gc.unfreeze()
+
+    gc.freeze()
+    gc.set_threshold(*THRESHOLDS)
+    gc.callbacks.append(collected)
+    gc.enable()
