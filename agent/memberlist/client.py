@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
+
+import msgspec
 
 from agent.memberlist.known import KnownMembers
 from agent.memberlist.losses import Losses
@@ -22,8 +23,7 @@ PORT = 10351  # clusterPort
 _REMIND = 60.0  # seconds between two lines about a missing key
 
 
-@dataclass(frozen=True, slots=True)
-class Member:
+class Member(msgspec.Struct, frozen=True):
     """A node that the Kubernetes API knows, for people to look at."""
 
     name: str

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.memberlist import timing
 from agent.memberlist.messages import Ack, Endpoint, IndirectPing, Message, Nack, Ping, endpoint
@@ -14,8 +15,7 @@ _MOST = 1000
 Send = Callable[[Endpoint, Message], None]
 
 
-@dataclass(slots=True)
-class _Errand:
+class _Errand(msgspec.Struct):
     number: int
     due: float
     sender: Endpoint
@@ -28,6 +28,10 @@ class Errands:
         self._questions = questions
         self._send = send
         self._open: list[_Errand] = []
+
+    @property
+    def calm(self) -> bool:
+        return not self._open
 
     def run(self, request: IndirectPing, sender: Endpoint, now: float) -> None:
         """Raises Malformed for an address that is none."""

@@ -3,8 +3,8 @@
     receive ─▶ answers, errands, what is said of members ─┬▶ members ─▶ alive
     tick ────▶ watch (who is silent), knocks (who is back) ┘      └▶ news ─▶ packets
 
-Whoever drives it calls ``tick`` every ``timing.TICK``, and after each call sends ``packets`` and sees to
-``syncs`` and ``calls``.
+Whoever drives it calls ``tick`` every ``timing.TICK``, or every ``timing.PING`` while all is ``calm``, and
+after each call sends ``packets`` and sees to ``syncs`` and ``calls``.
 """
 
 from __future__ import annotations
@@ -138,7 +138,6 @@ class Gossip:
         held_up = now - self._tick_at
         if held_up < _LATE:
             held_up = 0.0
-        self._tick_at = now + timing.TICK
         self._errands.tick(now, held_up)
         self._questions.forget(now)
         if self._me.state is State.ALIVE:
@@ -153,6 +152,12 @@ class Gossip:
         if now >= self._gossip_at - timing.TICK / 2:
             self._gossip_at = now + timing.GOSSIP
             self._tell(timing.FANOUT - 1, now)
+        self._tick_at = now + (timing.PING if self.calm else timing.TICK)
+
+    @property
+    def calm(self) -> bool:
+        """Whether there is nothing to do before the next pings. Anything that comes in may end it."""
+        return self._settled and not self._fresh and self._errands.calm and self._watch.calm
 
     def leave(self, now: float) -> None:
         """Say goodbye. It goes out with the next ticks; answers are given until the end."""

@@ -12,7 +12,8 @@ import hashlib
 import math
 import random
 from collections.abc import Collection
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.memberlist import timing
 from agent.memberlist.exchange import MOST_MEMBERS, Entry
@@ -30,8 +31,7 @@ class Verdict(enum.Enum):
     OLD = "known, or without meaning"
 
 
-@dataclass(slots=True)
-class Member:
+class Member(msgspec.Struct):
     name: str
     endpoint: Endpoint
     incarnation: int
@@ -58,6 +58,7 @@ class Members:
         self.changes = 0  # of who is alive
         self._all = {me.name: me}
         self._ring = [(_place(me.name), me.name)]  # those alive
+        self._names: frozenset[str] | None = None  # theirs, which are asked for after every packet
         self._random = choice
 
     def __getitem__(self, name: str) -> Member:
@@ -81,7 +82,9 @@ class Members:
         return self.lives(name) and self._all[name].incarnation > _PRESUMED
 
     def names(self) -> frozenset[str]:
-        return frozenset(name for _, name in self._ring)
+        if self._names is None:
+            self._names = frozenset(name for _, name in self._ring)
+        return self._names
 
     def lives(self, name: str) -> bool:
         member = self._all.get(name)
@@ -149,6 +152,7 @@ class Members:
             else:
                 del self._ring[bisect.bisect_left(self._ring, place)]
             self.changes += 1
+            self._names = None
         member.state, member.since = state, now
 
     def successors(self, count: int) -> list[Member]:

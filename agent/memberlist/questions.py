@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
-from dataclasses import dataclass
+
+import msgspec
 
 _KEEP = 3.0  # seconds for which an answer still means something
 _MOST = 10_000
@@ -12,8 +13,7 @@ _MOST = 10_000
 Then = Callable[[float], None]  # called with the time of the answer
 
 
-@dataclass(frozen=True, slots=True)
-class _Question:
+class _Question(msgspec.Struct, frozen=True):
     asked: float
     answered: Then
     denied: Then | None

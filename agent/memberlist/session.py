@@ -43,6 +43,7 @@ class Session:
         self._streams = Streams(self._gossip, seal, losses, self._flush)
         self._group: asyncio.TaskGroup | None = None
         self._speaking: set[object] = set()  # over TCP: with whom, and about what
+        self._stirred = asyncio.Event()  # the calm is over
 
     def set_peers(self, peers: Mapping[str, Endpoint]) -> None:
         self._gossip.set_peers(peers, time.monotonic())
@@ -74,8 +75,20 @@ class Session:
             now = time.monotonic()
             self._gossip.tick(now)
             self._flush()
+            if self._gossip.calm:
+                await self._rest()
+                due = time.monotonic()
+                continue
             due = max(due, now - timing.TICK) + timing.TICK  # what was missed is not made up for
             await asyncio.sleep(due - time.monotonic())
+
+    async def _rest(self) -> None:
+        self._stirred.clear()
+        timer = asyncio.get_running_loop().call_later(timing.PING, self._stirred.set)
+        try:
+            await self._stirred.wait()
+        finally:
+            timer.cancel()
 
     def _flush(self) -> None:
         """Do what the gossip wants done, after everything that it was told."""
@@ -90,9 +103,11 @@ class Session:
         calls, gossip.calls = gossip.calls, []
         for peer, ping in calls:
             self._speak(ping.seq_no, self._streams.ping(peer, ping))
-        if (alive := gossip.alive) != self._alive:
-            self._alive = alive
-            self._changed(alive)
+        if not gossip.calm:
+            self._stirred.set()
+        before, self._alive = self._alive, gossip.alive
+        if self._alive is not before and self._alive != before:
+            self._changed(self._alive)
 
     def _speak(self, about: object, conversation: Coroutine[Any, Any, None]) -> None:
         """Over TCP, unless it is being done already, or there is too much of it; it will be wanted again."""

@@ -9,7 +9,8 @@ Members of whom another node says that they are dead are looked at as well, unti
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.memberlist import timing
 from agent.memberlist.members import Member, Members
@@ -21,8 +22,7 @@ _MOST_DOUBTED = 100
 Send = Callable[[Endpoint, Message], None]
 
 
-@dataclass(slots=True)
-class _Watched:
+class _Watched(msgspec.Struct):
     member: Member
     heard: float  # the last sign of its machine, or when watching began
     answer: float  # the same of its agent
@@ -58,6 +58,11 @@ class Watch:
         self._watched: dict[str, _Watched] = {}
         self._doubted: dict[str, _Watched] = {}
         self._as_of = -1  # which changes the ring is made of
+        self._answering = False  # the last tick pinged everybody, and all had answered the ping before
+
+    @property
+    def calm(self) -> bool:
+        return self._answering and not self._doubted and self._as_of == self._members.changes
 
     def doubt(self, member: Member, now: float) -> None:
         if member is self._members.me:
@@ -92,6 +97,11 @@ class Watch:
             watched.heard = min(now, watched.heard + held_up)
             watched.answer = min(now, watched.answer + held_up)
         silent = {name for name, watched in everybody.items() if now - watched.heard >= timing.SUSPECT}
+        # All are pinged together, so that there is a rest in between.
+        due = any(now >= watched.ping_at - timing.TICK / 2 for watched in everybody.values())
+        self._answering = all(
+            due and now - watched.heard < timing.PING + timing.TICK for watched in everybody.values()
+        )
         dead = []
         for name, watched in everybody.items():
             if now - watched.answer >= timing.AWAY:
@@ -108,7 +118,7 @@ class Watch:
                 if now >= watched.help_at:
                     watched.help_at = now + timing.ASK
                     self._ask_others(watched, now, silent)
-            if now >= watched.ping_at - timing.TICK / 2 or name in silent:
+            if due or name in silent:
                 watched.ping_at = now + timing.PING
                 number = self._questions.ask(now, watched.answered)
                 self._send(watched.member.endpoint, Ping(number, name, self._members.me.name))

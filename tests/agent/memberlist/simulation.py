@@ -28,6 +28,8 @@ class Node:
     alive: frozenset[str] = frozenset()  # as of its last step
     lists: list[frozenset[str]] = field(default_factory=list)  # that it has ever had, without empty ones
     lost: list[tuple[float, str]] = field(default_factory=list)  # whom it took off its list, and when
+    resting: bool = False  # until the next pings, or the end of the calm
+    ticks: int = 0
     sent: int = 0
     octets: int = 0
 
@@ -71,7 +73,10 @@ class Network:
     def _tick(self, node: Node) -> None:
         def step() -> None:
             node.gossip.tick(self.now)
-            self.at(self.now + timing.TICK, lambda: self._tick(node))
+            ticks = node.ticks = node.ticks + 1
+            node.resting = node.gossip.calm
+            pause = timing.PING if node.resting else timing.TICK
+            self.at(self.now + pause, lambda: self._tick(node) if node.ticks == ticks else None)
 
         self._do(node, step)
 
@@ -83,6 +88,8 @@ class Network:
             node.waiting.append(step)
             return
         step()
+        if node.resting and not node.gossip.calm:
+            self._tick(node)
         packets, node.gossip.packets = node.gossip.packets, []
         for receiver, packet in packets:
             node.sent += 1
@@ -189,6 +196,8 @@ class Network:
                     return self.now - began
             self.now, _, what = heapq.heappop(self._events)
             what()
+        if until is not None and until():
+            return self.now - began
         self.now = began + seconds
         assert until is None, f"not within {seconds:g} s"
         return seconds

@@ -34,6 +34,14 @@ def test_everybody_knows_within_half_a_second_that_a_node_is_dead(count: int) ->
         assert network.run(0.5, network.agree) > timing.DEAD - timing.PING - timing.TICK
 
 
+@pytest.mark.parametrize("count", [1, 2, 10])
+def test_while_all_answer_a_node_wakes_for_its_pings_only(count: int) -> None:
+    network = started(count)
+    before = network.nodes["node-0"].ticks
+    network.run(2)
+    assert network.nodes["node-0"].ticks - before == pytest.approx(2 / timing.PING, abs=4)
+
+
 def test_a_node_of_one_is_alive_at_once_and_one_whom_nobody_answers_after_a_moment() -> None:
     network = Network()
     network.start("node-0")
