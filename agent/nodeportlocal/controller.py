@@ -25,7 +25,8 @@ from runtime.backoff import Backoff
 
 logger = log.get(__name__)
 
-RESYNC = 10.0  # seconds between two looks at ports that other programs have, and at the rules
+RESYNC = 60.0  # seconds between looks at the rules without any event
+RETRY = 10.0  # and at ports that other programs have, while a pod lacks one
 
 
 class Nodes(Protocol):
@@ -83,10 +84,10 @@ class NodePortLocal:
         try:
             while True:
                 self._wake.clear()
-                delay = RESYNC
                 try:
                     await self.reconcile()
                     backoff.reset()
+                    delay = RETRY if self._lacking else RESYNC
                 except Exception as error:
                     delay = backoff.next()
                     logger.warning("NodePortLocal: %s. Trying again in %.1f s", error, delay)

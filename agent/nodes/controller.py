@@ -7,13 +7,14 @@ routes, so that the kernel never sends into a bridge that does not know the peer
 from __future__ import annotations
 
 import asyncio
+import bisect
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Protocol
 
 import msgspec
 from pyroute2 import IPRoute
 
-from agent.model import IPAddress, NodeConfig, RemoteNode
+from agent.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
 from agent.nodes.gateway import configure_gateway, settings_of, with_prefix, write_settings
 from agent.nodes.hostrules import HostRules
 from agent.nodes.hostwatch import Concern
@@ -22,6 +23,7 @@ from agent.nodes.objects import NodeFacts, decode_node
 from agent.nodes.routes import PROTOCOL, reconcile_routes
 from agent.nodes.transport import transport_devices
 from agent.traffic import Path, path_to
+from apiserver.pace import Pace
 from client.watch import WatchFrame
 from runtime import log
 from runtime.backoff import Backoff
@@ -127,9 +129,10 @@ class NodeController:
         self._tell()
 
     def _tell(self) -> None:
-        self._wake.set()
+        """Most events are kubelets' signs of life, which change nothing that is kept here."""
         if self._differs:
             self._differs = False
+            self._wake.set()
             for listener in self._listeners:
                 listener()
 
@@ -171,25 +174,19 @@ class NodeController:
         peers: dict[str, RemoteNode] = {}
         if self.config.traffic_mode.chained:
             return peers
-        taken = list(self.config.pod_cidrs)
+        taken = sorted(self.config.pod_cidrs, key=_beginning)
         for name in sorted(self._facts, key=lambda name: (name not in self._installed, name)):
             peer = self._facts[name].remote() if name != self.config.name else None
             if peer is None:
                 continue
-            overlap = next(
-                (
-                    cidr
-                    for cidr in peer.pod_cidrs
-                    if any(cidr.version == other.version and cidr.overlaps(other) for other in taken)
-                ),
-                None,
-            )
+            overlap = next((cidr for cidr in peer.pod_cidrs if _overlaps(cidr, taken)), None)
             if overlap is not None:
                 logger.error(
                     "The podCIDR %s of Node %s is in use by another node: no route to it", overlap, name
                 )
                 continue
-            taken += peer.pod_cidrs
+            for cidr in peer.pod_cidrs:
+                bisect.insort(taken, cidr, key=_beginning)
             peers[name] = peer
         return peers
 
@@ -226,7 +223,7 @@ class NodeController:
     async def reconcile(self) -> None:
         """One pass: flows, routes, tunnels' ends, what peers are told. Raises what the parts raise."""
         peers = self.peers
-        changed = False
+        changed, pace = False, Pace()
         for name in [name for name in self._installed if name not in peers]:
             self._connectivity.uninstall_node(name)
             del self._installed[name]
@@ -236,6 +233,8 @@ class NodeController:
                 self._connectivity.install_node(peer)
                 self._installed[name] = peer
                 changed = True
+            if pace.due():
+                await pace.rest()
         if changed:
             await self._programmer.commit()
         wanted = list(peers.values())
@@ -272,3 +271,14 @@ class NodeController:
         changes = reconcile_routes(ipr, config, peers, pods)
         if changes:
             logger.info("Routes to pods: %d added, %d removed", changes.added, changes.removed)
+
+
+def _beginning(cidr: IPNetwork) -> tuple[int, int]:
+    return cidr.version, int(cidr.network_address)
+
+
+def _overlaps(cidr: IPNetwork, taken: Sequence[IPNetwork]) -> bool:
+    """``taken`` are in order and apart from one another, so only the two around it can."""
+    at = bisect.bisect(taken, _beginning(cidr), key=_beginning)
+    around = taken[max(0, at - 1) : at + 1]
+    return any(cidr.network_address in other or other.network_address in cidr for other in around)

@@ -16,7 +16,6 @@ import socket
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from agent.nodes.hostevents import (
@@ -250,6 +249,7 @@ def _differing(wanted: Collection[tuple[Concern, Mapping[str, str]]]) -> list[Co
 def is_set(key: str, value: str) -> bool:
     """Whether a setting below /proc/sys has this value, or is not there: its device is gone."""
     try:
-        return Path("/proc/sys", key).read_text().strip() == value
+        with open(f"/proc/sys/{key}", "rb", buffering=0) as file:
+            return file.read(256).decode().strip() == value
     except OSError:
         return True

@@ -1,0 +1,50 @@
+"""Which events of Nodes cost a look at the switch and the kernel, and which nodes are peers."""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+import json
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.nodes.controller import NodeController
+from client.watch import WatchFrame
+from tests.agent.pipeline.nodes import NODE1
+
+
+def event(name: str, cidr: str, heartbeat: str = "") -> WatchFrame:
+    status = {
+        "addresses": [{"type": "InternalIP", "address": "192.0.2.9"}],
+        "conditions": [{"type": "Ready", "lastHeartbeatTime": heartbeat}],
+    }
+    node = {"metadata": {"name": name}, "spec": {"podCIDRs": [cidr]}, "status": status}
+    return WatchFrame("MODIFIED", json.dumps(node).encode())  # type: ignore[arg-type]
+
+
+def controller() -> NodeController:
+    return NodeController(NODE1, None, None, None)  # type: ignore[arg-type]
+
+
+async def test_a_kubelets_sign_of_life_wakes_nobody() -> None:
+    nodes = controller()
+    await nodes.events([event("other", "10.77.2.0/24")])
+    nodes._wake.clear()
+    await nodes.events([event("other", "10.77.2.0/24", "later")])
+    assert not nodes._wake.is_set()
+    await nodes.events([event("other", "10.77.3.0/24", "later")])
+    assert nodes._wake.is_set()
+
+
+@given(st.lists(st.tuples(st.integers(0, 15), st.integers(20, 25)), max_size=9))
+def test_a_node_is_a_peer_unless_its_pods_overlap_with_those_of_one_before(
+    drawn: list[tuple[int, int]],
+) -> None:
+    cidrs = [ipaddress.ip_network(f"10.77.{third}.0/{length}", strict=False) for third, length in drawn]
+    nodes, taken = controller(), list(NODE1.pod_cidrs)
+    asyncio.run(nodes.events([event(f"other-{at}", str(cidr)) for at, cidr in enumerate(cidrs)]))
+    for cidr in cidrs:
+        if not any(map(cidr.overlaps, taken)):
+            taken.append(cidr)
+    assert [peer.pod_cidrs[0] for peer in nodes.peers.values()] == taken[1:]
