@@ -10,7 +10,7 @@ Plain data: no I/O.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import msgspec
 
 from agent.model import IPAddress, PodInterface
 
@@ -18,8 +18,7 @@ MARKS = range(1, 256)
 """What tells the packets of one local Egress IP from others between Open vSwitch and the host."""
 
 
-@dataclass(frozen=True, slots=True)
-class Subnet:
+class Subnet(msgspec.Struct, frozen=True):
     """``subnetInfo`` of an ExternalIPPool: its addresses are of another subnet than the nodes' own."""
 
     gateway: IPAddress
@@ -27,16 +26,14 @@ class Subnet:
     vlan: int = 0  # 0: that of the node's transport interface
 
 
-@dataclass(frozen=True, slots=True)
-class Bandwidth:
+class Bandwidth(msgspec.Struct, frozen=True):
     """What all packets that leave with one address may take together; more than that is dropped."""
 
     rate: int  # kbit/s
     burst: int  # kbit
 
 
-@dataclass(frozen=True, slots=True)
-class LocalIP:
+class LocalIP(msgspec.Struct, frozen=True):
     """An address with which pods' packets leave the cluster from this node."""
 
     ip: IPAddress
@@ -45,8 +42,7 @@ class LocalIP:
     bandwidth: Bandwidth | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class UsedEgress:
+class UsedEgress(msgspec.Struct, frozen=True):
     """By which Egress a packet leaves the cluster, as people know it. ``node`` has the address."""
 
     name: str
@@ -54,8 +50,7 @@ class UsedEgress:
     node: str
 
 
-@dataclass(frozen=True, slots=True)
-class PodEgress:
+class PodEgress(msgspec.Struct, frozen=True):
     """A pod of this node whose packets leave the cluster with another address than the node's."""
 
     pod: PodInterface

@@ -7,7 +7,8 @@ that has as many as it may have, to the next one on the ring (Antrea v2.7). Pure
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.egress.ring import Ring
 
@@ -15,8 +16,7 @@ NO_NODE = "no Node available"
 _MOST_REASONS = 3  # that are told: with many nodes they are alike
 
 
-@dataclass(frozen=True, slots=True)
-class Claim:
+class Claim(msgspec.Struct, frozen=True):
     """An Egress whose address is of a pool. The address counts as it is written, also on the ring."""
 
     name: str
@@ -25,8 +25,7 @@ class Claim:
     created: str  # as the API server writes it, so that texts sort by age
 
 
-@dataclass(frozen=True, slots=True)
-class Place:
+class Place(msgspec.Struct, frozen=True):
     """``node`` is empty where there is none, and ``problem`` says why."""
 
     node: str = ""

@@ -12,7 +12,8 @@ import os
 import socket
 import struct
 from contextlib import suppress
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.model import IPAddress, IPNetwork
 from agent.nodes.gateway import FAMILY
@@ -35,8 +36,7 @@ FOREVER = 0xFFFFFFFF  # as the kernel counts seconds
 Message = tuple[bytes, dict[int, bytes]]  # the fixed part, attributes by number
 
 
-@dataclass(frozen=True, slots=True)
-class HostAddress:
+class HostAddress(msgspec.Struct, frozen=True):
     ip: IPAddress
     prefix_length: int
     device: int  # its index
@@ -44,8 +44,7 @@ class HostAddress:
     left: int = FOREVER  # seconds until the kernel removes it
 
 
-@dataclass(frozen=True, slots=True)
-class TableRoute:
+class TableRoute(msgspec.Struct, frozen=True):
     """``via`` None: the destination is on the link itself."""
 
     destination: IPNetwork

@@ -13,9 +13,9 @@ import os
 import socket
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any
 
+import msgspec
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
@@ -41,8 +41,7 @@ RuleMatch = Callable[[int], Mapping[str, Any]]
 """What tells the packets of a mark, as arguments of pyroute2's ``rule``."""
 
 
-@dataclass(frozen=True, slots=True)
-class Rule:
+class Rule(msgspec.Struct, frozen=True):
     version: int
     table: int
     match: frozenset[tuple[str, Any]]

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import msgspec
 
 from agent.config import Settings
 from agent.model import NodeConfig
 from agent.services.objects import Service
 
 
-@dataclass(frozen=True, slots=True)
-class Options:
+class Options(msgspec.Struct, frozen=True):
     versions: tuple[int, ...] = (4,)  # the IP families of the node's pods
     proxy_all: bool = False  # also NodePorts and external addresses, whoever comes: kube-proxy is not needed
     load_balancer_ips: bool = True  # proxyLoadBalancerIPs

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable
-from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Any, Final
+
+import msgspec
 
 from agent import lookup
 from agent.interfaces import InterfaceStore
@@ -35,8 +36,7 @@ class Untraceable(Exception):
     """Why there is no such packet; in Antrea's words where it has some."""
 
 
-@dataclass(frozen=True, slots=True)
-class Far:
+class Far(msgspec.Struct, frozen=True):
     """The other end, as the spec names it."""
 
     ips: tuple[IPAddress, ...]

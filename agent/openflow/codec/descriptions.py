@@ -7,23 +7,22 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.openflow.codec.errors import CodecError
 from agent.openflow.codec.flow import Flow
 from agent.openflow.codec.messages import Bucket, Group, Meter
 
 
-@dataclass(frozen=True, slots=True)
-class Port:
+class Port(msgspec.Struct, frozen=True):
     number: int
     name: str
     mac: str
     is_down: bool
 
 
-@dataclass(frozen=True, slots=True)
-class FlowRecord:
+class FlowRecord(msgspec.Struct, frozen=True):
     """A flow as the switch describes it, with what it counted."""
 
     flow: Flow
@@ -34,8 +33,7 @@ class FlowRecord:
     bytes: int
 
 
-@dataclass(frozen=True, slots=True)
-class FlowUpdate:
+class FlowUpdate(msgspec.Struct, frozen=True):
     """What a flow monitor tells: initial, added, removed, modified; or abbreviated (own change), paused,
     resumed."""
 

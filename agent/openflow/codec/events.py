@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.openflow.codec import messages as m
 from agent.openflow.codec.actions import NICIRA
@@ -16,20 +17,17 @@ from agent.openflow.codec.match import Term, terms
 _BASIC, _REGISTER_PAIR = OXM_BASIC.to_bytes(2, "big"), OXM_REGISTERS.to_bytes(2, "big")
 
 
-@dataclass(frozen=True, slots=True)
-class Event:
+class Event(msgspec.Struct, frozen=True):
     """A message with nothing more to say than its type; base of all others."""
 
     xid: int
 
 
-@dataclass(frozen=True, slots=True)
-class Hello(Event):
+class Hello(Event, frozen=True):
     version: int
 
 
-@dataclass(frozen=True, slots=True)
-class ErrorMessage(Event):
+class ErrorMessage(Event, frozen=True):
     """OVS refused the message with this xid. ``data``: at least the first 64 bytes of that message."""
 
     kind: int
@@ -40,35 +38,29 @@ class ErrorMessage(Event):
         return describe(self.kind, self.code)
 
 
-@dataclass(frozen=True, slots=True)
-class EchoRequest(Event):
+class EchoRequest(Event, frozen=True):
     data: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class EchoReply(Event):
+class EchoReply(Event, frozen=True):
     data: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class FeaturesReply(Event):
+class FeaturesReply(Event, frozen=True):
     datapath_id: int
     tables: int
 
 
-@dataclass(frozen=True, slots=True)
-class BarrierReply(Event):
+class BarrierReply(Event, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class RoleReply(Event):
+class RoleReply(Event, frozen=True):
     role: int
     generation: int
 
 
-@dataclass(frozen=True, slots=True)
-class MultipartReply(Event):
+class MultipartReply(Event, frozen=True):
     """A part of an answer; ``more`` parts follow. The functions below read the bodies."""
 
     kind: int
@@ -76,14 +68,12 @@ class MultipartReply(Event):
     body: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class BundleReply(Event):
+class BundleReply(Event, frozen=True):
     bundle: int
     kind: int
 
 
-@dataclass(frozen=True, slots=True)
-class PacketIn(Event):
+class PacketIn(Event, frozen=True):
     """A packet sent up by a controller action. ``properties`` go back unchanged to let a paused packet go
     on."""
 
@@ -130,23 +120,20 @@ class PacketIn(Event):
         return in_port, found
 
 
-@dataclass(frozen=True, slots=True)
-class BadPacketIn(Event):
+class BadPacketIn(Event, frozen=True):
     """A packet-in that cannot be read. It costs that packet, not the connection."""
 
     problem: str
 
 
-@dataclass(frozen=True, slots=True)
-class PortStatus(Event):
+class PortStatus(Event, frozen=True):
     """A port came (0), went (1) or changed (2)."""
 
     reason: int
     port: Port
 
 
-@dataclass(frozen=True, slots=True)
-class Unknown(Event):
+class Unknown(Event, frozen=True):
     """A message type that means nothing to us, kept so that nothing disappears silently."""
 
     kind: int

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
-from dataclasses import replace
 
 import pytest
+from msgspec.structs import replace
 
 from agent.openflow.codec import messages as m
 from agent.packets import answers, dns

@@ -1,0 +1,51 @@
+"""What the command does to its interpreter, each in a process of its own."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import textwrap
+
+
+def run(script: str) -> None:
+    done = subprocess.run([sys.executable, "-c", textwrap.dedent(script)], capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+
+
+def test_the_agent_imports_no_library_that_it_does_not_need_and_can_still_have_them() -> None:
+    run("""
+        import contextlib, os, sys
+        from agent import commands
+
+        before, sys.argv = os.environ.get("SSL_CERT_FILE"), ["antrea-agent", "--version"]
+        with contextlib.suppress(SystemExit):
+            commands.agent()
+        assert "agent.main" in sys.modules
+        needless = {"pyroute2.ndb", "asyncssh", "kubernetes_asyncio", "OpenSSL", "rich"} & set(sys.modules)
+        assert not needless, f"{needless}: import it where it is used, or see agent/libraries.py"
+        assert os.environ.get("SSL_CERT_FILE") == before
+
+        from pyroute2 import NDB, IPRoute
+    """)
+
+
+def test_collections_pass_over_what_is_old_and_cycles_still_go() -> None:
+    run("""
+        import gc, weakref
+        from agent import garbage
+
+        class Cycle:
+            def __init__(self):
+                self.itself = self
+
+        garbage.THAW_AFTER = 40
+        garbage.keep_collections_short()
+        young, old = weakref.ref(Cycle()), Cycle()
+        kept = [[] for _ in range(200_000)]
+        assert len(gc.get_objects()) < 30_000
+        assert young() is None
+
+        old = weakref.ref(old)
+        kept += [[] for _ in range(800_000)]
+        assert old() is None
+    """)
