@@ -14,6 +14,8 @@ import enum
 from collections.abc import Generator, Mapping
 from typing import Protocol, runtime_checkable
 
+import msgspec
+
 
 class Media(enum.Enum):
     """The encodings in which bodies are kept: YAML and Table are made from JSON on demand."""
@@ -84,7 +86,7 @@ class Sliced(Protocol):
         """The same as ``encode`` (where that gives bytes), or None where that takes no time worth a pause."""
 
 
-class Change:
+class Change(msgspec.Struct, eq=False):
     """How one key of one resource went from ``old`` to ``new``; one of the two may be None, not both.
 
     A watcher that selects neither sees nothing; old only: DELETED; new only: ADDED; both: MODIFIED with
@@ -92,15 +94,10 @@ class Change:
     encodes to None for the watcher's view, no event is due (also for watches without a node).
     """
 
-    __slots__ = ("delta", "new", "old", "resource")
-
-    def __init__(
-        self, resource: str, old: Record | None, new: Record | None, delta: Delta | None = None
-    ) -> None:
-        self.resource = resource  # the plural name, such as "addressgroups"
-        self.old = old
-        self.new = new
-        self.delta = delta
+    resource: str  # the plural name, such as "addressgroups"
+    old: Record | None
+    new: Record | None
+    delta: Delta | None = None
 
     @property
     def key(self) -> tuple[str, str]:

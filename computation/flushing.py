@@ -5,7 +5,7 @@ other members or gains nodes; then policies; then groups that lose nodes or are 
 grows and loses nodes in one batch is told twice.
 
 A flush is an iterator of steps. Each does the work of one object and is its change, or it is None: a piece of
-work that took a while and tells nothing yet (see computation.steps).
+work that tells nothing yet (see computation.steps).
 """
 
 from __future__ import annotations
@@ -94,10 +94,9 @@ class Pending:
         groups, self.applied_to = self.applied_to, {}
         work = Work()
         for group in groups:
-            if work.done():
-                yield None
             if group.unused:
                 endings.append((group, NO_NODES))
+                yield None
                 continue
             if group.respan_takes_long:
                 span = yield from group.new_span_in_steps()
@@ -115,18 +114,14 @@ class Pending:
                     if work.done():
                         yield None
             delta = (yield from self._long_delta(group, span)) if group.much_changed else None
-            change = self._group(group, span, endings, delta)
-            if change is not None:
-                yield change
+            yield self._group(group, span, endings, delta)
 
     def _address_groups(self, endings: list[Ending]) -> Iterator[Step]:
         groups, self.addresses = self.addresses, {}
-        work = Work()
         for group in groups:
-            if work.done():
-                yield None
             if group.unused:
                 endings.append((group, NO_NODES))
+                yield None
                 continue
             old = group.record
             if old is not None and not group.respan:
@@ -142,9 +137,7 @@ class Pending:
                 elif span == old.span:
                     span = old.span  # equal sets are kept once
             delta = (yield from self._long_delta(group, span)) if group.much_changed else None
-            change = self._group(group, span, endings, delta)
-            if change is not None:
-                yield change
+            yield self._group(group, span, endings, delta)
 
     @staticmethod
     def _long_delta(group: AnyGroup, span: frozenset[str]) -> Generator[None, None, GroupDelta]:
@@ -197,16 +190,12 @@ class Pending:
         policies, self.policies = self.policies, {}
         self.ended.clear()
         gone: list[Policy] = []
-        work = Work()
         for each in policies:
-            if work.done():
-                yield None
             if each.removed:
                 gone.append(each)
+                yield None
             else:
-                change = self._policy(each)
-                if change is not None:
-                    yield change
+                yield self._policy(each)
         for each in gone:
             if each.record is not None:
                 yield Change(NETWORK_POLICIES, each.record, None)

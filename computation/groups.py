@@ -44,28 +44,28 @@ LARGE_FROM: Final = 64
 class Group(ABC):
     """What all kinds have in common. ``record`` is the published version, None before the first."""
 
-    __slots__ = ("pending", "record", "selection")
+    __slots__ = ("name", "pending", "record", "selection")
 
     resource: ClassVar[str]
     patch: ClassVar[type[GroupDelta]] = GroupDelta
 
     def __init__(self, selection: Selection) -> None:
         self.selection = selection
+        self.name = selection.name
         # Pods whose membership is not the published one: what is published, and what is now.
         self.pending: dict[PodKey, Replacement] | None = None
         self.record: GroupRecord | None = None
-
-    @property
-    def name(self) -> str:
-        return self.selection.name
 
     @abstractmethod
     def member(self, endpoint: Endpoint) -> Member | None:
         """The endpoint as a member of this group, or None where it does not count."""
 
-    def endpoints(self) -> Iterator[Endpoint]:
-        for label_set in self.selection.label_sets:
-            yield from label_set.pods.values()
+    def endpoints(self) -> Iterable[Endpoint]:
+        label_sets = self.selection.label_sets
+        if len(label_sets) == 1:  # the pods of one workload, as in most groups
+            (only,) = label_sets
+            return only.pods.values()
+        return chain.from_iterable(each.pods.values() for each in label_sets)
 
     def larger_than(self, members: int) -> bool:
         """Whether the published version has more, or nearly: pods that do not count as members count here."""
@@ -286,8 +286,7 @@ class AppliedToGroup(Group):
         if view is None:
             if self._by_node is not None:
                 return list(chain.from_iterable(self._by_node.values()))
-            pods = [label_set.pods.values() for label_set in self.selection.label_sets]
-            found = self.encoded(chain.from_iterable(pods))
+            found = self.encoded(self.endpoints())
             return found if not self.pending else _undone(found, self.pending.values(), None)
         if not self.selection.larger_than(LARGE_FROM):
             found = self.encoded([endpoint for endpoint in self.endpoints() if endpoint.node == view])

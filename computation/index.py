@@ -7,6 +7,7 @@ requirement (the label must have one of some values, or exist); negative ones ex
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Mapping
+from itertools import chain
 from typing import Generic, Protocol, TypeVar
 
 from apis.labels import EXISTS, Selector
@@ -62,19 +63,20 @@ class LabelIndex(Generic[L]):
         None where it has no such requirement: any thing may match.
         """
         best: list[dict[L, None]] | None = None
-        fewest = 0
         for requirement in selector.requirements:
             values = self._keys.get(requirement.key, {})
-            if requirement.positive_values is not None:
-                found = [values[value] for value in set(requirement.positive_values) if value in values]
-            elif requirement.operator == EXISTS:
+            wanted = requirement.positive_values
+            if wanted is None:
+                if requirement.operator != EXISTS:
+                    continue
                 found = list(values.values())
+            elif len(wanted) == 1:
+                found = [values.get(wanted[0], {})]
             else:
-                continue
-            size = sum(map(len, found))
-            if best is None or size < fewest:
-                best, fewest = found, size
-        return None if best is None else [thing for some in best for thing in some]
+                found = [values[value] for value in set(wanted) if value in values]
+            if best is None or sum(map(len, found)) < sum(map(len, best)):
+                best = found
+        return None if best is None else list(chain(*best))
 
 
 class SelectorIndex(Generic[T]):

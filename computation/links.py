@@ -79,13 +79,10 @@ class Links:
     def match(selection: Selection, candidates: Iterable[LabelSet]) -> None:
         """Link a new selection at once to those of some label sets that it matches."""
         selector = selection.pod_selector
-        if selector is None or selector.is_everything:
-            selection.label_sets = dict.fromkeys(candidates)
-        else:
-            matches = selector.matches
-            selection.label_sets = dict.fromkeys([each for each in candidates if matches(each.labels)])
-        for label_set in selection.label_sets:
-            label_set.selections[selection] = None
+        for label_set in candidates:
+            if selector is None or selector.matches(label_set.labels):
+                selection.label_sets[label_set] = None
+                label_set.selections[selection] = None
 
     def _match(self, selection: Selection, work: Work) -> Iterator[None]:
         scope, selector = selection.scope, selection.pod_selector

@@ -27,17 +27,14 @@ _encode_sorted = msgspec.json.Encoder(order="sorted").encode
 _IPV4_FIELD: Final = ip_field(V4_MAPPED + bytes(4))[:-4]
 
 
-class Endpoint:
+class Endpoint(msgspec.Struct, eq=False):
     """One version of a pod, immutable: its member in address groups and in applied-to groups (None: it does
     not count there), encoded as fields of a group, and its node ("" without one)."""
 
-    __slots__ = ("address", "label_set", "node", "target")
-
-    def __init__(self, label_set: LabelSet, address: bytes | None, target: bytes | None, node: str) -> None:
-        self.label_set = label_set
-        self.address = address
-        self.target = target
-        self.node = node
+    label_set: LabelSet
+    address: bytes | None
+    target: bytes | None
+    node: str
 
     def same_as(self, other: Endpoint) -> bool:
         """Whether the two are the same members, whatever their labels."""
@@ -54,15 +51,6 @@ def pod_labels(pod: Pod) -> Mapping[str, str]:
     labels = pod.metadata.labels or {}
     account = pod.spec.service_account_name
     return {**labels, SERVICE_ACCOUNT_LABEL: account} if account else labels
-
-
-def _ports(pod: Pod) -> bytes:
-    """The named ports of all containers that stay, encoded."""
-    fields = b""
-    for port in pod.spec.declared_ports():
-        if port.name:
-            fields += port_field(port.container_port, port.name, port.protocol)
-    return fields
 
 
 def _addresses(pod: Pod) -> bytes:
@@ -89,8 +77,11 @@ def members(pod: Pod, namespace_field: bytes) -> tuple[bytes | None, bytes | Non
     if spec.host_network or pod.status.phase in ENDED:
         return None, None, ""
     reference = pod_field(pod.metadata.name, namespace_field)
-    ports = _ports(pod) if spec.containers else b""
-    addresses = _addresses(pod) if pod.status.pod_ips else b""
+    ports = b""
+    for port in spec.declared_ports():
+        if port.name:
+            ports += port_field(port.container_port, port.name, port.protocol)
+    addresses = _addresses(pod)
     address = member_field(reference + addresses + ports) if addresses else None
     if not spec.node_name:
         return address, None, ""

@@ -50,8 +50,11 @@ class Selection:
 
     def larger_than(self, number: int) -> bool:
         """Whether there are more pods than so many. Every label set has at least one."""
-        label_sets = self.label_sets
-        return len(label_sets) > number or sum([len(each.pods) for each in label_sets]) > number
+        if len(self.label_sets) > number:
+            return True
+        for label_set in self.label_sets:
+            number -= len(label_set.pods)
+        return number < 0
 
     def matches(self, label_set: LabelSet) -> bool:
         return self.pod_selector is None or self.pod_selector.matches(label_set.labels)

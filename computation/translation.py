@@ -12,7 +12,9 @@ all pods besides, because the name means another number on each pod.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from apis.controlplane import wire
 from apis.kubernetes.networking import NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
@@ -20,9 +22,13 @@ from apis.labels import EVERYTHING, Selector, SelectorError
 from computation.reading import ANY_ADDRESS, SelectorCache, Warn, encoded_block, encoded_port, malformed
 
 DIRECTIONS: Final = {"Ingress": "In", "Egress": "Out"}
+# Specs whose translations are kept, and the bytes of the longest that is.
+KEPT, KEPT_SIZE = 1024, 1024
+
+_spec_key: Final = msgspec.json.Encoder().encode
 
 
-class PeerSelectors(NamedTuple):
+class PeerSelectors(msgspec.Struct, frozen=True):
     """One peer that is not an ipBlock; None: not set."""
 
     pods: Selector | None
@@ -32,7 +38,7 @@ class PeerSelectors(NamedTuple):
 ALL_PODS: Final = PeerSelectors(None, EVERYTHING)
 
 
-class Rule(NamedTuple):
+class Rule(msgspec.Struct, frozen=True):
     """One rule before its peers have names. ``action`` is None on the synthetic rule that isolates."""
 
     direction: str
@@ -42,7 +48,7 @@ class Rule(NamedTuple):
     action: str | None
 
 
-class Translation(NamedTuple):
+class Translation(msgspec.Struct, frozen=True):
     applied_to: Selector
     rules: tuple[Rule, ...]
 
@@ -53,9 +59,23 @@ class Translator:
     def __init__(self, warn: Warn) -> None:
         self._warn = warn
         self._selectors = SelectorCache()
+        self._known: dict[bytes, Translation] = {}  # by spec: namespace after namespace has the same policies
+        self._skipped = 0  # blocks of addresses; each policy with such a one gets its own warning
 
     def translate(self, policy: NetworkPolicy) -> Translation:
         """Raises MalformedObject."""
+        key = _spec_key(policy.spec)
+        translation = self._known.get(key)
+        if translation is None:
+            skipped = self._skipped
+            translation = self._translate(policy)
+            if self._skipped == skipped and len(key) <= KEPT_SIZE:
+                if len(self._known) >= KEPT:
+                    self._known.clear()
+                self._known[key] = translation
+        return translation
+
+    def _translate(self, policy: NetworkPolicy) -> Translation:
         spec = policy.spec
         types = spec.policy_types or ()
         for kind in types:
@@ -106,7 +126,9 @@ class Translator:
                 block = encoded_block(
                     policy, f"{path}.{peers_name}[{index}].ipBlock", peer.ip_block, self._warn
                 )
-                if block is not None:
+                if block is None:
+                    self._skipped += 1
+                else:
                     blocks.append(block)
                 continue
             pods, namespaces = peer.pod_selector, peer.namespace_selector

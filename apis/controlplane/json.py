@@ -7,7 +7,6 @@ only; what comes from outside goes through the generated messages.
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Generator, Iterable
 from itertools import islice
 from struct import unpack
@@ -123,29 +122,33 @@ _INT_OR_STRING: Final[dict[int, _Field]] = {
 
 
 def _read(fields: dict[int, _Field], data: bytes) -> dict[str, Any]:
-    """One message as a JSON-ready dictionary, in the order of its fields. Unknown fields are left out."""
+    """One message as a dictionary, in the order of its fields. Unknown fields are left out; bytes stay,
+    and msgspec writes them in base64."""
     result: dict[str, Any] = {}
     position, end = 0, len(data)
     while position < end:
-        key, position = read_varint(data, position)
+        # Nearly all varints have one byte.
+        key = data[position]
+        key, position = (key, position + 1) if key < 0x80 else read_varint(data, position)
         number, wire_type = key >> 3, key & 7
-        value: Any
-        if wire_type == 0:
-            value, position = read_varint(data, position)
-        elif wire_type == 1:
+        value: Any = data[position]
+        if wire_type == 1:
             value, position = data[position : position + 8], position + 8
+        elif value < 0x80:
+            position += 1
         else:
-            length, position = read_varint(data, position)
-            value = data[position : position + length]
-            position += length
+            value, position = read_varint(data, position)
+        if wire_type == 2:
+            start, position = position, position + value
+            value = data[start:position]
         field = fields.get(number)
         if field is None:
             continue
         name, kind, repeated, always = field
         if kind == "string":
             value = value.decode()
-        elif kind == "bytes":
-            value = base64.b64encode(value).decode()
+        elif kind in _MESSAGES:
+            value = _read(_MESSAGES[kind], value)
         elif kind == "int":
             value = value - (1 << 64) if value >> 63 else value
         elif kind == "double":
@@ -156,8 +159,6 @@ def _read(fields: dict[int, _Field], data: bytes) -> dict[str, Any]:
         elif kind == "IntOrString":
             both = _read(_INT_OR_STRING, value)
             value = both["text"] if both["type"] else both["number"]
-        else:
-            value = _read(_MESSAGES[kind], value)
         if repeated:
             result.setdefault(name, []).append(value)
         elif value or always:

@@ -245,6 +245,8 @@ class GroupRecord:
         """The encoded members of this version, or only those on one node."""
         if not self.has_views:
             view = None
+        if self._source is not None:
+            return self._source.published(view)
         deltas: list[GroupDelta] = []
         newest = self
         while newest._next is not None:
@@ -253,8 +255,6 @@ class GroupRecord:
             newest = newest._next
         assert newest._source is not None
         found = newest._source.published(view)
-        if not deltas:
-            return found
         kept = dict.fromkeys(found)
         if len(kept) < len(found):
             for delta in reversed(deltas):

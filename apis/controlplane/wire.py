@@ -35,9 +35,21 @@ def varint(value: int) -> bytes:
     return bytes(out)
 
 
-def _length(payload: bytes) -> bytes:
-    length = len(payload)
-    return _SHORT[length] if length < 128 else varint(length)
+class _Heads(dict[int, bytes]):
+    """What stands before a length-delimited field, by its length: ``heads[len(payload)] + payload`` is
+    `delimited` without the call, for what is written of every pod, group and policy."""
+
+    def __init__(self, tag: bytes) -> None:
+        super().__init__({length: tag + varint(length) for length in range(256)})
+        self._tag = tag
+
+    def __missing__(self, length: int) -> bytes:
+        return self._tag + varint(length)
+
+
+_FIELD_1, _FIELD_2, _FIELD_3, _FIELD_4, _FIELD_5, _FIELD_6 = (
+    _Heads(varint(number << 3 | 2)) for number in range(1, 7)
+)
 
 
 def delimited(tag: bytes, payload: bytes) -> bytes:
@@ -51,21 +63,18 @@ def metadata_field(name: bytes, uid: bytes, version: str, generation: int = 0) -
     number = version.encode()
     payload = b"".join(
         (
-            b"\x0a",
-            _length(name),
+            _FIELD_1[len(name)],
             name,
-            b"\x12\x00\x1a\x00\x22\x00\x2a",
-            _length(uid),
+            b"\x12\x00\x1a\x00\x22\x00",
+            _FIELD_5[len(uid)],
             uid,
-            b"\x32",
-            _length(number),
+            _FIELD_6[len(number)],
             number,
-            b"\x38",
-            varint(generation),
+            b"\x38" + varint(generation) if generation else b"\x38\x00",
             b"\x42\x00",  # creationTimestamp: the zero time is an empty message
         )
     )
-    return b"\x0a" + _length(payload) + payload
+    return _FIELD_1[len(payload)] + payload
 
 
 # --- groups ---------------------------------------------------------------------------------------------
@@ -82,10 +91,8 @@ def namespace_field(namespace: str) -> bytes:
 def pod_field(name: str, namespace: bytes) -> bytes:
     """``pod`` (field 1) of a member. ``namespace`` comes from `namespace_field`."""
     raw = name.encode()
-    length = len(raw)
-    reference = b"\x0a" + (_SHORT[length] if length < 128 else varint(length)) + raw + namespace
-    length = len(reference)
-    return b"\x0a" + (_SHORT[length] if length < 128 else varint(length)) + reference
+    reference = _FIELD_1[len(raw)] + raw + namespace
+    return _FIELD_1[len(reference)] + reference
 
 
 def ip_field(address: bytes) -> bytes:
@@ -118,8 +125,7 @@ def service_field(name: str, namespace: str) -> bytes:
 
 def member_field(member: bytes) -> bytes:
     """A member (its fields joined) as it stands in a group or as an added member in a patch."""
-    length = len(member)
-    return b"\x12" + (_SHORT[length] if length < 128 else varint(length)) + member
+    return _FIELD_2[len(member)] + member
 
 
 def references(members: list[bytes]) -> list[bytes]:
@@ -281,23 +287,18 @@ def source_field(kind: bytes, namespace: bytes, name: str, uid: str) -> bytes:
     ``namespace`` comes from `namespace_field`, which has the same number in this message.
     """
     raw_name, raw_uid = name.encode(), uid.encode()
-    return delimited(
-        b"\x32",
-        b"".join(
-            (
-                b"\x0a",
-                _length(kind),
-                kind,
-                namespace,
-                b"\x1a",
-                _length(raw_name),
-                raw_name,
-                b"\x22",
-                _length(raw_uid),
-                raw_uid,
-            )
-        ),
+    reference = b"".join(
+        (
+            _FIELD_1[len(kind)],
+            kind,
+            namespace,
+            _FIELD_3[len(raw_name)],
+            raw_name,
+            _FIELD_4[len(raw_uid)],
+            raw_uid,
+        )
     )
+    return _FIELD_6[len(reference)] + reference
 
 
 # --- reading our own bytes ------------------------------------------------------------------------------

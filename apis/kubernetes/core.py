@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -33,14 +32,17 @@ class PodSpec(msgspec.Struct, gc=False, rename="camel", omit_defaults=True):
     containers: tuple[Container, ...] | None = None
     init_containers: tuple[Container, ...] | None = None
 
-    def declared_ports(self) -> Iterator[ContainerPort]:
+    def declared_ports(self) -> list[ContainerPort]:
         """Of all containers that run for as long as the pod does. Sidecars come last, as where Kubernetes
         looks for names."""
+        ports: list[ContainerPort] = []
         for container in self.containers or ():
-            yield from container.ports or ()
+            if container.ports:
+                ports += container.ports
         for container in self.init_containers or ():
-            if container.restart_policy == "Always":
-                yield from container.ports or ()
+            if container.ports and container.restart_policy == "Always":
+                ports += container.ports
+        return ports
 
 
 class PodIP(msgspec.Struct, gc=False, omit_defaults=True):

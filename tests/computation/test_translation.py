@@ -173,6 +173,13 @@ def test_a_skipped_peer_is_named() -> None:
     ]
 
 
+def test_each_of_two_policies_with_one_spec_is_named() -> None:
+    first = policy(types=["Ingress"], ingress=[{"from": [{"ipBlock": {"cidr": "10.0.0.0"}}]}])
+    second = {**first, "metadata": {**first["metadata"], "name": "q", "uid": "uid-q"}}
+    named = [warning.partition(":")[0] for warning in World(first, second).warnings]
+    assert named == ["NetworkPolicy nsA/p", "NetworkPolicy nsA/q"]
+
+
 LOGGING = [(value, True) for value in ("1", "t", "T", "TRUE", "true", "True")] + [
     (value, False) for value in ("0", "f", "F", "FALSE", "false", "False", "yes", "", " true", None)
 ]
