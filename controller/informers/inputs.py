@@ -67,25 +67,32 @@ class Queue:
 
 
 class Keys:
-    """A set of keys, by namespace: 100,000 Pods take 7 MB this way, 16 as a set of pairs."""
+    """A set of keys, each with the number of the last list that had it: a new list takes no memory.
 
-    __slots__ = ("_names",)
+    By namespace, which takes less than half of what pairs do.
+    """
+
+    __slots__ = ("_list", "_names")
 
     def __init__(self) -> None:
-        self._names: dict[str, set[str]] = {}
+        self._names: dict[str, dict[str, int]] = {}
+        self._list = 0
+
+    def begin_list(self) -> None:
+        self._list += 1
 
     def add(self, key: Key) -> None:
         names = self._names.get(key[0])
         if names is None:
-            names = self._names[key[0]] = set()
-        names.add(key[1])
+            names = self._names[key[0]] = {}
+        names[key[1]] = self._list
 
     def discard(self, key: Key) -> bool:
         """Whether the key was there."""
         names = self._names.get(key[0])
         if names is None or key[1] not in names:
             return False
-        names.discard(key[1])
+        del names[key[1]]
         if not names:
             del self._names[key[0]]
         return True
@@ -93,14 +100,13 @@ class Keys:
     def __contains__(self, key: Key) -> bool:
         return key[1] in self._names.get(key[0], ())
 
-    def without(self, other: Keys) -> Iterator[Key | None]:
-        """The keys that are not in ``other``, and None for each namespace that was looked through. Keys may
-        be discarded meanwhile."""
+    def unlisted(self) -> Iterator[Key | None]:
+        """The keys that were not added since `begin_list`, and None for each namespace that was looked
+        through. Keys may be discarded meanwhile."""
         for namespace in list(self._names):
             yield None
-            names = self._names.get(namespace, set())
-            known = other._names.get(namespace)
-            for name in list(names) if known is None else names - known:
+            names = self._names.get(namespace, {})
+            for name in [name for name, listed in names.items() if listed != self._list]:
                 yield namespace, name
 
 
@@ -130,39 +136,31 @@ class Input:
         self._decode = decode
         self._queue = queue
         self._known = Keys()
-        self._listing: Keys | None = None
 
     async def list_started(self) -> None:
-        self._listing = Keys()
+        self._known.begin_list()
 
     async def list_page(self, items: Sequence[msgspec.Raw]) -> None:
-        await self._list(map(self._take, items))
+        await self.list_values(map(self._value, items))
 
     async def list_values(self, values: Iterable[Any]) -> None:
         """A page whose objects are decoded already, or are `Malformed`."""
-        await self._list(map(self._learn, values))
-
-    async def _list(self, keys: Iterable[Key | None]) -> None:
-        assert self._listing is not None
         pace = Pace()
-        for key in keys:
-            if key is not None:
-                self._listing.add(key)
+        for value in values:
+            self._learn(value)
             if pace.due():
                 await pace.rest()
         await self._queue.room()
         await asyncio.sleep(0)
 
     async def list_finished(self) -> None:
-        assert self._listing is not None
         pace = Pace()
-        for key in self._known.without(self._listing):
+        for key in self._known.unlisted():
             if key is not None:
                 self._forget(key)
             if pace.due():
                 await self._queue.room()
                 await pace.rest()
-        self._listing = None
         self.listed = True
         self._queue.wake.set()
 
@@ -176,32 +174,32 @@ class Input:
                 if key is not None:
                     self._forget(key)
             elif event.type in ("ADDED", "MODIFIED"):
-                self._take(event.object)
+                self._learn(self._value(event.object))
         await self._queue.room()
 
-    def _take(self, raw: bytes | msgspec.Raw) -> Key | None:
-        """Queue the object's state; the key, if the object has one, even if nothing else of it is usable."""
+    def _value(self, raw: bytes | msgspec.Raw) -> Any:
         try:
-            value = self._decode(raw)
+            return self._decode(raw)
         except (msgspec.MsgspecError, ValueError, UnicodeDecodeError, RecursionError) as error:
-            value = Malformed(self.noun, *(_key_of(raw) or ("", "")), str(error))
-        return self._learn(value)
+            return Malformed(self.noun, *(_key_of(raw) or ("", "")), str(error))
 
-    def _learn(self, value: Any) -> Key | None:
+    def _learn(self, value: Any) -> None:
+        """Queue the object's state."""
         self.received += 1
         if isinstance(value, Malformed):
-            known = (value.namespace, value.name) if value.name else None
-            self.reject(known or ("", "(unnamed)"), value.problem)
-            return known
+            key = (value.namespace, value.name) if value.name else ("", "(unnamed)")
+            self.reject(key, value.problem)
+            if key in self._known:
+                self._known.add(key)  # it is still there
+            return
         key = (value.metadata.namespace, value.metadata.name)
         if not key[1]:
             self.reject(("", "(unnamed)"), "it has no metadata.name")
-            return None
+            return
         if self.malformed:
             self.malformed.pop(key, None)
         self._known.add(key)
         self._queue.put(Operation(self.kind, key, value))
-        return key
 
     def _forget(self, key: Key) -> None:
         self.malformed.pop(key, None)

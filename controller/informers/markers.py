@@ -13,6 +13,7 @@ from typing import Any
 from controller.informers.inputs import Key, Operation
 
 Mark = Callable[[str, str, str, str], object]  # node, namespace, name, uid
+_FEW = 128  # Pods of a node, among which nobody looks for those that have gone
 
 
 class Markers:
@@ -22,6 +23,7 @@ class Markers:
         self._mark = mark
         self._exists = exists
         self._pods: dict[str, dict[Key, str]] = {}  # by node: the uid of each Pod
+        self._tidy_at: dict[str, int] = {}  # by node: with so many Pods, half of them may have gone
 
     def settled(self, operations: Iterable[Operation]) -> None:
         """The consequences of these states of Pods are in the stores."""
@@ -37,13 +39,18 @@ class Markers:
             if pods.get(operation.key) != uid:
                 pods[operation.key] = uid
                 self._mark(node, *operation.key, uid)
+                if len(pods) > self._tidy_at.get(node, _FEW):
+                    self._tidy(node)
 
     def known(self, node: str) -> Iterator[tuple[str, str, str]]:
         """(namespace, name, uid) of the node's Pods. What has gone meanwhile is forgotten on the way."""
-        pods = self._pods.get(node, {})
-        for key in [key for key in pods if not self._exists(key)]:
-            del pods[key]
-        if not pods:
-            self._pods.pop(node, None)
-        for (namespace, name), uid in pods.items():
+        self._tidy(node)
+        for (namespace, name), uid in self._pods.get(node, {}).items():
             yield namespace, name, uid
+
+    def _tidy(self, node: str) -> None:
+        self._tidy_at.pop(node, None)
+        pods = {key: uid for key, uid in self._pods.pop(node, {}).items() if self._exists(key)}
+        if pods:
+            self._pods[node] = pods
+            self._tidy_at[node] = max(2 * len(pods), _FEW)

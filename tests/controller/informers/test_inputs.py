@@ -17,12 +17,14 @@ from hypothesis import strategies as st
 
 from apis.envelope import WatchFrame
 from apis.kubernetes import protobuf
+from apis.kubernetes.core import Pod, PodSpec
+from apis.kubernetes.meta import ObjectMeta
 from apis.record import Change
 from apiserver.stores import Stores
 from client.resources import NETWORK_POLICIES
 from computation.graph import Graph
 from controller.informers import sources
-from controller.informers.inputs import Input, Keys, Queue
+from controller.informers.inputs import Input, Keys, Operation, Queue
 from controller.informers.markers import Markers
 from controller.informers.pump import Pump
 from controller.informers.watches import Watches
@@ -336,14 +338,26 @@ async def test_a_question_sees_no_part_of_a_batch(
     assert set(answers) <= {0, len(new)}
 
 
+def test_pods_that_are_gone_are_forgotten_while_their_node_stays_connected() -> None:
+    present = {("a", "p0")}
+    markers = Markers(lambda *_: None, present.__contains__)
+    state = Pod(ObjectMeta(uid="u"), PodSpec(node_name="n1"))
+    markers.settled(Operation("pods", ("a", f"p{number}"), state) for number in range(5000))
+    present.update(("a", f"p{number}") for number in range(5000))  # shows all that are remembered
+    remembered = [name for _, name, _ in markers.known("n1")]
+    assert "p0" in remembered
+    assert len(remembered) < 200
+
+
 def test_keys_are_a_set_of_pairs() -> None:
-    keys, other = Keys(), Keys()
+    keys = Keys()
     for pair in (("a", "x"), ("a", "y"), ("", "node")):
         keys.add(pair)
-    other.add(("a", "x"))
+    keys.begin_list()
+    keys.add(("a", "x"))
     assert ("a", "x") in keys
     assert ("b", "x") not in keys
-    assert sorted(filter(None, keys.without(other))) == [("", "node"), ("a", "y")]
+    assert sorted(filter(None, keys.unlisted())) == [("", "node"), ("a", "y")]
     assert keys.discard(("a", "y"))
     assert not keys.discard(("a", "y"))
 
