@@ -20,7 +20,9 @@ ABOUT = "antctl is the command line tool for Antrea"
 
 def main() -> None:
     gc.set_threshold(200_000)  # a command keeps what it makes: looking for garbage takes a fifth of it
-    sys.exit(run(sys.argv))
+    status = run(sys.argv)
+    gc.freeze()  # or the interpreter takes every class and function apart before it ends
+    sys.exit(status)
 
 
 def run(argv: Sequence[str]) -> int:
