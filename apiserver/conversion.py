@@ -35,7 +35,6 @@ HUGE: Final = 1024 * 1024  # and a still larger one in a process
 MANY: Final = 1_000  # JSON values, which make a review large whatever its length
 VERY_MANY: Final = 10_000
 MAX_YAML: Final = 256 * 1024  # it takes seconds per megabyte, and kube-apiserver speaks JSON
-_PIECE: Final = 256 * 1024  # of an answer, written at once
 
 # As Go escapes HTML.
 _ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&#34;", "'": "&#39;"})
@@ -76,9 +75,7 @@ async def _answer(ctx: Context, stay: Stay, converter: Converter) -> web.StreamR
         return _text(400, f"invalid accept header `{accept}`", escape=False)
     if media == YAML:
         return web.Response(body=await stay.in_thread(_yaml, review), content_type=YAML)
-    if len(review) <= HUGE:
-        return web.Response(body=review, content_type=JSON)
-    return await _written(ctx, review)
+    return web.Response(body=review, content_type=JSON)
 
 
 async def _converted(stay: Stay, body: bytes, converter: Converter, *, is_yaml: bool) -> bytes:
@@ -95,16 +92,6 @@ async def _converted(stay: Stay, body: bytes, converter: Converter, *, is_yaml: 
         raise Unreadable("converting it takes more time or memory than objects of its size can") from None
     except ValueError as error:
         raise Unreadable(str(error)) from None
-
-
-async def _written(ctx: Context, review: bytes) -> web.StreamResponse:
-    """A long answer, piece by piece: encrypting it at once would hold the event loop."""
-    response = web.StreamResponse(headers={"Content-Type": JSON, "Content-Length": str(len(review))})
-    await response.prepare(ctx.http)
-    for start in range(0, len(review), _PIECE):
-        await response.write(review[start : start + _PIECE])
-    await response.write_eof()
-    return response
 
 
 def _accepted(accept: str) -> str | None:

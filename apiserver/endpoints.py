@@ -18,14 +18,14 @@ from aiohttp import web
 
 from apis.record import Media
 from apiserver import errors
-from apiserver.pace import Pace
+from apiserver.pace import paced
 from apiserver.parsing.body import read_object
 from apiserver.parsing.deleteoptions import read_delete_options
 from apiserver.parsing.negotiation import negotiate
 from apiserver.parsing.options import ListOptions, Position, check_write_options, read_options
 from apiserver.request import JSON, PROTOBUF, YAML, Context
 from apiserver.resources import Object, ResourceInfo
-from apiserver.responses import render
+from apiserver.responses import render, sliced
 from apiserver.storage.selection import Selection
 from apiserver.stores import Key, Stored, Stores
 from apiserver.watch.events import encoder_for
@@ -39,6 +39,7 @@ SubresourceHandler = Callable[[Context, str, str, Object | None], Awaitable[Answ
 
 
 _KEPT_LISTS = 4
+_KUBECTL_CHUNK = 500  # the default of --chunk-size
 
 
 class Endpoint:
@@ -126,7 +127,7 @@ class StoreEndpoint(Endpoint):
         self.stores = stores
         self._watch_limit = watch_limit
         self._lists: dict[tuple[int, Selection], Items] = {}
-        self._bodies = render.Bodies(stores.makers, stores.frames)
+        self._answers = sliced.Answers(info, stores.makers, stores.frames)
         stores.add(info.store)
 
     def _key(self, ctx: Context) -> Key:
@@ -139,22 +140,18 @@ class StoreEndpoint(Endpoint):
         return stored
 
     async def get(self, ctx: Context) -> web.StreamResponse:
-        answer = await render.sliced_object(ctx, self.info, self.find(ctx), self._bodies)
-        return await render.compressed(ctx, answer)
+        return await self._answers.one(ctx, self.find(ctx))
 
     async def list(self, ctx: Context) -> web.StreamResponse:
         options = read_options(self.info, ctx.query, ctx.info.namespace, watch=False)
         version, items = await self._state(options)
         token, remaining = "", None
-        if options.limit or options.position is not None:
+        if options.position is not None or (options.limit and not _wants_all(ctx, options)):
             whole = items
             items, token, remaining = _page(items, version, options)
             self._remember(version, options.selection, whole if token else None)
         chosen = [stored for _, stored in items]
-        answer = await render.sliced_list(
-            ctx, self.info, chosen, version, self._bodies, token, remaining, options.selection.node
-        )
-        return await render.compressed(ctx, answer)
+        return await self._answers.many(ctx, chosen, version, token, remaining, options.selection.node)
 
     async def _state(self, options: ListOptions) -> tuple[int, Items]:
         """The version and the selected objects of that moment, in order."""
@@ -180,15 +177,11 @@ class StoreEndpoint(Endpoint):
         selection = options.selection
         if selection.node or selection.name:
             return current, sorted(stores.items(name, selection), key=_by_key)
-        items = stores.sorted_items(name)
-        if selection.everything:
-            return current, items
-        pace, chosen = Pace(), []
-        for item in items:
-            if selection.wants(item[1].record):
-                chosen.append(item)
-            if pace.due():
-                await pace.rest()
+        chosen: Items = []
+        async for part in paced(stores.sorted_parts(name)):
+            chosen += (
+                part if selection.everything else [item for item in part if selection.wants(item[1].record)]
+            )
         return current, chosen
 
     def _remember(self, version: int, selection: Selection, items: Items | None) -> None:
@@ -242,17 +235,28 @@ def _by_key(item: tuple[Key, Stored]) -> Key:
     return item[0]
 
 
+def _wants_all(ctx: Context, options: ListOptions) -> bool:
+    """Whether this is a plain ``kubectl get``. It collects all chunks before it prints, and after the tenth
+    it asks for five a second only. ListOptions.limit lets a server answer with everything and no token."""
+    return (
+        options.limit == _KUBECTL_CHUNK
+        and ctx.form.transform == "Table"
+        and ctx.http.headers.get("User-Agent", "").startswith("kubectl")
+    )
+
+
 def _page(items: Items, version: int, options: ListOptions) -> tuple[Items, str, int | None]:
     """The part of a sorted list that is due, the token for the rest, and how much that is."""
+    start = 0
     if options.position is not None:
-        start = (options.position.namespace, options.position.name)
-        items = items[bisect_right(items, start, key=_by_key) :]
-    if not options.limit or len(items) <= options.limit:
-        return items, "", None
-    page = items[: options.limit]
+        start = bisect_right(items, (options.position.namespace, options.position.name), key=_by_key)
+    end = start + options.limit
+    if not options.limit or len(items) <= end:
+        return items[start:], "", None
+    page = items[start:end]
     namespace, name = page[-1][0]
     selective = options.selection.labels is not None or bool(options.selection.fields)
-    remaining = None if selective else len(items) - options.limit
+    remaining = None if selective else len(items) - end
     return page, Position(version, namespace, name).token(), remaining
 
 

@@ -5,7 +5,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable, Iterable
+from typing import TypeVar
+
+T = TypeVar("T")
 
 SLICE_SECONDS = 0.005
 WAKE_AT_ONCE = 32
@@ -26,6 +29,15 @@ class Pace:
     async def rest(self) -> None:
         await asyncio.sleep(0)
         self._until = time.monotonic() + SLICE_SECONDS
+
+
+async def paced(things: Iterable[T]) -> AsyncIterator[T]:
+    """``async for thing in paced(things)``: the same as a loop."""
+    pace = Pace()
+    for thing in things:
+        yield thing
+        if pace.due():
+            await pace.rest()
 
 
 class Turns:

@@ -33,6 +33,7 @@ from apiserver.parsing.options import check_timeout
 from apiserver.request import JSON, Context, RequestInfo, parse_path, truthy
 from apiserver.resources import Object
 from apiserver.responses import render
+from apiserver.responses.sliced import send_in_pieces
 from apiserver.stores import Stores
 from apiserver.webhooks.limits import Holding
 
@@ -138,6 +139,7 @@ class ApiServer:
             response.headers.setdefault("Cache-Control", render.HEADERS["Cache-Control"])
             if response.status >= 400 and response.content_type == "text/plain":
                 response.headers.setdefault("X-Content-Type-Options", "nosniff")  # as Go's http.Error
+            send_in_pieces(response)
         return response
 
     async def _answer(self, ctx: Context) -> web.StreamResponse:

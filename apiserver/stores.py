@@ -11,8 +11,10 @@ for ``whole`` before they look.
 from __future__ import annotations
 
 import asyncio
+import heapq
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from itertools import chain, islice
 
 from apis.record import Change, Record
 from apiserver.errors import expired
@@ -28,6 +30,7 @@ from apiserver.watch.snapshot import Snapshot
 from apiserver.watch.watcher import Marker, Watcher
 
 Key = tuple[str, str]
+SORTED_AT_ONCE = 2048
 
 Follower = Watcher | Audience
 """To whom changes are offered: the watch of one stream, or all streams that are alike and up to date."""
@@ -36,7 +39,7 @@ Follower = Watcher | Audience
 class _Store:
     """One resource's table and its followers: those of a node under its name, the others apart."""
 
-    __slots__ = ("_dirty", "_order", "by_node", "spanned", "table", "unscoped")
+    __slots__ = ("_edits", "_order", "_order_at", "by_node", "spanned", "table", "unscoped")
 
     def __init__(self) -> None:
         self.table: dict[Key, Stored] = {}
@@ -44,10 +47,11 @@ class _Store:
         self.by_node: dict[str, set[Follower]] = {}
         self.spanned: dict[str, set[Key]] = {}  # node → the objects in whose span it is
         self._order: list[Key] = []
-        self._dirty = False  # whether the order is of another time
+        self._edits = self._order_at = 0  # how often a key has come or gone: by now, and as of the order
 
     def put(self, key: Key, stored: Stored, before: frozenset[str] | None) -> None:
-        self._dirty = self._dirty or key not in self.table
+        if key not in self.table:
+            self._edits += 1
         self.table[key] = stored
         after = stored.record.span
         if after is not before:
@@ -55,31 +59,37 @@ class _Store:
 
     def remove(self, key: Key, before: frozenset[str] | None) -> None:
         del self.table[key]
-        self._dirty = True
+        self._edits += 1
         if before:
             self._respan(key, before, frozenset())
 
     def _respan(self, key: Key, before: frozenset[str], after: frozenset[str]) -> None:
-        for node in after - before:
-            self.spanned.setdefault(node, set()).add(key)
+        for node in after - before if before else after:
+            if node in self.spanned:
+                self.spanned[node].add(key)
+            else:
+                self.spanned[node] = {key}
         for node in before - after:
             keys = self.spanned[node]
             keys.discard(key)
             if not keys:
                 del self.spanned[node]
 
-    def sorted_keys(self) -> list[Key]:
-        """All keys in order, sorted again only after keys have come or gone."""
-        if self._dirty:
-            # Names are sorted apart for each namespace: plain strings sort several times faster than pairs.
-            names: dict[str, list[str]] = {}
-            for namespace, name in self.table:
-                names.setdefault(namespace, []).append(name)
-            self._order = [
-                (namespace, name) for namespace in sorted(names) for name in sorted(names[namespace])
-            ]
-            self._dirty = False
-        return self._order
+    def sorted_parts(self) -> Iterator[list[tuple[Key, Stored]]]:
+        """Keys are sorted again only after some have come or gone."""
+        table, edits = self.table.copy(), self._edits
+        keys = iter(self._order)
+        if self._order_at != edits:
+            unsorted, runs = iter(table), []
+            while run := sorted(islice(unsorted, SORTED_AT_ONCE)):
+                runs.append(run)
+                yield []
+            keys = iter(heapq.merge(*runs))
+        order: list[Key] = []
+        while part := list(islice(keys, SORTED_AT_ONCE)):
+            order += part
+            yield [(key, table[key]) for key in part]
+        self._order, self._order_at = order, edits
 
     def candidates(self, selection: Selection) -> list[Stored]:
         """Objects among which are all that the selection wants, without looking at them."""
@@ -264,8 +274,12 @@ class Stores:
 
     def sorted_items(self, name: str) -> list[tuple[Key, Stored]]:
         """All present objects in order of namespace and name."""
+        return list(chain.from_iterable(self.sorted_parts(name)))
+
+    def sorted_parts(self, name: str) -> Iterator[list[tuple[Key, Stored]]]:
+        """The same in short steps, some of them empty; as of the moment when the first is taken."""
         store = self._stores.get(name)
-        return [(key, store.table[key]) for key in store.sorted_keys()] if store is not None else []
+        return store.sorted_parts() if store is not None else iter(())
 
     def count(self, name: str) -> int:
         store = self._stores.get(name)

@@ -233,6 +233,11 @@ class GroupRecord:
     def labels(self) -> Mapping[str, str]:
         return _NO_LABELS
 
+    @property
+    def metadata(self) -> dict[str, str | int]:
+        """As JSON has it, without a version."""
+        return {"name": self.name, "uid": self.uid}
+
     def superseded(self, successor: GroupRecord, delta: GroupDelta) -> None:
         """From now on the source belongs to ``successor``, which differs from this version by ``delta``."""
         self._next, self._delta, self._source = successor, delta, None
@@ -356,6 +361,14 @@ class PolicyRecord:
     @property
     def labels(self) -> Mapping[str, str]:
         return _NO_LABELS
+
+    @property
+    def metadata(self) -> dict[str, str | int]:
+        """As JSON has it, without a version."""
+        metadata: dict[str, str | int] = {"name": self.name, "uid": self.name}
+        if self.generation:
+            metadata["generation"] = self.generation
+        return metadata
 
     def _message(self, media: Media, version: str, body: bytes) -> bytes:
         name = self.name.encode()

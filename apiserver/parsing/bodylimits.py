@@ -35,4 +35,5 @@ async def read_bytes(request: web.BaseRequest, limit: int = MAX_BODY, seconds: f
         raise errors.StatusError(408, "Timeout", f"the body did not arrive within {seconds:.0f} s") from None
     except web.RequestPayloadError as error:
         raise errors.bad_request(f"the request body could not be read: {error}") from error
-    return b"".join(chunks)
+    # A long join releases the GIL.
+    return await asyncio.to_thread(b"".join, chunks) if size > MAX_BODY else b"".join(chunks)

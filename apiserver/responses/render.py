@@ -18,12 +18,9 @@ from apis.envelope import field, type_meta, wrap, wrap_typed
 from apis.meta import v1 as meta
 from apis.record import Media
 from apiserver.errors import StatusError, internal, not_acceptable
-from apiserver.pace import Pace
 from apiserver.request import JSON, PROTOBUF, YAML, Context, Form
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import table
-from apiserver.responses.framecache import SharedFrames
-from apiserver.responses.incremental import Long, Makers, steps_of
 from apiserver.storage.objects import Stored, full_object, metadata_of, object_of
 from runtime import yamlwriting
 
@@ -102,34 +99,15 @@ def typed_json(info: ResourceInfo, body: bytes) -> bytes:
 def document_of(ctx: Context, info: ResourceInfo, stored: Stored) -> Object:
     """The stored object as JSON data with kind, apiVersion and version; of one that has it encoded, only
     what the answer shows is decoded."""
-    read = metadata_of if _metadata_suffices(ctx, info) else object_of
+    read = metadata_of if metadata_suffices(ctx, info) else object_of
     return full_object(info, read(stored.record), stored.version)
 
 
-def _metadata_suffices(ctx: Context, info: ResourceInfo) -> bool:
+def metadata_suffices(ctx: Context, info: ResourceInfo) -> bool:
     """Whether the answer shows nothing of the objects but their metadata."""
     if ctx.form.transform == "Table":
         return info.columns is None and ctx.query.get("includeObject") != "Object"
     return ctx.form.transform != ""
-
-
-class Bodies:
-    """JSON texts of large objects for answers: made in steps, shared by requests at the same time."""
-
-    def __init__(self, makers: Makers, frames: SharedFrames) -> None:
-        self._makers = makers
-        self._frames = frames
-
-    async def body(self, form: Form, stored: Stored, view: str | None = None) -> bytes:
-        """The object as it is stored, in the media type of the form, without kind and apiVersion."""
-        media = Media.PROTOBUF if form.media == PROTOBUF else Media.JSON
-        record, frames = stored.record, self._frames
-        if (steps := steps_of(record, media, view, stored.version)) is None:
-            return record.encode(media, view, str(stored.version))
-        key = ("body", media, stored.version)
-        with frames:
-            made = await self._makers.text(Long(key, lambda: frames.get(key), lambda: steps), initial=True)
-            return frames.keep(key, made) if frames.get(key) is None else made
 
 
 def stored_object(ctx: Context, info: ResourceInfo, stored: Stored, code: int = 200) -> web.Response:
@@ -137,17 +115,10 @@ def stored_object(ctx: Context, info: ResourceInfo, stored: Stored, code: int = 
     if data_form(ctx.form):
         return plain_object(ctx, info, document_of(ctx, info, stored), code)
     media = Media.PROTOBUF if ctx.form.media == PROTOBUF else Media.JSON
-    return _object(ctx, info, stored.record.encode(media, None, str(stored.version)), code)
+    return encoded_object(ctx, info, stored.record.encode(media, None, str(stored.version)), code)
 
 
-async def sliced_object(ctx: Context, info: ResourceInfo, stored: Stored, bodies: Bodies) -> web.Response:
-    """The same of an object of any size."""
-    if data_form(ctx.form):
-        return plain_object(ctx, info, document_of(ctx, info, stored))
-    return _object(ctx, info, await bodies.body(ctx.form, stored), 200)
-
-
-def _object(ctx: Context, info: ResourceInfo, body: bytes, code: int) -> web.Response:
+def encoded_object(ctx: Context, info: ResourceInfo, body: bytes, code: int) -> web.Response:
     if ctx.form.media == PROTOBUF:
         return respond(ctx, wrap(info.api_version, info.kind, body), PROTOBUF, code)
     return respond(ctx, typed_json(info, body) + b"\n", JSON, code)
@@ -190,46 +161,18 @@ def stored_list(
     token: str = "",
     remaining: int | None = None,
 ) -> web.Response:
-    """A list of some stored objects at a version. Long lists: sliced_list."""
+    """A list of some stored objects at a version. Long lists: apiserver.responses.sliced."""
     if data_form(ctx.form):
         documents = [document_of(ctx, info, stored) for stored in items]
         return plain_list(ctx, info, documents, str(version), token, remaining)
     media = Media.PROTOBUF if ctx.form.media == PROTOBUF else Media.JSON
     encoded = [stored.record.encode(media, None, str(stored.version)) for stored in items]
-    return _joined_list(
+    return joined_list(
         ctx,
         info,
-        [_item(ctx.form, info, body) for body in encoded],
+        [list_item(ctx.form, info, body) for body in encoded],
         list_metadata(str(version), token, remaining),
     )
-
-
-async def sliced_list(
-    ctx: Context,
-    info: ResourceInfo,
-    items: Sequence[Stored],
-    version: int,
-    bodies: Bodies,
-    token: str = "",
-    remaining: int | None = None,
-    node: str = "",
-) -> web.Response:
-    """A list of any length, without holding the event loop; ``node``: as that node sees the objects."""
-    pace = Pace()
-    if data_form(ctx.form):
-        documents: list[Object] = []
-        for stored in items:
-            documents.append(document_of(ctx, info, stored))
-            if pace.due():
-                await pace.rest()
-        return plain_list(ctx, info, documents, str(version), token, remaining)
-    encoded: list[bytes] = []
-    for stored in items:
-        view = node if node and stored.record.has_views else None
-        encoded.append(_item(ctx.form, info, await bodies.body(ctx.form, stored, view)))
-        if pace.due():
-            await pace.rest()
-    return _joined_list(ctx, info, encoded, list_metadata(str(version), token, remaining))
 
 
 def data_form(form: Form) -> bool:
@@ -237,13 +180,13 @@ def data_form(form: Form) -> bool:
     return bool(form.transform) or form.media == YAML or form.pretty
 
 
-def _item(form: Form, info: ResourceInfo, body: bytes) -> bytes:
+def list_item(form: Form, info: ResourceInfo, body: bytes) -> bytes:
     if form.media == PROTOBUF:
         return field(2, body)
     return typed_json(info, body) if info.items_typed else body
 
 
-def _joined_list(ctx: Context, info: ResourceInfo, bodies: list[bytes], metadata: Object) -> web.Response:
+def joined_list(ctx: Context, info: ResourceInfo, bodies: list[bytes], metadata: Object) -> web.Response:
     if ctx.form.media == PROTOBUF:
         list_meta = meta.encode_list_meta(
             metadata.get("resourceVersion", ""),

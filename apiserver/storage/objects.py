@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -11,7 +11,7 @@ from apis.record import Media, Record
 from apiserver.resources import Object, ResourceInfo
 
 
-class Stored(NamedTuple):
+class Stored(msgspec.Struct, frozen=True):
     """A record and the version at which it became current."""
 
     record: Record
@@ -29,6 +29,8 @@ def object_of(record: Record) -> Object:
 
 def metadata_of(record: Record) -> Object:
     """The same, possibly without all that is not metadata: a group's members need not be decoded."""
+    if (metadata := getattr(record, "metadata", None)) is not None:
+        return {"metadata": metadata}
     document: Object | None = getattr(record, "document", None)
     if document is None:
         document = msgspec.json.decode(record.tombstone(Media.JSON, ""))
@@ -39,14 +41,11 @@ def metadata_of(record: Record) -> Object:
 def ordered_metadata(metadata: Mapping[str, Any], version: str) -> Object:
     """A copy with the resourceVersion after name, namespace and uid, where readers look for it."""
     head = {k: metadata[k] for k in ("name", "generateName", "namespace", "uid") if k in metadata}
-    return {**head, "resourceVersion": version, **{k: v for k, v in metadata.items() if k not in head}}
+    return {**head, "resourceVersion": version, **metadata}
 
 
 def full_object(info: ResourceInfo, document: Object, version: int) -> Object:
     """The document as a client sees it. Shares its values: deep-copy before changing."""
-    return {
-        "kind": info.kind,
-        "apiVersion": info.api_version,
-        "metadata": ordered_metadata(document["metadata"], str(version)),
-        **{k: v for k, v in document.items() if k != "metadata"},
-    }
+    full = {"kind": info.kind, "apiVersion": info.api_version, "metadata": None, **document}
+    full["metadata"] = ordered_metadata(document["metadata"], str(version))
+    return full

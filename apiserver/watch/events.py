@@ -103,6 +103,7 @@ class BodyEncoder:
         self.content_type = JSON if media is Media.JSON else PROTOBUF + ";stream=watch"
         self._media = media
         self._form: str = media.value
+        self._protobuf = media is Media.PROTOBUF
         self._infos = infos
         self._node = node
         self._patches = patches and bool(node)
@@ -113,7 +114,7 @@ class BodyEncoder:
         self._prefixes: dict[str, bytes] = {}
 
     def _frame(self, event: str, info: ResourceInfo, kind: str, body: bytes) -> bytes:
-        if self._media is Media.PROTOBUF:
+        if self._protobuf:
             prefix = self._prefixes.get(kind)
             if prefix is None:
                 prefix = self._prefixes[kind] = type_meta(info.api_version, kind)
@@ -133,7 +134,7 @@ class BodyEncoder:
         view = self._view(record)
         if view is not None or self._shared is None:
             return self._frame(ADDED, info, info.kind, record.encode(self._media, view, str(stored.version)))
-        key = (self._media.value, info.api_version, store, stored.version)
+        key = (self._form, info.api_version, store, stored.version)
         frame = self._shared.get(key)
         if frame is None:
             body = record.encode(self._media, None, str(stored.version))
@@ -144,8 +145,7 @@ class BodyEncoder:
 
     def long_initial(self, store: str, stored: Stored) -> Long | None:
         record = stored.record
-        view = self._view(record)
-        if self._media is Media.PROTOBUF or view is not None or self._shared is None:
+        if self._protobuf or self._view(record) is not None or self._shared is None:
             return None
         info, shared, media = self._infos[store], self._shared, self._media
         key = (media.value, info.api_version, store, stored.version)
@@ -164,13 +164,13 @@ class BodyEncoder:
         return frame
 
     def long_change(self, event: str, entry: Entry) -> Long | None:
-        if event == DELETED or (self._media is Media.PROTOBUF and not entry.takes_steps):
+        if event == DELETED or (self._protobuf and not entry.takes_steps):
             return None
         key = self._key(event, entry)
         if key in entry.frames:
             return None
         *_, view, patch = key
-        if not patch and self._media is Media.PROTOBUF:
+        if not patch and self._protobuf:
             return None
         record, info, media = entry.new, self._infos[entry.resource], self._media
         assert record is not None
@@ -214,7 +214,7 @@ class BodyEncoder:
     def bookmark(self, version: int, annotated: bool) -> bytes:
         if self._shared is None:
             return self._make_bookmark(version, annotated)
-        key = (BOOKMARK, self._media.value, self._first.api_version, self._first.kind, version, annotated)
+        key = (BOOKMARK, self._form, self._first.api_version, self._first.kind, version, annotated)
         frame = self._shared.get(key)
         return frame if frame is not None else self._shared.keep(key, self._make_bookmark(version, annotated))
 
@@ -225,13 +225,13 @@ class BodyEncoder:
     def marker(self, marker: Marker) -> bytes:
         metadata = {"name": marker.name, "namespace": marker.namespace, "uid": marker.uid}
         document = {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": metadata}
-        if self._media is Media.PROTOBUF:
+        if self._protobuf:
             message = meta.encode_kind("PartialObjectMetadata", document)
             return watch_frame(MARKER, wrap("meta.k8s.io/v1", "PartialObjectMetadata", message))
         return watch_line(MARKER, _encode(document))
 
     def error(self, status: Object) -> bytes:
-        if self._media is Media.PROTOBUF:
+        if self._protobuf:
             return watch_frame("ERROR", meta.encode_status(status))
         return watch_line("ERROR", _encode(status))
 

@@ -1,0 +1,121 @@
+"""Answers of any length from the stores, made and sent without holding the event loop.
+
+JSON and protobuf are encoded object by object and joined; YAML is written in a thread.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Sequence
+from functools import partial
+
+import msgspec
+from aiohttp import web
+
+from apis.record import Media
+from apiserver.pace import paced
+from apiserver.request import JSON, PROTOBUF, YAML, Context
+from apiserver.resources import Object, ResourceInfo
+from apiserver.responses import render, table
+from apiserver.responses.framecache import SharedFrames
+from apiserver.responses.incremental import Long, Makers, steps_of
+from apiserver.storage.objects import Stored
+
+PIECE = 256 * 1024  # bytes of an answer that are encrypted at once
+MANY = 2000  # objects, from which on a list is put together in a thread: joining bytes releases the GIL
+
+_encode = msgspec.json.Encoder().encode
+_decode_outline = msgspec.json.Decoder(dict[str, Object | list[msgspec.Raw]]).decode
+
+
+class Answers:
+    """Those of one resource. The texts of large objects are shared by requests at the same time."""
+
+    def __init__(self, info: ResourceInfo, makers: Makers, frames: SharedFrames) -> None:
+        self._info = info
+        self._makers = makers
+        self._frames = frames
+
+    async def one(self, ctx: Context, stored: Stored) -> web.Response:
+        if not render.data_form(ctx.form):
+            return render.encoded_object(ctx, self._info, await self._body(_media(ctx), stored), 200)
+        document = await self._document(ctx, stored)
+        return await _made(ctx, 1, partial(render.plain_object, ctx, self._info, document))
+
+    async def many(
+        self,
+        ctx: Context,
+        items: Sequence[Stored],
+        version: int,
+        token: str,
+        remaining: int | None,
+        node: str,
+    ) -> web.Response:
+        """``node``: as that node sees the objects."""
+        info, form = self._info, ctx.form
+        metadata = render.list_metadata(str(version), token, remaining)
+        if not render.data_form(form):
+            media, bodies = _media(ctx), []
+            async for stored in paced(items):
+                view = node if node and stored.record.has_views else None
+                bodies.append(render.list_item(form, info, await self._body(media, stored, view)))
+            finish = partial(render.joined_list, ctx, info, bodies, metadata)
+        elif items and form.transform == "Table" and form.media == JSON and not form.pretty:
+            include, rows = table.include_object(ctx.query.get("includeObject", "")), []
+            async for stored in paced(items):
+                rows.append(_encode(table.row(info, await self._document(ctx, stored), include)))
+            finish = partial(_joined_table, ctx, info, rows, metadata)
+        else:
+            documents = [await self._document(ctx, stored) async for stored in paced(items)]
+            finish = partial(render.plain_list, ctx, info, documents, str(version), token, remaining)
+        return await _made(ctx, len(items), finish)
+
+    async def _body(self, media: Media, stored: Stored, view: str | None = None) -> bytes:
+        """The object as it is stored, without kind and apiVersion."""
+        record, frames = stored.record, self._frames
+        if (steps := steps_of(record, media, view, stored.version)) is None:
+            return record.encode(media, view, str(stored.version))
+        key = ("body", media, stored.version)
+        with frames:
+            made = await self._makers.text(Long(key, lambda: frames.get(key), lambda: steps), initial=True)
+            return frames.keep(key, made)
+
+    async def _document(self, ctx: Context, stored: Stored) -> Object:
+        """The object as data. The members of a large group stay text where the answer is JSON."""
+        info = self._info
+        if render.metadata_suffices(ctx, info) or steps_of(stored.record, Media.JSON, None, 0) is None:
+            return render.document_of(ctx, info, stored)
+        outline: Object = _decode_outline(await self._body(Media.JSON, stored))
+        await asyncio.sleep(0)
+        if ctx.form.media != JSON or info.columns is not None:
+            for name, value in outline.items():
+                if isinstance(value, list):
+                    outline[name] = [msgspec.json.decode(each) async for each in paced(value)]
+        return {"kind": info.kind, "apiVersion": info.api_version, **outline}
+
+
+def _media(ctx: Context) -> Media:
+    return Media.PROTOBUF if ctx.form.media == PROTOBUF else Media.JSON
+
+
+async def _made(ctx: Context, objects: int, finish: Callable[[], web.Response]) -> web.Response:
+    response = await asyncio.to_thread(finish) if objects >= MANY or ctx.form.media == YAML else finish()
+    return await render.compressed(ctx, response)
+
+
+def _joined_table(ctx: Context, info: ResourceInfo, rows: list[bytes], metadata: Object) -> web.Response:
+    head = table.table(info, (), "None", metadata, ctx.form.transform_version)
+    del head["rows"]
+    return render.respond(ctx, b"".join((_encode(head)[:-1], b',"rows":[', b",".join(rows), b"]}\n")), JSON)
+
+
+def send_in_pieces(response: web.StreamResponse) -> None:
+    """Has a long answer written as the client reads it, not encrypted and buffered at once."""
+    if isinstance(response, web.Response) and isinstance(body := response.body, bytes) and len(body) > PIECE:
+        response.body = _pieces(body)
+        response.headers["Content-Length"] = str(len(body))
+
+
+async def _pieces(body: bytes) -> AsyncIterator[bytes]:
+    async for start in paced(range(0, len(body), PIECE)):
+        yield body[start : start + PIECE]

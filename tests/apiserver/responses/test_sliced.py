@@ -1,0 +1,79 @@
+"""Long answers are the same as short ones, in every form."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+import yaml
+
+from apis.record import Change, Media
+from apiserver import stores
+from apiserver.endpoints import StoreEndpoint
+from apiserver.responses import sliced
+from apiserver.server import ApiServer
+from controller.api.resources import ADDRESS_GROUPS
+from tests.apiserver.conftest import Serve, bare_server
+from tests.apiserver.responses.test_incremental import STORE, members, record
+
+PATH = "/apis/controlplane.antrea.io/v1beta2/addressgroups"
+TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
+
+
+def server_with(names: list[str], size: int = 0) -> ApiServer:
+    server = bare_server()
+    server.register(StoreEndpoint(ADDRESS_GROUPS, server.stores))
+    server.stores.publish([Change(STORE, None, record(members(size), name)) for name in names])
+    return server
+
+
+async def test_a_large_group_in_every_form(serve: Serve) -> None:
+    server = server_with(["g"], 600)
+    session = await serve(server)
+    whole = json.loads(record(members(600)).encode(Media.JSON, None, str(server.stores.version)))
+    typed = {"kind": "AddressGroup", "apiVersion": ADDRESS_GROUPS.api_version, **whole}
+
+    async def text(rest: str, accept: str = "application/json") -> str:
+        async with session.get(PATH + rest, headers={"Accept": accept}) as response:
+            return await response.text()
+
+    assert await text("/g?pretty=true") == json.dumps(typed, indent=2)
+    assert json.loads(await text("?pretty=true"))["items"] == [whole]
+    assert yaml.safe_load(await text("/g", "application/yaml")) == typed
+    for rest in ("/g?includeObject=Object", "?includeObject=Object"):
+        assert json.loads(await text(rest, TABLE))["rows"][0]["object"] == typed
+    assert json.loads(await text("", TABLE))["rows"][0]["object"]["metadata"] == whole["metadata"]
+
+
+@pytest.mark.parametrize(
+    "client, accept, limit, expected",
+    [
+        ("kubectl/v1.34.4", TABLE, 500, sliced.MANY),
+        ("kubectl/v1.34.4", TABLE, 499, 499),
+        ("kubectl/v1.34.4", "application/json", 500, 500),
+        ("dashboard/v7", TABLE, 500, 500),
+    ],
+)
+async def test_only_the_default_table_of_kubectl_comes_whole(
+    serve: Serve, client: str, accept: str, limit: int, expected: int
+) -> None:
+    names = [str(number) for number in range(sliced.MANY)]
+    session = await serve(server_with(names))
+    headers = {"User-Agent": client, "Accept": accept, "Accept-Encoding": "identity"}
+    async with session.get(f"{PATH}?limit={limit}", headers=headers) as response:
+        assert response.content_length == len(await response.read())
+        answer = await response.json()
+    objects = answer.get("items") or [row["object"] for row in answer["rows"]]
+    assert [each["metadata"]["name"] for each in objects] == sorted(names)[:expected]
+    assert ("continue" in answer["metadata"]) is (expected < len(names))
+
+
+def test_what_is_sorted_in_steps_is_of_one_moment(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(stores, "SORTED_AT_ONCE", 2)
+    held = server_with(list("ecadb")).stores
+    parts = held.sorted_parts(STORE)
+    assert next(parts) == []
+    held.publish([Change(STORE, record([], "c"), None), Change(STORE, None, record([], "f"))])
+    assert [key[1] for part in parts for key, _ in part] == list("abcde")
+    for _ in range(2):
+        assert [key[1] for key, _ in held.sorted_items(STORE)] == list("abdef")
