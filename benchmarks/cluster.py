@@ -84,6 +84,14 @@ class Process:
         return (int(numbers[11]) + int(numbers[12])) / os.sysconf("SC_CLK_TCK")
 
 
+class InstalledPlane(ControlPlane):
+    """Starts the command antrea-controller as a Pod does, in place of its module."""
+
+    def _spawn(self, name: str, *command: str, **environment: str) -> None:
+        program = Path(sys.executable).with_name("antrea-controller")
+        super()._spawn(name, str(program), *command[command.index("--config") :], **environment)
+
+
 class Bench:
     def __init__(
         self,
@@ -300,7 +308,7 @@ async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
             generator = await stack.enter_async_context(load.running())
             filled = filling.filled(size, arguments.keep, scratch, generator, progress)
             cluster = await stack.enter_async_context(filled)
-            plane = ControlPlane(scratch, cluster)
+            plane = InstalledPlane(scratch, cluster)
             stack.push_async_callback(plane.end)
             bench = Bench(cluster, plane, generator, size, progress)
             await bench.prepare()

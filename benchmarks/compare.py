@@ -82,6 +82,7 @@ BENCHMARKS = (
         ("ordered rules", "memory", "agent restart", "CNI", "vswitchd killed"),
     ),
     Benchmark("realization", ("policy updated", "labels changed"), ("3,000 policies",), "--repeat 20", 2),
+    Benchmark("policies", slow=("rules", "priorities", "CIDRs", "pods"), rounds=2),
     Benchmark("packets", ("logged", "rejected", "DNS answer")),
     Benchmark("services", slow=("first installation", "restart", "one endpoint"), rounds=2),
     Benchmark("hostservices", slow=("first installation", "another NodePort", "flushed"), rounds=2),

@@ -59,6 +59,7 @@ COLUMNS = [
     "seconds",
     "sent MB",
     "growth MB",
+    "cause",
 ]
 
 
@@ -237,7 +238,13 @@ def repeated(measure: str, directory: Path, times: int) -> dict[str, Any]:
 
 
 def _medians(results: list[dict[str, Any]]) -> dict[str, Any]:
-    return {key: statistics.median(result[key] for result in results) for key in results[0]}
+    """Of texts the most frequent."""
+    return {
+        key: (statistics.mode if isinstance(first, str) else statistics.median)(
+            [each[key] for each in results]
+        )
+        for key, first in results[0].items()
+    }
 
 
 class Bench:

@@ -48,11 +48,13 @@ class Clock:
         self._loop = asyncio.get_running_loop()
         self._original = asyncio.events.Handle._run
         self._idle: asyncio.Future[None] | None = None
+        self._collecting = 0.0  # seconds of the present step
         self.reset()
 
     def reset(self) -> None:
         self.steps: list[float] = []
         self.turn = 0.0
+        self._longest = (0.0, "")
         self.begun = self.last = time.perf_counter()
         self._beat_at = time.thread_time()
 
@@ -61,12 +63,19 @@ class Clock:
         original, beat, clock, cpu = self._original, self._beat, time.perf_counter, time.thread_time
 
         def run(handle: Any) -> None:
-            begun = cpu()
+            begun, self._collecting = cpu(), 0.0
             original(handle)
             if handle._callback != beat:
                 self.steps.append(cpu() - begun)
                 self.last = clock()
+                if self.steps[-1] > self._longest[0]:
+                    collector = self._collecting > self.steps[-1] / 2
+                    self._longest = self.steps[-1], "garbage collection" if collector else _cause(handle)
 
+        def collected(phase: str, _: object) -> None:
+            self._collecting += cpu() if phase == "stop" else -cpu()
+
+        gc.callbacks.append(collected)
         asyncio.events.Handle._run = run  # type: ignore[method-assign]
         if turns:
             self._loop.call_soon(beat)
@@ -80,6 +89,11 @@ class Clock:
             self._idle = None
         self._loop.call_soon(self._beat)
 
+    @property
+    def cause(self) -> str:
+        """Of the longest step since the last `reset`."""
+        return self._longest[1]
+
     async def settled(self) -> dict[str, float]:
         """Wait until nothing runs any more; the figures since the last `reset`, in ms and seconds."""
         self._idle = self._loop.create_future()
@@ -91,6 +105,19 @@ class Clock:
             "p99 step ms": ordered[len(ordered) * 99 // 100] * 1000,
             "longest turn ms": self.turn * 1000,
         }
+
+
+def _cause(handle: Any) -> str:
+    """The callback, or the functions in which its task has paused."""
+    task = getattr(handle._callback, "__self__", None)
+    if not isinstance(task, asyncio.Task):
+        return str(getattr(handle._callback, "__qualname__", "a callback"))
+    names = []
+    waiting: Any = task.get_coro()
+    while hasattr(waiting, "cr_await"):
+        names.append(waiting.__name__)
+        waiting = waiting.cr_await
+    return " > ".join([name for name in names if name not in ("sleep", "wait", "rest", "_pause")][-2:])
 
 
 class Controller:
@@ -239,7 +266,7 @@ async def _steps(directory: Path) -> list[dict[str, Any]]:
     gc.collect()
     gc.freeze()
     async with loaded(directory) as (controller, clock, first):
-        rows.append({"event": "first load", **first})
+        rows.append({"event": "first load", **first, "cause": clock.cause})
 
         async def measured(event: str, run: Callable[[], Awaitable[object]]) -> None:
             gc.collect()
@@ -247,7 +274,7 @@ async def _steps(directory: Path) -> list[dict[str, Any]]:
             await asyncio.sleep(0)  # what was done so far is a step of its own
             clock.reset()
             await run()
-            rows.append({"event": event, **await clock.settled()})
+            rows.append({"event": event, **await clock.settled(), "cause": clock.cause})
 
         async def connect() -> None:
             controller.connect([everything])
