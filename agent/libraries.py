@@ -7,28 +7,15 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
-import os
 import sys
 from typing import Any
 
+from client import aiohttp_light
+
 
 def load() -> None:
-    _aiohttp()
+    aiohttp_light.load()
     _pyroute2()
-
-
-def _aiohttp() -> None:
-    """It reads the machine's public CAs twice, for requests that name no TLS context. Each of ours names one
-    (client/endpoint.py), and that reads them where it needs them."""
-    before = os.environ.get("SSL_CERT_FILE")
-    os.environ["SSL_CERT_FILE"] = os.devnull
-    try:
-        importlib.import_module("aiohttp")
-    finally:
-        if before is None:
-            del os.environ["SSL_CERT_FILE"]
-        else:
-            os.environ["SSL_CERT_FILE"] = before
 
 
 def _pyroute2() -> None:

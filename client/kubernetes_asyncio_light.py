@@ -3,9 +3,9 @@
 Importing ``kubernetes_asyncio`` the ordinary way runs a package initializer that loads every API class and
 model: 72 MB and most of a second, for classes that this project never uses (it decodes raw bytes). The parts
 wanted here (kubeconfig and in-cluster loading with exec plugins and auth providers, ``Configuration``,
-``ApiClient``, ``RESTClientObject``) are ordinary modules below that initializer: while they are imported,
+``RESTClientObject``) are ordinary modules below that initializer: while they are imported,
 empty packages stand in for the three initializers, and go away right afterwards, so that a full import
-elsewhere in the process still works. Costs 5 MB.
+elsewhere in the process still works. Costs 2 MB.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ RELOAD_SECONDS = 240.0  # exec plugins and auth providers: tokens live an hour, 
 
 
 def modules() -> types.SimpleNamespace:
-    """The library's modules: ``configuration``, ``rest``, ``api_client``, ``config``."""
+    """The library's modules: ``configuration``, ``rest``, ``config``."""
     global _loaded
     if _loaded is None:
         _loaded = _import()
@@ -68,19 +68,22 @@ def _import() -> types.SimpleNamespace:
         configuration = importlib.import_module("kubernetes_asyncio.client.configuration")
         client.Configuration = configuration.Configuration  # type: ignore[attr-defined]
         client.rest = importlib.import_module("kubernetes_asyncio.client.rest")  # type: ignore[attr-defined]
-        api_client = importlib.import_module("kubernetes_asyncio.client.api_client")
-        client.ApiClient = api_client.ApiClient  # type: ignore[attr-defined]
+        client.ApiClient = _api_client  # type: ignore[attr-defined]
         return _collect()
     finally:
         for name in PACKAGES:
             sys.modules.pop(name, None)
 
 
+def _api_client(*arguments: Any, **named: Any) -> Any:
+    """The loaders name this class, which is of use with the models only: who makes one imports them."""
+    return importlib.import_module(PACKAGES[1]).ApiClient(*arguments, **named)
+
+
 def _collect() -> types.SimpleNamespace:
     return types.SimpleNamespace(
         configuration=importlib.import_module("kubernetes_asyncio.client.configuration"),
         rest=importlib.import_module("kubernetes_asyncio.client.rest"),
-        api_client=importlib.import_module("kubernetes_asyncio.client.api_client"),
         config=importlib.import_module("kubernetes_asyncio.config"),
     )
 

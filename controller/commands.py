@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+import gc
+
+from client import aiohttp_light
 from runtime import sigterm
 
 
 def controller() -> None:
     sigterm.heed()
+    gc.disable()  # imports leave next to no garbage
+    aiohttp_light.load()
     from controller.main import main
 
+    gc.freeze()
+    gc.enable()
     main()

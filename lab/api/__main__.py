@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import sys
 
-from lab.api.process import main
+from client import aiohttp_light
 
 if __name__ == "__main__":
+    aiohttp_light.load()
+    from lab.api.process import main
+
     sys.exit(main())
