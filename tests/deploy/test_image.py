@@ -6,7 +6,6 @@ import json
 import signal
 import subprocess
 import sys
-import tarfile
 import time
 import tomllib
 from pathlib import Path
@@ -39,8 +38,7 @@ def archive(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def root(archive: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The image's file system, unpacked as a runtime does it."""
     layout, root = tmp_path_factory.mktemp("layout"), tmp_path_factory.mktemp("root")
-    with tarfile.open(archive) as tar:
-        tar.extractall(layout, filter="data")
+    subprocess.run(["tar", "-xf", archive, "-C", layout], check=True)
     index = json.loads((layout / "index.json").read_text())
 
     def blob(digest: str) -> Path:
@@ -49,8 +47,7 @@ def root(archive: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     manifest = json.loads(blob(index["manifests"][0]["digest"]).read_text())
     for layer in manifest["layers"]:
         assert blob(layer["digest"]).stat().st_size == layer["size"]
-        with tarfile.open(blob(layer["digest"])) as tar:
-            tar.extractall(root, filter="tar")
+        subprocess.run(["tar", "-xf", blob(layer["digest"]), "-C", root], check=True)
     return root
 
 

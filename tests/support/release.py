@@ -7,13 +7,12 @@ and its commands can be exchanged while the lab runs, as an upgrade in place doe
 
 from __future__ import annotations
 
-import io
+import compileall
 import os
 import shlex
 import site
 import subprocess
 import sys
-import tarfile
 import tempfile
 import tomllib
 from pathlib import Path
@@ -53,8 +52,8 @@ def source() -> Path:
         packed = _git("archive", COMMIT, "--", *FOLDERS)
         packed.check_returncode()
         made = Path(tempfile.mkdtemp(dir=target.parent))
-        with tarfile.open(fileobj=io.BytesIO(packed.stdout)) as archive:
-            archive.extractall(made, filter="data")
+        subprocess.run(["tar", "-x", "-C", made], input=packed.stdout, check=True)
+        compileall.compile_dir(made, quiet=1)  # the kernel tier's guest could keep no bytecode
         try:
             made.rename(target)
         except OSError:  # somebody else was quicker
