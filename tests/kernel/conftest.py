@@ -6,6 +6,7 @@ that were selected. Inside, the tests are what they are written as.
 
 from __future__ import annotations
 
+import compileall
 import contextlib
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -18,6 +19,7 @@ from lab.probing import Prober
 from tests.e2e.runner import Arena
 from tests.kernel import guest, kernel
 from tests.kubernetes import binaries
+from tests.support import release
 from tests.support.lab import running_lab
 
 PATIENCE = 3.0  # the guest has one processor, and each of its system calls costs some microseconds more
@@ -32,16 +34,11 @@ class GuestItem(pytest.Item):
     """A test as seen from outside."""
 
     def runtest(self) -> None:
-        # CI tries once more what has failed (pytest-rerunfailures counts): in a guest of its own.
-        again = getattr(self, "execution_count", 1) > 1
-        running = self._boot([self.nodeid]) if again else self._shared()
+        running = self._shared()
         try:
             self._tell(running, running.wait_for(self.nodeid))
         except guest.DidNotBoot as problem:
             pytest.skip(f"user-mode Linux does not run on this machine: {problem}")
-        finally:
-            if again:
-                running.end()
 
     def _shared(self) -> guest.Guest:
         """The guest that runs all the tests that were selected."""
@@ -73,10 +70,17 @@ class GuestItem(pytest.Item):
         return super().repr_failure(excinfo, style)
 
 
+def _shares_the_lab(item: pytest.Function) -> bool:
+    return "lab" in item.fixturenames and not hasattr(item.module, "lab")
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     if guest.is_inside():
         return
+    # Files that share the lab come last: an idle lab takes much of the guest's only processor.
+    sharing = {item.path for item in items if item.get_closest_marker("kernel") and _shares_the_lab(item)}
+    items.sort(key=lambda item: item.path in sharing)
     for number, item in enumerate(items):
         if item.get_closest_marker("kernel"):
             assert item.parent is not None
@@ -96,6 +100,10 @@ def pytest_runtestloop(session: pytest.Session) -> None:
     wanted = (isinstance(item, GuestItem) and not item.get_closest_marker("skip") for item in session.items)
     if any(wanted) and not session.config.option.collectonly:
         kernel.build()
+        for package in guest.CHECKOUT.glob("*/__init__.py"):  # the guest would compile at every start
+            compileall.compile_dir(package.parent, quiet=1)
+        if release.why_not() is None:
+            release.source()
         with contextlib.suppress(binaries.Unavailable):
             binaries.require("kube-proxy")
 

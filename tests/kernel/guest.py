@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import random
 import shlex
 import signal
 import subprocess
@@ -24,7 +25,7 @@ from tests.kernel import kernel
 CHECKOUT = Path(__file__).resolve().parents[2]
 INSIDE = "ANTREA_KERNEL_GUEST"  # in the environment of what runs in the guest
 MEMORY = "2G"
-TIME_LIMIT = 1500.0  # seconds for all of a guest's life
+TIME_LIMIT = 3600.0  # seconds for all of a guest's life
 GRACE = 5.0
 
 Report = dict[str, Any]  # nodeid, outcome (passed, failed, skipped), text, seconds
@@ -82,7 +83,11 @@ class Guest:
         program = shlex.quote(str(Path(__file__).with_name("init")))
         init.write_text("\n".join(["#!/bin/sh", *exports, f"exec /bin/sh {program}", ""]))
         init.chmod(0o700)
+        # Each system call in the guest goes from one process to another and back. On one processor that is a
+        # switch, between two it wakes the other one from its sleep.
+        processor = random.choice(list(os.sched_getaffinity(0)))
         command = [
+            "taskset", "--cpu-list", str(processor),
             str(kernel.build()), f"mem={MEMORY}", "root=none", "rootfstype=hostfs", "rootflags=/", "ro",
             f"init={init}", "quiet", "con=null", "con0=null,fd:1", f"uml_dir={self.directory}", "umid=guest",
         ]  # fmt: skip
