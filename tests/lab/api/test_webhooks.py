@@ -227,7 +227,7 @@ def test_a_hook_that_is_too_slow(hooks: Hooks) -> None:
 def test_a_hook_that_hangs_holds_up_nobody_else(hooks: Hooks) -> None:
     hooks.server.handlers["/hang"] = lambda _: ALLOW
     hooks.server.delay = 60
-    hooks.add(VALIDATING, "hang", timeoutSeconds=2, failurePolicy="Ignore")
+    hooks.add(VALIDATING, "hang", timeoutSeconds=30, failurePolicy="Ignore")
     with ThreadPoolExecutor(20) as pool:
         writes = [pool.submit(hooks.post, f"c{number}") for number in range(20)]
         eventually(lambda: len(hooks.server.asked) == 20)
@@ -235,6 +235,7 @@ def test_a_hook_that_hangs_holds_up_nobody_else(hooks: Hooks) -> None:
         assert hooks.api.post(other, {"metadata": {"name": "other"}}).status == 201
         assert hooks.api.get(f"{hooks.path}/c0").status == 404  # nothing is there before it is reviewed
         assert not any(write.done() for write in writes)
+        hooks.server.delay = 0
         assert {write.result().status for write in writes} == {201}
 
 

@@ -95,7 +95,9 @@ class WebhookServer:
         handler = self.handlers.get(request.path)
         if handler is None:
             return web.Response(status=404)
-        await asyncio.sleep(self.delay)
+        asked = self._loop.time()
+        while self._loop.time() < asked + self.delay:  # a test may shorten it meanwhile
+            await asyncio.sleep(0.01)
         response = handler(review["request"])
         head = {key: review[key] for key in ("kind", "apiVersion")}
         return web.json_response({**head, "response": {"uid": review["request"]["uid"], **response}})
