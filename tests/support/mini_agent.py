@@ -1,11 +1,13 @@
 """The pod side of an agent as a process of its own: OVS, node, CNI, peers; no Kubernetes and no policies.
 
     nsenter --net=… python -m tests.support.mini_agent DIRECTORY OVS_RUN_DIR POD_CIDR[,POD_CIDR]
-        [--name NODE] [--ips IP,IP] [--die STEP] [--gate SECONDS] [--egress] [--datapath TYPE]
+        [--name NODE] [--ips IP,IP] [--gate SECONDS] [--egress] [--datapath TYPE]
 
 Prints "ready N" when the CNI socket DIRECTORY/cni.sock answers; N is how many mods its start sent to OVS.
-With ``--die before:NAME`` or ``after:NAME`` it kills itself at that step of the next request, as SIGKILL from
-outside could at any moment. Two files stand for the Kubernetes API: DIRECTORY/pods lists the pods that run
+On SIGUSR2 it reads ``before:NAME`` or ``after:NAME`` from DIRECTORY/die, prints "armed", and kills itself at
+that step of the next request, as SIGKILL from outside could at any moment.
+
+Two files stand for the Kubernetes API: DIRECTORY/pods lists the pods that run
 here, one NAMESPACE/NAME a line (without it the API cannot say), DIRECTORY/nodes.json holds a list of Node
 objects and is read again on SIGHUP; each pass over the nodes prints "nodes". With ``--gate`` a pod's policies
 count as realized once the file DIRECTORY/realized exists, and a controller as connected. With ``--egress``
@@ -56,7 +58,7 @@ IPS = "192.0.2.1,2001:db8::1"
 
 
 async def run(arguments: argparse.Namespace) -> None:
-    directory, ovs_run_dir, die = arguments.directory, arguments.ovs_run_dir, arguments.die
+    directory, ovs_run_dir = arguments.directory, arguments.ovs_run_dir
     netlink = Netlink()
     database = Database(ovs_run_dir)
     await database.connect(patience=10)
@@ -101,8 +103,9 @@ async def run(arguments: argparse.Namespace) -> None:
     await server.restore(known_pods(directory / "pods"))
     result = await programmer.synchronize()
     await server.discard_stale()
-    if die:
-        moment, _, step = die.partition(":")
+
+    def doom() -> None:
+        moment, _, step = (directory / "die").read_text().partition(":")
         holder: dict[str, Any] = {
             "allocate": ipam,
             "create_pair": veth,
@@ -117,6 +120,9 @@ async def run(arguments: argparse.Namespace) -> None:
             "release": ipam,
         }
         arm(holder[step], step, moment)
+        print("armed", flush=True)
+
+    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR2, doom)
     await server.start()
     server.ready.set()
     print(f"ready {result.total}", flush=True)
@@ -281,7 +287,6 @@ if __name__ == "__main__":
     parser.add_argument("pod_cidrs")
     parser.add_argument("--name", default="node-1")
     parser.add_argument("--ips", default=IPS)
-    parser.add_argument("--die", default="")
     parser.add_argument("--gate", type=float, default=0)
     parser.add_argument("--egress", action="store_true")
     parser.add_argument("--datapath", default="netdev")

@@ -7,6 +7,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -43,15 +44,9 @@ class Node:
     mods: int = -1
     pods: dict[str, Namespace] = field(default_factory=dict)
 
-    def start_agent(self, die: str = "", *extra: str) -> None:
+    def start_agent(self, *extra: str) -> None:
         command = [sys.executable, "-m", "tests.support.mini_agent", str(self.directory)]
-        command += [
-            str(self.ovs.run_dir),
-            self.cidrs,
-            *self.options(),
-            *(["--die", die] if die else []),
-            *extra,
-        ]
+        command += [str(self.ovs.run_dir), self.cidrs, *self.options(), *extra]
         with open(self.directory / "agent.log", "ab") as log:
             self.agent = subprocess.Popen(
                 self.ovs.namespace.command(*command), stdout=subprocess.PIPE, stderr=log, text=True, cwd=ROOT
@@ -60,6 +55,12 @@ class Node:
         line = self.agent.stdout.readline().split()
         assert line[:1] == ["ready"], (self.directory / "agent.log").read_text()[-4000:]
         self.mods = int(line[1])
+
+    def doom_agent(self, step: str) -> None:
+        """It kills itself at that step of the next request."""
+        (self.directory / "die").write_text(step)
+        self.agent.send_signal(signal.SIGUSR2)
+        assert "armed\n" in self.agent.stdout
 
     def options(self) -> list[str]:
         return []
@@ -354,7 +355,7 @@ def test_policy_comes_before_traffic(node: Node) -> None:
     """Until the pod's policies are realized it has its port, by which rules name it, but no way out or in."""
     node.add("peer")
     node.stop_agent()
-    node.start_agent("", "--gate", "20")
+    node.start_agent("--gate", "20")
     with ThreadPoolExecutor(1) as executor:
         adding = executor.submit(node.add, "web-0")
         name = host_interface_name("web-0", node.container("web-0"))
@@ -374,7 +375,7 @@ def test_policy_comes_before_traffic(node: Node) -> None:
 
 def test_policies_that_are_not_realized_in_time_mean_try_again(node: Node) -> None:
     node.stop_agent()
-    node.start_agent("", "--gate", "0.3")
+    node.start_agent("--gate", "0.3")
     status, error = node.cni("ADD", "web-0")
     assert (status, error["code"]) == (1, 11)
     assert "please retry later" in error["msg"]
@@ -407,7 +408,7 @@ def test_random_bytes_on_the_socket(node: Node) -> None:
 
 def test_sigterm_ends_the_agent_with_a_request_under_way(node: Node) -> None:
     node.stop_agent()
-    node.start_agent("", "--gate", "30")
+    node.start_agent("--gate", "30")
     with ThreadPoolExecutor(1) as executor:
         adding = executor.submit(node.cni, "ADD", "web-0")
         await_true(lambda: node.ports())
@@ -439,8 +440,7 @@ def test_agent_killed_at_every_step(node: Node) -> None:
         pod = f"p{number}"
         if command == "DEL":
             node.add(pod)
-        node.stop_agent()
-        node.start_agent(die)
+        node.doom_agent(die)
         status, error = node.cni(command, pod)
         assert (status, error["code"]) == (1, 11), (die, error)
         assert node.agent is not None

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import struct
-import tracemalloc
 from pathlib import Path
 
 import pytest
@@ -16,6 +16,7 @@ from agent.openflow.codec.events import BadPacketIn, PacketIn
 from agent.openflow.codec.stream import Stream
 from agent.openflow.connection import Connection
 from agent.openflow.packetins import SLICE, Category, PacketIns
+from lab.processes import resident_megabytes
 from tests.agent.openflow.test_connection import Server, greet, read_message
 
 # As Open vSwitch 3.1 sent it: a packet that a flow of table 0 had paused, with register 3 loaded.
@@ -130,16 +131,13 @@ async def test_a_flood_is_bounded_and_leaves_others_their_turn() -> None:
             await asyncio.sleep(0)
 
     other = asyncio.create_task(others())
-    tracemalloc.start()
     stream = Stream()
-    try:
-        for _ in range(2000):
-            for event in stream.receive(flood * 100):
-                packets.receive(event)
-        packets.receive(answer)
-        _, peak = tracemalloc.get_traced_memory()
-    finally:
-        tracemalloc.stop()
+    memory = [resident_megabytes(os.getpid())]
+    for _ in range(2000):
+        for event in stream.receive(flood * 100):
+            packets.receive(event)
+        memory.append(resident_megabytes(os.getpid()))
+    packets.receive(answer)
     while handled[2] == 0 or packets._queues[1].packets:
         await asyncio.sleep(SLICE)
     over.set()
@@ -148,5 +146,5 @@ async def test_a_flood_is_bounded_and_leaves_others_their_turn() -> None:
     assert packets.received == {1: 200_000, 2: 1}
     assert handled == {1: 200_000 - packets.dropped[1], 2: 1}
     assert packets.dropped[1] > 150_000
-    assert peak < 32 << 20
+    assert max(memory) - memory[0] < 32
     assert turns > 10
