@@ -7,10 +7,12 @@ from pathlib import Path
 
 from agent.cni.attach import PodAttacher
 from agent.cni.chained import ChainedAttacher
+from agent.cni.conflist import publish_while_well
 from agent.cni.ipam import HostLocalIPAM
 from agent.cni.mirrorpods import MirrorPods
 from agent.cni.pods import LocalPod, list_local_pods
 from agent.cni.server import CNIServer
+from agent.container.files import CONFIGURATIONS, CONFLIST
 from agent.feature import Feature
 from agent.policies.readiness import Readiness
 from agent.shared import Agent
@@ -73,6 +75,15 @@ class Pods(Feature):
 
     def start(self, supervisor: Supervisor) -> None:
         self._server.ready.set()
+        settings = self.agent.settings
+        if (staged := settings.run_dir / CONFLIST).exists():
+            published = Path("/", settings.config.host_proc_path_prefix, CONFIGURATIONS, CONFLIST)
+            supervisor.start("conflist", lambda: publish_while_well(staged, published, self._problem))
+
+    def _problem(self) -> str | None:
+        if not self.agent.switch.programmer.has_flows:
+            return "ovs-vswitchd does not answer; see the log of antrea-ovs"
+        return self.agent.underlay.problem if self.agent.underlay else None
 
     async def removed(self) -> None:
         """Only now may others have the port numbers of pods that are gone."""

@@ -5,6 +5,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+CONFIGURATIONS = "etc/cni/net.d"  # below the host's root
+CONFLIST = "10-antrea.conflist"
+
 
 def replace_file(path: Path, content: bytes, mode: int) -> None:
     """Write a file that is complete at every moment."""

@@ -17,14 +17,14 @@ import click
 
 from agent.cni import plugin
 from agent.container import bundle, hostplugins, launcher
-from agent.container.files import replace_file
+from agent.container.files import CONFIGURATIONS, CONFLIST, replace_file
 
 PLUGIN = "antrea"
 BUNDLE = "antrea.d"
-CONFLIST = "10-antrea.conflist"
 CHAINED = "05-antrea.conflist"  # of install_cni_chaining
 OLDER = ("10-antrea.conf",)
 OTHERS = ("loopback", "portmap", "bandwidth")
+AGENT_RAN = "flow-round.json"  # in the run directory, which a reboot empties
 RUN_MODE = 0o750
 PROGRAM = "antrea-cni.pyc"  # in the bundle: the plugin proper
 
@@ -73,8 +73,9 @@ def load_module(name: str) -> str | None:
 @click.option("--conflist", default="/etc/antrea/antrea-cni.conflist", show_default=True)
 @click.option("--plugins", default="/usr/lib/cni", show_default=True, help="loopback, portmap and bandwidth")
 @click.option("--chained", is_flag=True, help="leave the configuration to install_cni_chaining")
+@click.option("--when-ready", is_flag=True, help="the agent installs the configuration once tunnels work")
 @click.option("--run-dir", default="/var/run/antrea", show_default=True)
-def command(host: str, conflist: str, plugins: str, chained: bool, run_dir: str) -> int:
+def command(host: str, conflist: str, plugins: str, chained: bool, when_ready: bool, run_dir: str) -> int:
     """Install the CNI plugin of Antrea and its configuration on this node.
 
     Plugins that the host has from elsewhere (loopback, portmap, bandwidth) stay if they work.
@@ -84,7 +85,7 @@ def command(host: str, conflist: str, plugins: str, chained: bool, run_dir: str)
     alone, for the userspace datapath.
     """
     try:
-        _install(Path(host), None if chained else Path(conflist), Path(plugins), Path(run_dir))
+        _install(Path(host), None if chained else Path(conflist), Path(plugins), Path(run_dir), when_ready)
     except (InstallError, hostplugins.MissingPlugin, bundle.BundleError, OSError, ValueError) as error:
         click.echo(f"install_cni: {error}", err=True)
         return 1
@@ -102,7 +103,7 @@ def cni_version(conflist: Path) -> str:
     return str(document.get("cniVersion") or "") if isinstance(document, dict) else ""
 
 
-def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path) -> None:
+def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path, when_ready: bool) -> None:
     skip = set(os.environ.get("SKIP_CNI_BINARIES", "").replace(",", " ").split())
     mode = file_mode()
     wanted = os.environ.get("SKIP_LOADING_KERNEL_MODULES") not in ("1", "true")
@@ -111,18 +112,22 @@ def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path) ->
             f"the kernel module openvswitch cannot be loaded: {problem}. On a kernel without it set "
             "ovsDatapathType: netdev and SKIP_LOADING_KERNEL_MODULES=1"
         )
-    binaries, configurations = host / "opt/cni/bin", host / "etc/cni/net.d"
+    binaries, configurations = host / "opt/cni/bin", host / CONFIGURATIONS
     binaries.mkdir(parents=True, exist_ok=True)
     configurations.mkdir(parents=True, exist_ok=True)
     install_plugins(plugins, binaries, skip, cni_version(conflist) if conflist else "")
     run_dir.mkdir(parents=True, exist_ok=True)
     run_dir.chmod(RUN_MODE)
+    (run_dir / CONFLIST).unlink(missing_ok=True)
+    target = (run_dir if when_ready else configurations) / CONFLIST
     if conflist is not None:
-        replace_file(configurations / CONFLIST, conflist.read_bytes(), mode)
+        replace_file(target, conflist.read_bytes(), mode)
+    if when_ready and not (run_dir / AGENT_RAN).exists():
+        (configurations / CONFLIST).unlink(missing_ok=True)  # of the time before a reboot
     # Runtimes take the first file by name: that of another traffic mode must not stay.
     for name in (*OLDER, CONFLIST if conflist is None else CHAINED):
         (configurations / name).unlink(missing_ok=True)
-    click.echo(f"installed {binaries / PLUGIN}" + (f" and {configurations / CONFLIST}" if conflist else ""))
+    click.echo(f"installed {binaries / PLUGIN}" + (f" and {target}" if conflist else ""))
 
 
 def main() -> None:

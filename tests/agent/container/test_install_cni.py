@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from agent.container.install_cni import install_plugin
+from agent.pipeline.cookies import ROUND_FILE
 
 ROOT = Path(__file__).parents[3]
 CONFLIST = ROOT / "deploy/base/config/antrea-cni.conflist"
@@ -68,6 +69,17 @@ def test_only_the_configuration_of_the_present_traffic_mode_stays(host: Path) ->
         (configurations / "05-antrea.conflist").write_text("{}")
         assert install(host, *options).returncode == 0
         assert [path.name for path in configurations.iterdir()] == [other]
+
+
+@pytest.mark.parametrize("rebooted", [True, False])
+def test_a_configuration_that_is_left_to_the_agent_does_not_outlast_a_reboot(host: Path, rebooted) -> None:
+    published = host / "etc/cni/net.d/10-antrea.conflist"
+    for path in [published] if rebooted else [published, host / "run" / ROUND_FILE]:
+        path.parent.mkdir(parents=True)
+        path.write_text("{}")
+    assert install(host, "--when-ready").returncode == 0
+    assert (host / "run" / published.name).read_text() == CONFLIST.read_text()
+    assert published.exists() != rebooted
 
 
 def test_what_the_host_has_itself_is_left_out(host: Path) -> None:

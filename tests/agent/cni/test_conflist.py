@@ -1,0 +1,52 @@
+"""The container runtime has the CNI configuration while packets can reach other nodes."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from agent.cni import conflist
+
+
+class Node:
+    def __init__(self, directory):
+        self.staged, self.published = directory / "staged", directory / "published"
+        self.staged.write_text("{}")
+        self.staged.chmod(0o600)
+        self.problem, self.looks = "eth0 is gone", 0
+
+    def look(self):
+        self.looks += 1
+        return self.problem
+
+    async def until(self, condition):
+        """An agent runs that long."""
+        async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
+            agent = tasks.create_task(conflist.publish_while_well(self.staged, self.published, self.look))
+            while not condition():
+                await asyncio.sleep(0.001)
+            agent.cancel()
+
+
+@pytest.fixture
+def node(tmp_path, monkeypatch):
+    monkeypatch.setattr(conflist, "PACE", 0.001)
+    return Node(tmp_path)
+
+
+async def test_it_comes_when_the_problem_is_gone(node):
+    await node.until(lambda: node.looks > 5)
+    assert not node.published.exists()
+    node.problem = None
+    await node.until(node.published.exists)
+    assert (node.published.read_text(), node.published.stat().st_mode & 0o777) == ("{}", 0o600)
+
+
+async def test_it_outlasts_a_short_problem_and_goes_with_a_long_one(node, monkeypatch, caplog):
+    node.published.write_text("{}")
+    await node.until(lambda: node.looks > 5)
+    assert node.published.exists()
+    monkeypatch.setattr(conflist, "GRACE", 0.01)
+    await node.until(lambda: "not ready until packets can reach other nodes: eth0 is gone" in caplog.text)
+    assert not node.published.exists()
