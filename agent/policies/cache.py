@@ -16,6 +16,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from agent.policies.groups import Group, GroupPatch, Object, patched
 from agent.policies.names import NameCache
 from agent.policies.objects import Kind, Member, Policy, Rule
@@ -52,16 +54,17 @@ class RuleCache:
 
     def patch(self, kind: Kind, patch: GroupPatch) -> bool:
         """Insert what was added, then remove what was removed. Raises UnknownGroup."""
+        return self._put_group(kind, patched(self.to_be_patched(kind, patch), patch))
+
+    def to_be_patched(self, kind: Kind, patch: GroupPatch) -> Group:
+        """Raises UnknownGroup."""
         old = self._groups(kind).get(patch.name)
         if old is None:
             raise UnknownGroup(
                 f"A patch came for the {kind.singular} {patch.name}, which this node does not have: "
                 "an event was lost, and the watch starts over."
             )
-        new = patched(old, patch)
-        if new.members == old.members:
-            return False
-        return self._replace_group(kind, old, new)
+        return old
 
     def remove(self, kind: Kind, name: str) -> bool:
         """Forget one object. Returns whether it was here."""
@@ -122,9 +125,6 @@ class RuleCache:
             if group is not None:
                 yield from group.decoded()
 
-    def members(self, address_group: str) -> Iterable[Member]:
-        return self.address_groups[address_group].decoded()
-
     def policies_of_pod(self, namespace: str, name: str) -> set[str]:
         """The names of the policies that select a pod."""
         return {
@@ -145,9 +145,8 @@ class RuleCache:
 
     def _put_group(self, kind: Kind, group: Group) -> bool:
         old = self._groups(kind).get(group.name)
-        return old != group and self._replace_group(kind, old, group)
-
-    def _replace_group(self, kind: Kind, old: Group | None, group: Group) -> bool:
+        if old is not None and (old.uid, old.members) == (group.uid, group.members):
+            return False
         self._groups(kind)[group.name] = group
         if kind is Kind.APPLIED_TO_GROUP:
             self._index_pods(group.name, old, group)
@@ -169,6 +168,8 @@ class RuleCache:
         old = self.policies.get(policy.name)
         if old is not None and old.raw == policy.raw:
             return False
+        if old is not None:
+            policy = replace(policy, rules=tuple(map(self._with_known_peer, policy.rules)))
         self.policies[policy.name] = policy
         self._dirty_policies[policy.name] = None
         before = {rule.id: rule for rule in old.rules} if old else {}
@@ -180,6 +181,11 @@ class RuleCache:
             if before.get(rule_id) != rule:
                 self._index(rule)
         return True
+
+    def _with_known_peer(self, rule: Rule) -> Rule:
+        """The same id means the same peer. To compare two of them would cost each of their CIDRs."""
+        known = self._rules.get(rule.id)
+        return rule if known is None else replace(rule, peer=known.peer, networks=known.networks)
 
     def _remove_policy(self, name: str) -> bool:
         old = self.policies.pop(name, None)

@@ -20,7 +20,7 @@ from agent.model import Direction, IPAddress
 from agent.policies.abilities import Abilities
 from agent.policies.cache import RuleCache, UnknownGroup
 from agent.policies.disk import PolicyDisk
-from agent.policies.groups import Object
+from agent.policies.groups import Object, patched
 from agent.policies.namefile import NameFile
 from agent.policies.names import NameCache
 from agent.policies.objects import OF_POLICIES, ORDER, Kind
@@ -29,7 +29,7 @@ from agent.policies.reconcile import PolicyFlows, Reconciler
 from agent.policies.report import Reporter
 from agent.policies.resolve import Families
 from agent.policies.stream import Deleted, Item, Marker, Patched, Put, Snapshot
-from agent.policies.watch import Watcher
+from agent.policies.watch import LARGE, Watcher
 from client.rest import RestClient
 from runtime import log
 from runtime.backoff import Backoff
@@ -166,6 +166,8 @@ class PolicyController:
                     self.readiness.note_received()
                     self.readiness.note_marker(item.uid)
                     self._wake.set()
+                elif isinstance(item, Patched) and len(item.raw) > LARGE and item.kind in OF_POLICIES:
+                    await self._patch_in_thread(item, events)
                 else:
                     self._take(item, events)
         finally:
@@ -175,6 +177,13 @@ class PolicyController:
             if events:
                 self.readiness.note_received()
                 self._wake.set()
+
+    async def _patch_in_thread(self, item: Patched, events: list[tuple[Item, Object | None]]) -> None:
+        """Only the stream that waits here changes the group."""
+        self._write_ahead(events)
+        group = await asyncio.to_thread(patched, self.cache.to_be_patched(item.kind, item.patch), item.patch)
+        if self.cache.put(item.kind, group):
+            events.append((item, group))
 
     def _take(self, item: Put | Patched | Deleted, events: list[tuple[Item, Object | None]]) -> None:
         if self._change(item):

@@ -9,7 +9,8 @@ dictionaries that C makes.
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
+from functools import lru_cache
 
 import msgspec
 from google.protobuf.message import DecodeError
@@ -76,6 +77,7 @@ def check_text(*texts: str) -> None:
         raise ValueError("it has text that is not UTF-8") from None
 
 
+@lru_cache(maxsize=1024)  # each rule asks for the pods that it is applied to
 def decode(raw: bytes) -> Member:
     """All of a member. One that cannot be read (its names are no text) matches nothing and is logged."""
     try:
@@ -107,10 +109,14 @@ class Group(msgspec.Struct, frozen=True):
     name: str
     uid: str
     members: dict[bytes, bytes]
-    addresses: dict[int, Counts]  # by address family
+    addresses: dict[tuple[int, bytes], Counts]  # by address family and named ports, as they came
 
     def decoded(self) -> Iterator[Member]:
         return map(decode, self.members.values())
+
+    def by_ports(self, families: Container[int]) -> Iterator[tuple[Member, Counts]]:
+        """The addresses of members that name their ports alike, with a member that has only these ports."""
+        return ((decode(ports), ips) for (family, ports), ips in self.addresses.items() if family in families)
 
 
 class GroupPatch(msgspec.Struct, frozen=True):
@@ -126,7 +132,7 @@ Object = Group | Policy
 
 def make(name: str, uid: str, members: Iterable[bytes]) -> Group:
     """A group from its members' messages. Raises EnvelopeError."""
-    group = Group(name, uid, {}, {4: {}, 6: {}})
+    group = Group(name, uid, {}, {})
     for raw in members:
         _insert(group, raw)
     return group
@@ -137,26 +143,44 @@ def patched(old: Group, patch: GroupPatch) -> Group:
     group = Group(
         old.name,
         old.uid,
-        dict(old.members),
-        {family: dict(counts) for family, counts in old.addresses.items()},
+        old.members.copy(),
+        {sort: counts.copy() for sort, counts in old.addresses.items()},
     )
     for raw in patch.added:
         _insert(group, raw)
     for raw in patch.removed:
-        key, ips = split(raw)
-        if group.members.pop(key, None) is not None:
-            for ip in ips:
-                counts = group.addresses[ip.version]
-                counts[ip] -= 1
-                if not counts[ip]:
-                    del counts[ip]
+        _remove(group, *split(raw))
     return group
 
 
 def _insert(group: Group, raw: bytes) -> None:
     key, ips = split(raw)
-    if key not in group.members:
-        for ip in ips:
-            counts = group.addresses[ip.version]
-            counts[ip] = counts.get(ip, 0) + 1
+    if key in group.members:  # its ports may be others now
+        _uncount(group, key, ips)
     group.members[key] = raw
+    for ip in ips:
+        counts = group.addresses.setdefault((ip.version, _ports(raw, key)), {})
+        counts[ip] = counts.get(ip, 0) + 1
+
+
+def _remove(group: Group, key: bytes, ips: list[IPAddress]) -> None:
+    if key in group.members:
+        _uncount(group, key, ips)
+        del group.members[key]
+
+
+def _uncount(group: Group, key: bytes, ips: list[IPAddress]) -> None:
+    for ip in ips:
+        sort = (ip.version, _ports(group.members[key], key))
+        counts = group.addresses[sort]
+        counts[ip] -= 1
+        if not counts[ip]:
+            del counts[ip]
+        if not counts:
+            del group.addresses[sort]
+
+
+def _ports(raw: bytes, key: bytes) -> bytes:
+    """What follows a member's identity, if it has named ports."""
+    rest = raw[len(key) :]
+    return rest if rest and rest[0] == _PORTS else b""

@@ -67,11 +67,18 @@ class Member(msgspec.Struct, frozen=True):
     ports: tuple[NamedPort, ...] = ()
 
 
-class IPBlock(msgspec.Struct, frozen=True):
+class IPBlock(msgspec.Struct, frozen=True, gc=False):
     """A CIDR without some of its parts."""
 
     cidr: IPNetwork
     excepts: tuple[IPNetwork, ...] = ()
+
+
+class Networks(msgspec.Struct, frozen=True, gc=False):
+    """What remains of blocks without their exceptions."""
+
+    ipv4: frozenset[IPNetwork]
+    ipv6: frozenset[IPNetwork]
 
 
 class Peer(msgspec.Struct, frozen=True):
@@ -117,6 +124,7 @@ class Rule(msgspec.Struct, frozen=True):
     policy: PolicyReference
     direction: Direction
     peer: Peer
+    networks: Networks  # of the peer's blocks
     services: tuple[Service, ...]
     action: Action | None
     applied_to: tuple[str, ...]

@@ -143,7 +143,7 @@ class Reconciler:
             for variant in resolve(
                 rule,
                 targets,
-                self._cache.members,
+                self._cache.address_groups.__getitem__,
                 self._peer_addresses,
                 self._interfaces_of,
                 self._families,

@@ -10,7 +10,6 @@ same order, with ids that survive a restart.
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import lru_cache
@@ -20,7 +19,6 @@ from agent.model import (
     Address,
     Direction,
     IPAddress,
-    IPNetwork,
     OFPort,
     PodInterface,
     PolicyRule,
@@ -28,7 +26,7 @@ from agent.model import (
     ServicePort,
 )
 from agent.policies.groups import Group
-from agent.policies.objects import IPBlock, Member, Peer, Rule, Service
+from agent.policies.objects import Member, Networks, Peer, Rule, Service
 
 Families = frozenset[int]  # of 4 and 6: the address families that the node runs
 
@@ -43,7 +41,7 @@ NOTHING: Addresses = frozenset()
 def resolve(
     rule: Rule,
     targets: Iterable[Member],
-    peers: Callable[[str], Iterable[Member]],
+    peers: Callable[[str], Group],
     peer_addresses: Callable[[str], Addresses],
     interfaces_of: InterfacesOf,
     families: Families,
@@ -51,8 +49,8 @@ def resolve(
 ) -> list[PolicyRule]:
     """The rules for the datapath that ``rule`` stands for on this node; none if it has no target here.
 
-    ``targets`` are the members of its applied-to groups, ``peers`` gives the members of an address group
-    and ``peer_addresses`` their addresses in the families of the node (kept by the caller, because many
+    ``targets`` are the members of its applied-to groups, ``peers`` gives an address group by its name
+    and ``peer_addresses`` its addresses in the families of the node (kept by the caller, because many
     rules share a group). ``addresses_of_names`` gives what is known of domain names.
     """
     attached: dict[str, tuple[Member, PodInterface]] = {}
@@ -69,10 +67,10 @@ def resolve(
                     attached.setdefault(interface.name, (member, interface))
     if not (attached or entrances or on_node):
         return []
-    blocks = _block_addresses(rule.peer.ip_blocks, families) if rule.peer.ip_blocks else NOTHING
+    blocks = _block_addresses(rule.networks, families)
     found: list[PolicyRule] = []
     if on_node:  # it may have addresses of a family that pods do not have
-        everywhere = _block_addresses(rule.peer.ip_blocks, BOTH_FAMILIES)
+        everywhere = _block_addresses(rule.networks, BOTH_FAMILIES)
         found.append(_on_node(rule, _addresses(rule.peer, peer_addresses, everywhere)))
     if rule.direction is Direction.INGRESS:
         if attached:
@@ -86,8 +84,8 @@ def resolve(
     if not sources:
         return _meaningful(found)
     # An address of a name is like a block: it is no pod's, as far as anybody knows. Neither is a Service.
-    blocks |= {ip for ip in addresses_of_names(rule.peer.fqdns) if ip.version in families}
-    blocks |= frozenset(rule.peer.services)
+    named = frozenset(ip for ip in addresses_of_names(rule.peer.fqdns) if ip.version in families)
+    blocks = _united(blocks, named, frozenset(rule.peer.services))
     out = _meaningful(_egress(rule, sources, peers, peer_addresses, blocks, families))
     if rule.peer.fqdns:
         ports = frozenset(OFPort(interface.ofport) for _, interface in attached.values())
@@ -108,7 +106,7 @@ def _ingress(
 ) -> list[PolicyRule]:
     sources = _addresses(rule.peer, peer_addresses, blocks)
     if not rule.has_named_ports:
-        ports = frozenset(OFPort(interface.ofport) for _, interface in attached)
+        ports = _bridge_ports(*(interface.ofport for _, interface in attached))
         return [_variant(rule, sources, ports, _plain(rule.services), isolated=ports)]
     by_services: dict[tuple[ServicePort, ...], set[Address]] = {}
     for member, interface in attached:
@@ -121,7 +119,7 @@ def _ingress(
 
 def _at_services(rule: Rule, sources: Addresses, entrances: Iterable[Address]) -> PolicyRule:
     """The rule where packets come to Services. A port is the endpoint's; Services give none a name."""
-    numbers = _plain(service for service in rule.services if not service.is_named)
+    numbers = _plain(tuple(service for service in rule.services if not service.is_named))
     if rule.services and not numbers:
         return _isolation(rule, NOTHING)
     made = _variant(rule, sources, frozenset(entrances), numbers, isolated=NOTHING)
@@ -137,7 +135,7 @@ def _on_node(rule: Rule, peers: Addresses) -> PolicyRule:
 def _egress(
     rule: Rule,
     sources: Addresses,
-    peers: Callable[[str], Iterable[Member]],
+    peers: Callable[[str], Group],
     peer_addresses: Callable[[str], Addresses],
     blocks: Addresses,
     families: Families,
@@ -149,10 +147,8 @@ def _egress(
     # ipBlock only the numbers of the rule count (and none left means that nothing matches).
     by_services: dict[tuple[ServicePort, ...], set[Address]] = {}
     for group in rule.peer.address_groups:
-        for member in peers(group):
-            ips = [ip for ip in member.ips if ip.version in families]
-            if ips:
-                by_services.setdefault(resolve_services(rule.services, member), set()).update(ips)
+        for member, ips in peers(group).by_ports(families):
+            by_services.setdefault(resolve_services(rule.services, member), set()).update(ips)
     numbers = tuple(service for service in rule.services if not service.is_named)
     if numbers and blocks:
         by_services.setdefault(_plain(numbers), set()).update(blocks)
@@ -260,7 +256,8 @@ def resolve_services(services: Iterable[Service], member: Member) -> tuple[Servi
     return _distinct(resolved)
 
 
-def _plain(services: Iterable[Service]) -> tuple[ServicePort, ...]:
+@lru_cache(maxsize=512)
+def _plain(services: tuple[Service, ...]) -> tuple[ServicePort, ...]:
     return _distinct(_port(service) for service in services)
 
 
@@ -303,39 +300,24 @@ def _services_key(services: Iterable[ServicePort]) -> str:
 
 
 def _addresses(peer: Peer, peer_addresses: Callable[[str], Addresses], blocks: Addresses) -> Addresses:
-    """All addresses of a peer; the very set of the group where the peer is one group (it is shared)."""
-    if len(peer.address_groups) == 1 and not blocks:
-        return peer_addresses(peer.address_groups[0])
-    united: set[Address] = set(blocks)
-    for group in peer.address_groups:
-        united |= peer_addresses(group)
-    return frozenset(united)
+    return _united(blocks, *map(peer_addresses, peer.address_groups))
 
 
-def _block_addresses(blocks: Iterable[IPBlock], families: Families) -> Addresses:
-    united: set[Address] = set()
-    for block in blocks:
-        if block.cidr.version in families:
-            united.update(subtract(block.cidr, block.excepts))
-    return frozenset(united)
+def _block_addresses(networks: Networks, families: Families) -> Addresses:
+    return _united(networks.ipv4 if 4 in families else NOTHING, networks.ipv6 if 6 in families else NOTHING)
 
 
-@lru_cache(maxsize=4096)
-def subtract(cidr: IPNetwork, excepts: tuple[IPNetwork, ...]) -> tuple[IPNetwork, ...]:
-    """The fewest CIDRs that cover ``cidr`` without ``excepts``; the other family's cut nothing."""
-    left: list[IPNetwork] = [cidr]
-    for hole in excepts:
-        if hole.version != cidr.version:
-            continue
-        rest: list[IPNetwork] = []
-        for part in left:
-            if not part.overlaps(hole):
-                rest.append(part)
-            elif part.prefixlen < hole.prefixlen:
-                rest.extend(part.address_exclude(hole))  # type: ignore[arg-type]
-        left = rest
-    return tuple(ipaddress.collapse_addresses(left))  # type: ignore[type-var]
+def _united(*sets: Addresses) -> Addresses:
+    """Where only one has anything, that very set: it may be large, and many rules may share it."""
+    filled = [addresses for addresses in sets if addresses]
+    return filled[0] if len(filled) == 1 else NOTHING.union(*filled)
+
+
+@lru_cache(maxsize=512)
+def _bridge_ports(*numbers: int) -> Addresses:
+    """One set for all rules that are applied to the same pods."""
+    return frozenset(map(OFPort, numbers))
 
 
 def group_addresses(group: Group, families: Families) -> Addresses:
-    return frozenset().union(*(group.addresses[family] for family in families))
+    return NOTHING.union(*(ips for (family, _), ips in group.addresses.items() if family in families))

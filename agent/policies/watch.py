@@ -24,6 +24,7 @@ from agent.policies.attention import Attention
 from agent.policies.cache import UnknownGroup
 from agent.policies.objects import OF_POLICIES, Kind
 from agent.policies.stream import Item, Snapshot, StreamError, WatchStream
+from apiserver.pace import Pace
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.backoff import Backoff
@@ -35,7 +36,9 @@ GROUP_PATH = "/apis/controlplane.antrea.io/v1beta2"
 ACCEPT = "application/vnd.kubernetes.protobuf;stream=watch, application/vnd.kubernetes.protobuf"
 
 IDLE = 180.0  # seconds without a byte: our controller sends a bookmark about once a minute
-LARGE = 1 << 18  # bytes that are decoded in a thread: on the loop they would take more than some 10 ms
+BATCH = 200
+PIECE = 1 << 12  # bytes that are decoded at once: some 25 policies
+LARGE = 1 << 14  # an event of more bytes is decoded in a thread: on the loop it could take 10 ms
 STABLE = 5.0  # seconds: a stream that has lived so long is opened again without a growing pause
 
 
@@ -176,17 +179,31 @@ class Watcher:
                 self.multiplexed = True
             try:
                 self._mark_open(stream.kinds, True)
+                pace = Pace()
                 async for chunk in chunks:
-                    if stream.pending + len(chunk) > LARGE:
-                        # A group of very many members: elsewhere, so that the rest of the agent goes on.
-                        items = await asyncio.to_thread(stream.feed, chunk)
-                    else:
-                        items = stream.feed(chunk)
-                    if items:
-                        await self._apply(items)
-                        self.snapshots += sum(isinstance(item, Snapshot) for item in items)
+                    await self._feed(stream, chunk, pace)
             finally:
                 self._mark_open(stream.kinds, False)
+
+    async def _feed(self, stream: WatchStream, chunk: bytes, pace: Pace) -> None:
+        """What comes together is applied together, up to BATCH events."""
+        items: list[Item] = []
+        at = 0
+        while at < len(chunk):
+            if stream.pending > LARGE:
+                # One object with very many members: elsewhere, so that the rest of the agent goes on.
+                piece = chunk[at : at + 4 * LARGE]
+                items += await asyncio.to_thread(stream.feed, piece)
+            else:
+                piece = chunk[at : at + PIECE]
+                items += stream.feed(piece)
+            at += len(piece)
+            if len(items) >= BATCH or (items and at == len(chunk)):
+                await self._apply(items)
+                self.snapshots += sum(isinstance(item, Snapshot) for item in items)
+                items = []
+            if pace.due():
+                await pace.rest()
 
     def _mark_open(self, kinds: Iterable[Kind], is_open: bool) -> None:
         before = self.connected

@@ -10,12 +10,13 @@ from __future__ import annotations
 import hashlib
 import ipaddress
 import math
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 
 from google.protobuf.message import DecodeError, Message
 
 from agent.model import Action, Direction, IPNetwork, PolicyReference, Precedence, ServiceName
 from agent.policies import groups
+from agent.policies.blocks import networks
 from agent.policies.groups import Group, GroupPatch
 from agent.policies.objects import IPBlock, Kind, Peer, Policy, Rule, Service
 from apis import envelope
@@ -222,6 +223,7 @@ def _rule(
         policy=reference,
         direction=direction,
         peer=peer,
+        networks=networks(peer.ip_blocks),
         services=services,
         action=action,
         applied_to=per_rule or applied_to,
@@ -250,8 +252,8 @@ def _peer(peer: pb.NetworkPolicyPeer, reference: PolicyReference) -> Peer:
     blocks: list[IPBlock] = []
     for block in peer.ipBlocks:
         try:
-            excepts: Iterable[pb.IPNet] = getattr(block, "except")
-            blocks.append(IPBlock(network(block.cidr), tuple(network(hole) for hole in excepts)))
+            excepts: Sequence[pb.IPNet] = getattr(block, "except")
+            blocks.append(IPBlock(network(block.cidr), tuple(map(network, excepts)) if excepts else ()))
         except ValueError as error:
             logger.warning("%s has an ipBlock that is left out, it matches nothing: %s", reference, error)
     services = sorted({ServiceName(service.namespace, service.name) for service in peer.toServices})

@@ -46,7 +46,7 @@ async def test_what_was_missing_is_written_before_anything_that_builds_on_it(
     agent.receive(patch("g", ["10.0.0.4"], ["10.0.0.2"]))
     after_a_kill = Agent(disk.path / "state")
     assert after_a_kill.state == agent.state
-    addresses = after_a_kill.cache.address_groups["g"].addresses[4]
+    addresses = after_a_kill.cache.address_groups["g"].addresses[4, b""]
     assert {str(ip) for ip in addresses} == {"10.0.0.3", "10.0.0.4"}
     assert words(caplog) == ["cannot be written", "can be written"]
 

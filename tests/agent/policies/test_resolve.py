@@ -6,12 +6,15 @@ import ipaddress
 from typing import Any
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from agent.model import Action, OFPort, PolicyRule
 from agent.policies import wire
+from agent.policies.blocks import subtract
 from agent.policies.groups import patched
 from agent.policies.objects import Kind, NamedPort
-from agent.policies.resolve import group_addresses, resolve, subtract
+from agent.policies.resolve import group_addresses, resolve
 from tests.agent.policies.support import (
     group_message,
     patch_message,
@@ -55,7 +58,7 @@ def rules(rule: dict[str, Any], targets: list[dict[str, Any]], families: set[int
     return resolve(
         policy.rules[0],
         applied.decoded(),
-        lambda name: groups[name].decoded(),
+        groups.__getitem__,
         lambda name: group_addresses(groups[name], frozenset(families)),
         STORE.for_pod,
         frozenset(families),
@@ -223,7 +226,7 @@ def test_two_interfaces_of_one_pod_are_both_covered() -> None:
     store = store_of(pod_interface("ns", "web", 7, "10.0.0.7"), pod_interface("ns", "web", 8, "10.0.0.8"))
     applied = wire.group(Kind.APPLIED_TO_GROUP, group_message(Kind.APPLIED_TO_GROUP, "atg", [BARE, WEB]))
     made = resolve(
-        policy.rules[0], applied.decoded(), lambda _: [], lambda _: frozenset(), store.for_pod,
+        policy.rules[0], applied.decoded(), lambda _: applied, lambda _: frozenset(), store.for_pod,
         frozenset({4}),
     )  # fmt: skip
     assert made[0].destinations == {OFPort(7), OFPort(8)}
@@ -300,3 +303,21 @@ def test_group_messages_survive_a_round_trip() -> None:
 )
 def test_subtraction(cidr: str, excepts: list[str], left: list[str]) -> None:
     assert subtract(NET(cidr), tuple(map(NET, excepts))) == tuple(map(NET, left))
+
+
+CIDRS = st.tuples(st.integers(0, 63), st.integers(26, 32)).map(lambda drawn: NET(drawn, strict=False))
+
+
+@given(CIDRS, st.lists(CIDRS, max_size=6))
+def test_subtraction_leaves_each_address_that_no_exception_has(cidr: Any, excepts: list[Any]) -> None:
+    left = set(cidr).difference(*excepts)
+    assert subtract(cidr, tuple(excepts)) == tuple(ipaddress.collapse_addresses(left))
+
+
+def test_a_member_that_comes_again_with_other_ports_has_only_those() -> None:
+    kind, (first, second, _) = Kind.ADDRESS_GROUP, PEERS["db"]
+    group = wire.group(kind, group_message(kind, "db", [first, second]))
+    group = patched(group, wire.group_patch(kind, patch_message("db", [{**second, "ports": first["ports"]}])))
+    assert [(member.ports, set(ips)) for member, ips in group.by_ports({4})] == [
+        ((NamedPort("http", "TCP", 80),), {IP("10.1.0.1"), IP("10.1.0.2")})
+    ]

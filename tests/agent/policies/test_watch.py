@@ -195,6 +195,19 @@ async def test_the_state_is_programmed_and_reported(server: FakeController, agen
     ]
 
 
+async def test_a_large_patch_keeps_its_place_among_the_events(server: FakeController, agent: Agent) -> None:
+    server.first[MUX] = [groups() + bookmark("100")]
+    await agent.start()
+    await until(lambda: agent.policies.synced.is_set() and server.open.get(MUX))
+    ((name, before),) = agent.policies.cache.address_groups.items()
+    many = [{"pod": ("ns", f"pod-{at}"), "ips": [f"10.9.{at // 256}.{at % 256}"]} for at in range(2000)]
+    patches = (patch_message(name, many), patch_message(name, removed=many[:1]))
+    server.send(MUX, b"".join(frame("MODIFIED", "AddressGroupPatch", each) for each in patches) + policy("p"))
+    await until(lambda: agent.names)
+    (rule,) = agent.datapath.committed.values()
+    assert len(rule.sources) == len(before.members) + 1999
+
+
 async def test_events_that_come_together_are_one_commit(server: FakeController, agent: Agent) -> None:
     server.first[MUX] = [groups() + bookmark("100")]
     await agent.start()
