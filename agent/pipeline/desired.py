@@ -89,6 +89,7 @@ class Desired:
         self._taken: set[bytes] = set()  # the keys whose flows are being sent
         self._meant: dict[bytes, Flow | CodecError | None] = {}  # what it was for those that changed since
         self._owned: dict[str, tuple[Flow, ...]] = {}
+        self._parts: dict[str, set[str]] = {}  # of owners that have any; each is an owner itself
         self._claims: dict[bytes, Flow | _Shared] = {}
         self._unclaimed: dict[bytes, Flow] = {}
         self.dirty: set[bytes] = set()
@@ -136,6 +137,17 @@ class Desired:
             if old.get(key) is not flow:
                 self._claim(key, flow)
         self._owned[owner] = tuple(new.values())
+
+    def want_part(self, owner: str, number: int, flows: Sequence[Flow]) -> None:
+        """Beside what the owner wants otherwise, until the part is wanted without flows."""
+        part, parts = f"{owner} (part {number})", self._parts.setdefault(owner, set())
+        self.want(part, flows)
+        if flows:
+            parts.add(part)
+        else:
+            parts.discard(part)
+        if not parts:
+            del self._parts[owner]
 
     def drop(self, owner: str) -> None:
         """The owner wants nothing any more. Unknown owners are no error."""
@@ -226,7 +238,10 @@ class Desired:
         return [owner for owner, flows in self._owned.items() if any(flow.key == key for flow in flows)]
 
     def owned(self, owner: str) -> tuple[Flow, ...]:
-        return tuple(self._owned.get(owner, ()))
+        if owner not in self._parts:
+            return self._owned.get(owner, ())
+        names = (owner, *self._parts[owner])
+        return tuple({flow.key: flow for name in names for flow in self._owned.get(name, ())}.values())
 
     # --- unclaimed flows ---
 

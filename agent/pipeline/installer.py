@@ -258,13 +258,16 @@ class Installer:
                 raise ProgrammerError(f"the switch refused a bundle as a whole: {rejected}") from None
             raise _Refused(faults) from None
         self._groups.sent(Difference(groups, ended))
+        result = CommitResult(added, len(present) - added, len(deletes), len(groups) + len(ended))
         for flow in present:
             installed[flow.key] = flow
             if pace.due():
                 await pace.rest()
-        for flow in deletes:
-            installed.pop(flow.key, None)
-        return CommitResult(added, len(present) - added, len(deletes), len(groups) + len(ended))
+        while deletes:  # each is freed here: all at once would be a long step
+            installed.pop(deletes.pop().key, None)
+            if pace.due():
+                await pace.rest()
+        return result
 
     async def _add_meters(self, connection: Connection, difference: Difference[Meter]) -> None:
         """Meters cannot stand in bundles. They come before the flows that use them."""

@@ -94,6 +94,10 @@ class FlowProgrammer:
         """From now on the owner wants these flows and no others."""
         self._desired.want(owner_key, flows)
 
+    def want_part(self, owner_key: str, number: int, flows: Sequence[Flow]) -> None:
+        """For an owner of very many flows. A part ends when it is wanted without flows, and only then."""
+        self._desired.want_part(owner_key, number, flows)
+
     def interchangeable(self, bodies: Sequence[bytes]) -> None:
         """Flows that differ only in which of these bodies they have may have several owners: the last one
         counts."""

@@ -75,7 +75,7 @@ class _Template:
         flow = self.fill(number)
         if self._offset is not None:
             head = flow.key[:1] + (priority + self._offset).to_bytes(2, "big")
-            flow.key = head + flow.key[KEY_LENGTH:]
+            return Flow(head + flow.key[KEY_LENGTH:], flow.cookie, flow.body)
         return flow
 
 

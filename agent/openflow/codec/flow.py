@@ -5,6 +5,8 @@ from __future__ import annotations
 import struct
 from collections.abc import Mapping, Sequence
 
+import msgspec
+
 from agent.openflow.codec import match as m
 from agent.openflow.codec import text
 from agent.openflow.codec.actions import CONJUNCTION_HEAD, apply
@@ -17,19 +19,16 @@ _ONE_CONJUNCTION = apply(CONJUNCTION_HEAD + bytes(6))[:18]
 _APPLY = _ONE_CONJUNCTION[:2]
 
 
-class Flow:
+class Flow(msgspec.Struct, frozen=True, gc=False):
     """A flow without time-outs.
 
     ``key``: table (1 byte), priority (2), match as codec.match builds it. Two flows with one key cannot be
     in a switch at the same time. ``body``: instructions as on the wire; empty drops the packet.
     """
 
-    __slots__ = ("body", "cookie", "key")
-
-    def __init__(self, key: bytes, cookie: int, body: bytes) -> None:
-        self.key = key
-        self.cookie = cookie
-        self.body = body
+    key: bytes
+    cookie: int
+    body: bytes
 
     @classmethod
     def of(cls, table: int, priority: int, match: bytes, body: bytes = b"", cookie: int = 0) -> Flow:
@@ -77,17 +76,6 @@ class Flow:
             return f"<Flow{self.format()}>"
         except CodecError as error:
             return f"<Flow that cannot be printed: {error}>"
-
-    def __eq__(self, other: object) -> bool:
-        return (
-            isinstance(other, Flow)
-            and self.key == other.key
-            and self.body == other.body
-            and self.cookie == other.cookie
-        )
-
-    def __hash__(self) -> int:
-        return hash((self.key, self.body))
 
 
 def conjunctions(body: bytes) -> list[bytes] | None:
