@@ -11,6 +11,7 @@ from agent.cni.feature import Pods
 from agent.config import Settings
 from agent.egress.feature import Egress
 from agent.feature import Feature
+from agent.layer7.feature import Layer7
 from agent.localapi.feature import LocalAPI
 from agent.nodeportlocal.feature import NodePortLocal
 from agent.nodes.feature import Peers
@@ -25,6 +26,7 @@ FEATURES: tuple[type[Feature], ...] = (
     LocalAPI,
     Pods,
     NetworkPolicies,
+    Layer7,
     Peers,
     WireGuard,
     AntreaProxy,

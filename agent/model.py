@@ -154,6 +154,15 @@ class ServicePort:
     group: IPAddress | None = None  # where IGMP messages go
 
 
+class L7Protocol(NamedTuple):
+    """One alternative of a rule's l7Protocols. An empty field stands for anything."""
+
+    name: str  # http or tls
+    host: str = ""  # of TLS: the server name
+    method: str = ""
+    path: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class PolicyReference:
     """The object that a user wrote, as in NetworkPolicyReference."""
@@ -205,5 +214,6 @@ class PolicyRule:
     enable_logging: bool = False
     name: str = ""
     log_label: str = ""
+    layer7: tuple[L7Protocol, ...] = ()  # of an Allow rule: its connections carry only this
     asking: frozenset[OFPort] = frozenset()  # egress to domain names: pods whose DNS answers have to wait
     on_node: bool = False  # applied to the node itself instead of pods; that side of the rule is empty

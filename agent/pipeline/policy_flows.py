@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import defaultdict
+from collections.abc import Callable
 from dataclasses import replace
 
 from agent.model import Address, NodeConfig, PolicyRule, ServiceName
@@ -56,6 +57,8 @@ class PolicyFlows:
         numbers = (POLICY_METER, TRACEFLOW_METER, DNS_METER) if node.meters else ()
         self._meters = [meter(number, packet_in_rate) for number in numbers]
         self.told = ToldRules()
+        # Told of each layer 7 rule that has flows; None: it has ended, or is one no more.
+        self.on_layer7: Callable[[str, PolicyRule | None], None] = lambda *_: None
         programmer.interchangeable(self._rules.isolations)
         self._about: defaultdict[ServiceName, set[str]] = defaultdict(set)  # the rules about each Service
         self._outdated: set[str] = set()  # of the native rules, those whose flows are still as they were
@@ -158,6 +161,10 @@ class PolicyFlows:
             self._about[service].add(rule_id)
         if rule is not None:
             self._native[rule_id] = rule
+        if rule is not None and rule.layer7:
+            self.on_layer7(rule_id, rule)
+        elif before is not None and before.layer7:
+            self.on_layer7(rule_id, None)
 
     def _groups_changed(self, namespace: str, name: str) -> None:
         self._outdated |= self._about.get(ServiceName(namespace, name), set())

@@ -87,6 +87,10 @@ SCTP_REPLY = _reg(10, 0, 0)
 # And a datagram of the agent's, which opens a connection for fragments; fragments that it has been opened for
 # (see fragments).
 OPENING, OPENED = _reg(10, 1, 1), _reg(10, 2, 2)
+# Where a packet is on its way through Suricata (see agent.layer7.flows); 0: nobody has looked yet.
+L7_STATE = _reg(10, 24, 26)
+L7_LOOKED_UP, L7_INSPECTED, L7_FOR_INGRESS, L7_FOR_EGRESS = 1, 3, 4, 6
+L7_BEHIND = _reg(10, 25, 25)  # tells L7_INSPECTED from the states before it
 # Never written, so always zero: clauses that match on it form classifier tables of their own (see
 # policy_flows).
 ZERO = 11
@@ -95,6 +99,8 @@ CONN_SOURCE = Bits(f.CT_MARK, 0, 3)
 SERVICE_MARK = Bits(f.CT_MARK, 4, 4)
 SNAT_MARK = Bits(f.CT_MARK, 5, 5)
 HAIRPIN_MARK = Bits(f.CT_MARK, 6, 6)
+# The rule that has allowed the connection is one of layer 7.
+L7_INGRESS_MARK, L7_EGRESS_MARK = Bits(f.CT_MARK, 7, 7), Bits(f.CT_MARK, 15, 15)
 PORT_MARK = Bits(f.CT_MARK, 8, 8)  # the connection's port is in STATE_LABEL (see fragments)
 
 INGRESS_LABEL = Bits(f.CT_LABEL, 0, 31)

@@ -136,7 +136,10 @@ class RuleFlows:
             assert priority is not None
             table = side.tables.of(rule.precedence)
             head = Flow.of(self._build.layout.number(table), priority, b"").key
-        flows += side.verdicts.flows(table, rule.action, rule.enable_logging, number, priority)
+        if rule.layer7:
+            flows += side.verdicts.inspected(table, rule.enable_logging, number, priority or NORMAL)
+        else:
+            flows += side.verdicts.flows(table, rule.action, rule.enable_logging, number, priority)
         clauses = 3 if rule.services else 2
         block = number // BLOCK
         at_services = ingress and any(type(target) is ServiceName for target in rule.destinations)

@@ -160,6 +160,9 @@ class TraceFlows:
                     here = m.nw_dst(address)
                     yield flow(t.OUTPUT, NORMAL + 4, *tagged, to_host, here, do=(*copy, *end))
         yield flow(t.OUTPUT, NORMAL + 2, *tagged, do=(*copy, *end))
+        if trace.live:  # a tag is no way around Suricata
+            untagged = (a.set_field(f.IP_DSCP, 0), a.resubmit(self._build.layout.number(t.OUTPUT)))
+            yield flow(t.OUTPUT, NORMAL + 5, *tagged, r.L7_INGRESS_MARK.match(1), do=(*copy, *untagged))
         if self.services:  # a pod that a Service sends back to itself
             back = (a.set_field(f.IP_DSCP, 0), a.output(a.IN_PORT)) if trace.live else ()
             yield flow(t.OUTPUT, HIGH + 2, *tagged, r.HAIRPIN_MARK.match(1), do=(*copy, *back))

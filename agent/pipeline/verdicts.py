@@ -1,6 +1,7 @@
 """What happens to a packet for which a rule holds, by the rule's action (Antrea v2.7).
 
     Allow          the connection is committed with the rule's id in its label, and goes on behind policies
+    Allow, layer 7 the same for TCP, with a mark that agent.layer7 goes by; all else is rejected
     Drop, Reject   the packet is marked and goes to the counters, which drop it
     Pass           the packet goes on to the rules of Kubernetes policies
 
@@ -89,6 +90,7 @@ class Verdicts:
         self._tables = TABLES[direction]
         self._register = r.INGRESS_CONJUNCTION if ingress else r.EGRESS_CONJUNCTION
         self._label = r.INGRESS_LABEL if ingress else r.EGRESS_LABEL
+        self._layer7 = r.L7_INGRESS_MARK if ingress else r.L7_EGRESS_MARK
         self._families = families(build.layout)
         self._templates: dict[tuple[Table, Action, bool], tuple[_Template, ...]] = {}
         self._isolation: dict[bool, bytes] = {}
@@ -105,6 +107,11 @@ class Verdicts:
         if priority is None:
             return [template.fill(identity) for template in templates]
         return [template.fill_at(identity, priority) for template in templates]
+
+    def inspected(self, table: Table, logged: bool, number: int, priority: int) -> list[Flow]:
+        """``flows`` for a layer 7 rule."""
+        templates = (*self._allow(table, logged, layer7=True), *self._deny(table, Action.REJECT, logged))
+        return [template.fill_at(number.to_bytes(4, "big"), priority) for template in templates]
 
     def isolation(self, logged: bool) -> bytes:
         """The body of flows that keep out of an isolated pod, or in it, what no rule has let through."""
@@ -124,7 +131,7 @@ class Verdicts:
         else:
             yield from self._deny(table, action, logged)
 
-    def _allow(self, table: Table, logged: bool) -> Iterator[_Template]:
+    def _allow(self, table: Table, logged: bool, layer7: bool = False) -> Iterator[_Template]:
         build, metric = self._build, self._tables.metric
         following = build.next(metric)
         label = self._label.match(_SENTINEL)
@@ -134,16 +141,16 @@ class Verdicts:
                 r.ZONE[version],
                 table=build.layout.number(metric),
                 commit=True,
-                execute=self._label.load(_SENTINEL),
+                execute=(self._layer7.load(1) if layer7 else b"") + self._label.load(_SENTINEL),
             )
             noted = self._register.load(_SENTINEL)
-            match = (m.conj_id(_SENTINEL), m.ip(version))
-            yield _Template(build.flow(table, LOW, *match, do=(noted, commit, *do), goto=goto), 0)
+            match = (m.conj_id(_SENTINEL), m.protocol(f.PROTO_TCP, version) if layer7 else m.ip(version))
+            yield _Template(build.flow(table, LOW, *match, do=(noted, commit, *do), goto=goto), int(layer7))
         for version in self._families:
             for state in ("+new", "-new"):  # sessions, and packets that follow
                 counted = (m.ip(version), m.ct_state(state), label)
                 yield _Template(build.flow(metric, NORMAL, *counted, goto=following), None)
-        if self._stateless_sctp:  # nothing to commit
+        if self._stateless_sctp and not layer7:  # nothing to commit
             for version in self._families:
                 sctp = m.protocol(f.PROTO_SCTP, version)
                 yield _Template(build.flow(table, LOW + 1, m.conj_id(_SENTINEL), sctp, goto=metric), 1)

@@ -24,6 +24,8 @@ class Abilities:
     def _reason(self, rule: Rule, targets: set[str]) -> str:
         if rule.precedence is None:
             return ""
+        if rule.layer7 and targets - {"Pod"}:
+            return "layer 7 rules can only be applied to Pods"
         if rule.peer.services and not self.services:
             return "toServices needs AntreaProxy"
         if "Service" in targets:

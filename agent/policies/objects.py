@@ -15,6 +15,7 @@ from agent.model import (
     Direction,
     IPAddress,
     IPNetwork,
+    L7Protocol,
     PolicyReference,
     Precedence,
     ServiceName,
@@ -131,6 +132,7 @@ class Rule(msgspec.Struct, frozen=True):
     enable_logging: bool = False
     name: str = ""
     log_label: str = ""
+    layer7: tuple[L7Protocol, ...] = ()
     precedence: Precedence | None = None
     unsupported: str = ""
 

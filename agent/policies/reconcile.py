@@ -17,7 +17,9 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from agent.model import PolicyRule
+from msgspec.structs import replace
+
+from agent.model import Action, PolicyRule
 from agent.policies.abilities import Abilities
 from agent.policies.cache import RuleCache
 from agent.policies.groups import Group
@@ -75,6 +77,9 @@ class Reconciler:
         self._families = families
         self._refused = refused
         self._abilities = abilities
+        # Why nobody inspects the connections of a layer 7 rule: nothing if somebody does, None while that is
+        # being arranged. Set by agent.layer7.
+        self.uninspected: Callable[[str], str | None] | None = None
         self._faulty: dict[str, str] = {}  # rule id → why the datapath does not carry it as it should
         self._installed: dict[str, dict[str, PolicyRule]] = {}  # rule id → what it stands for in the datapath
         self._lingering: defaultdict[str, set[str]] = defaultdict(set)  # policy → rules that it no longer has
@@ -139,6 +144,9 @@ class Reconciler:
         if hindrance:
             self._faulty[rule.id] = hindrance
             targets.clear()  # whatever it stood for before ends
+        elif rule.layer7 and self.uninspected is None:
+            self._faulty[rule.id] = _closed(rule, "the agent's feature gate L7NetworkPolicy is off")
+            rule = replace(rule, action=Action.DROP, layer7=())
         try:
             for variant in resolve(
                 rule,
@@ -197,8 +205,21 @@ class Reconciler:
             if policy.unsupported:
                 found.append(Realization(name, policy.generation, policy.unsupported))
             elif name not in self._lingering and all(map(self._is_settled, policy.rules)):
-                found.append(Realization(name, policy.generation, self._trouble(policy)))
+                trouble = self._trouble(policy) or self._inspection(policy)
+                if trouble is not None:
+                    found.append(Realization(name, policy.generation, trouble))
         return found
+
+    def _inspection(self, policy: Policy) -> str | None:
+        """``uninspected`` for a whole policy, as a sentence."""
+        if self.uninspected is None:
+            return ""
+        for rule in policy.rules:
+            for variant in self._installed.get(rule.id, ()) if rule.layer7 else ():
+                reason = self.uninspected(variant)
+                if reason != "":
+                    return reason and _closed(rule, reason)
+        return ""
 
     def _trouble(self, policy: Policy) -> str:
         """Why the policy is not enforced as it should be, or nothing."""
@@ -209,3 +230,7 @@ class Reconciler:
                 for failure in self._refused(variant):
                     return str(failure)
         return ""
+
+
+def _closed(rule: Rule, reason: str) -> str:
+    return f"The layer 7 rule {rule.name or 'without a name'} lets nothing through on this Node: {reason}."

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 
 from google.protobuf.message import DecodeError, Message
 
-from agent.model import Action, Direction, IPNetwork, PolicyReference, Precedence, ServiceName
+from agent.model import Action, Direction, IPNetwork, L7Protocol, PolicyReference, Precedence, ServiceName
 from agent.policies import groups
 from agent.policies.blocks import networks
 from agent.policies.groups import Group, GroupPatch
@@ -161,6 +161,8 @@ def _check_text(message: pb.NetworkPolicy) -> None:
             texts += (text for service in peer.toServices for text in (service.namespace, service.name))
         for service in entry.services:
             texts += (service.protocol, service.port.strVal, service.groupAddress)
+        for protocol in entry.l7Protocols:
+            texts += _layer7(protocol)
     try:
         groups.check_text(*texts)
     except ValueError as error:
@@ -194,8 +196,8 @@ def _hindrance(entry: pb.NetworkPolicyRule) -> str:
     peers = (entry.to, getattr(entry, "from"))
     if any(peer.labelIdentities for peer in peers):
         return "label identities of other clusters are not known"
-    if entry.l7Protocols:
-        return "application protocols (l7Protocols) are not inspected"
+    if entry.l7Protocols and entry.action not in ("", "Allow"):
+        return "layer 7 protocols only support Allow"
     return ""
 
 
@@ -230,6 +232,7 @@ def _rule(
         enable_logging=entry.enableLogging,
         name=entry.name,
         log_label=entry.logLabel,
+        layer7=tuple(map(_layer7, entry.l7Protocols)),
         precedence=precedence,
         unsupported=unenforced(entry.name, hindrance, "by this version of antrea-py") if hindrance else "",
     )
@@ -258,6 +261,12 @@ def _peer(peer: pb.NetworkPolicyPeer, reference: PolicyReference) -> Peer:
             logger.warning("%s has an ipBlock that is left out, it matches nothing: %s", reference, error)
     services = sorted({ServiceName(service.namespace, service.name) for service in peer.toServices})
     return Peer(tuple(sorted(peer.addressGroups)), tuple(blocks), tuple(sorted(peer.fqdns)), tuple(services))
+
+
+def _layer7(protocol: pb.L7Protocol) -> L7Protocol:
+    if protocol.HasField("http"):
+        return L7Protocol("http", protocol.http.host, protocol.http.method, protocol.http.path)
+    return L7Protocol("tls" if protocol.HasField("tls") else "unknown", protocol.tls.sni)
 
 
 def _service(service: pb.Service) -> Service:

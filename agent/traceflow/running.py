@@ -17,6 +17,7 @@ from agent.openflow.codec import match as m
 from agent.openflow.codec import messages
 from agent.openflow.codec.events import PacketIn
 from agent.packets.packet import Packet, address
+from agent.pipeline import registers as r
 from agent.pipeline.client import FlowProgrammer, ProgrammerError
 from agent.pipeline.traceflow_flows import TraceflowFlows
 from agent.traceflow import frames, request
@@ -153,7 +154,8 @@ class RunningTrace:
         target = self._around.interfaces.by_ip(packet.destination)
         to_mac = target.mac if target is not None else self._around.node.gateway_mac
         frame = frames.made(packet, _mac(to_mac), _mac(pod.mac))
-        actions = a.set_field(f.IP_DSCP, self.tag) + a.output(a.TABLE)
+        inspected = r.L7_STATE.load(r.L7_INSPECTED)  # it carries nothing for Suricata to decide on
+        actions = a.set_field(f.IP_DSCP, self.tag) + inspected + a.output(a.TABLE)
         in_port = m.in_port(pod.ofport)
         self._around.programmer.send(lambda xid: messages.packet_out(xid, frame, actions, in_port))
 

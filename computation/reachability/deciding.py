@@ -60,7 +60,7 @@ def _in_order(
             break
         match = fits(rule, traffic, subject, others, asked)
         met = whom & match.possible
-        if rule.action == "Allow":
+        if rule.action == "Allow" and (not rule.layer7 or traffic.protocol == "TCP"):
             passes |= met
         elif rule.action == "Pass":
             onward |= met

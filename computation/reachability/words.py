@@ -23,10 +23,14 @@ def reason(found: Direction, who: str) -> str:
     """Why the policies of ``who`` decide so, as the end of a sentence."""
     if found.allowed is None:
         return "it depends on something that is not known: see the rules that may fit"
+    if found.decisive is not None and found.decisive.layer7:
+        named = f"the layer 7 rule {rule(found.decisive)} of {policy(found.decisive.policy)}"
+        if not found.allowed:
+            return f"{named} rejects it: only TCP can be the HTTP or TLS that it allows"
+        return f"{named} has the last word: the connection opens, and carries only the HTTP or TLS it allows"
     if found.decisive is not None:
         word = "allows" if found.allowed else "rejects" if found.decisive.action == "Reject" else "drops"
-        more = ", as far as HTTP or TLS is what it demands" if found.decisive.layer7 else ""
-        return f"the rule {rule(found.decisive)} of {policy(found.decisive.policy)} {word} it{more}"
+        return f"the rule {rule(found.decisive)} of {policy(found.decisive.policy)} {word} it"
     if found.isolating:
         policies = ", ".join(policy(each.policy) for each in found.isolating)
         return f"{who} is isolated by {policies}, and no rule allows it"

@@ -75,6 +75,8 @@ class TcpAttempt:
 
     def on_event(self) -> Verdict | None:
         code = self.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        if code == errno.ECONNRESET and self.connected:  # as a layer 7 rule does with the question
+            return (Outcome.MUTE, "", errno.errorcode[code])
         if code:
             return judge_error(self.probe, code)
         try:

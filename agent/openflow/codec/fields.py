@@ -70,6 +70,7 @@ def _nxm1(number: int, size: int, name: str, shape: str = "hex") -> Field:
 
 CONJ_ID = _nxm1(37, 4, "conj_id", "decimal")
 IN_PORT = _basic(0, 4, "in_port", "OXM_OF_IN_PORT", "in_port", "decimal")
+IN_PORT_16 = Field(NXM_0, 0, 2, "in_port", "NXM_OF_IN_PORT", "in_port", "decimal")  # this one can be set
 METADATA = _basic(2, 8, "metadata", "OXM_OF_METADATA", "metadata")
 ETH_DST = _basic(3, 6, "eth_dst", "NXM_OF_ETH_DST", "dl_dst", "mac")
 ETH_SRC = _basic(4, 6, "eth_src", "NXM_OF_ETH_SRC", "dl_src", "mac")
@@ -147,7 +148,7 @@ _ALL = (*MATCH_ORDER, *REG, *XXREG)
 
 # Older numbers under which OVS still writes some fields in move and learn.
 _ALIASES: dict[tuple[int, int], Field] = {
-    (NXM_0, 0): Field(NXM_0, 0, 2, "in_port", "NXM_OF_IN_PORT", "in_port", "decimal"),  # 16 bits of it
+    (NXM_0, 0): IN_PORT_16,
     (NXM_0, 1): ETH_DST,
     (NXM_0, 2): ETH_SRC,
     (NXM_0, 3): ETH_TYPE,

@@ -172,7 +172,7 @@ def with_peer(**fields: Any) -> bytes:
     "fields,reason",
     [
         ({"labelIdentities": [7]}, "label identities of other clusters are not known"),
-        ({"addressGroups": ["db"], "l7": True}, "application protocols (l7Protocols) are not inspected"),
+        ({"addressGroups": ["db"], "l7": True}, "layer 7 protocols only support Allow"),
     ],
 )
 async def test_a_rule_that_cannot_be_enforced_is_reported_and_the_others_are_in_force(

@@ -1,0 +1,123 @@
+"""The way of inspected connections to Suricata and back.
+
+Suricata sees a connection as the pod does to which the rule is applied, as if it sat in that pod's cable:
+
+    pod ─▶ Suricata ─▶ Classifier, as from the pod's port ─▶ …          … ─▶ Output ─▶ Suricata ─▶ pod
+
+So both directions have the same addresses whatever Services translate, routing needs to know nothing, and a
+connection with a layer 7 rule at both ends is inspected for each.
+
+A packet takes two things along. Its VLAN id names the rule. The group bit in the pod's MAC address says which
+end the pod is; that also holds for the resets that Suricata makes by exchanging the addresses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from agent.layer7 import RETURN_OFPORT, TARGET_OFPORT
+from agent.model import Direction, OFPort, PolicyRule
+from agent.openflow.codec import actions as a
+from agent.openflow.codec import fields as f
+from agent.openflow.codec import match as m
+from agent.openflow.codec.flow import Flow
+from agent.pipeline import registers as r
+from agent.pipeline import tables as t
+from agent.pipeline.building import HIGH, NORMAL, Builder
+from agent.pipeline.entry import families
+from agent.pipeline.policy_tables import TABLES
+
+NO_RULE = 4094  # the VLAN of connections whose rule has ended: Suricata knows none of them, and resets them
+
+_FIRST = HIGH + 40
+_GROUP_BIT = 1 << 40
+_TAGGED = 0x1000
+_ACK = 0x10
+_ASKED = {4: a.move(f.CT_NW_DST, f.IPV4_DST), 6: a.move(f.CT_IPV6_DST, f.IPV6_DST)}
+
+
+class Layer7Flows:
+    """Without side effects."""
+
+    def __init__(self, build: Builder) -> None:
+        self._flow = build.flow
+        self._layout = build.layout
+        self._number = build.layout.number
+        self._families = families(build.layout)
+
+    def static(self) -> Iterator[Flow]:
+        for version in self._families:
+            yield from self._of_clients(version)
+            yield from self._of_servers(version)
+        for state in (r.L7_FOR_INGRESS, r.L7_FOR_EGRESS):
+            yield self._flow(t.OUTPUT, _FIRST, r.L7_STATE.match(state), do=_to_suricata(NO_RULE))
+        # A client's first packet meets its rule before and after Suricata, and is logged once.
+        again = (r.OUTPUT.match(r.TO_CONTROLLER), r.L7_STATE.match(r.L7_INSPECTED), r.DENIED.match(0))
+        for table in (TABLES[Direction.EGRESS].native, TABLES[Direction.EGRESS].default):
+            if table in self._layout:
+                decided = r.PACKET_IN_TABLE.match(self._number(table))
+                yield self._flow(t.OUTPUT, _FIRST, *again, decided, r.L7_EGRESS_MARK.match(1))
+
+    def rule(self, rule: PolicyRule, conjunction: int, vlan: int) -> Iterator[Flow]:
+        if rule.direction is Direction.EGRESS:
+            its = (r.L7_STATE.match(r.L7_FOR_EGRESS), r.EGRESS_LABEL.match(conjunction))
+        else:
+            its = (r.L7_STATE.match(r.L7_FOR_INGRESS), r.INGRESS_LABEL.match(conjunction))
+        yield self._flow(t.OUTPUT, _FIRST + 1, *its, do=_to_suricata(vlan))
+        for server in rule.destinations:
+            if isinstance(server, OFPort):
+                yield from self._look_up(server.number)
+
+    def back(self, mac: str, port: int) -> Iterator[Flow]:
+        """What Suricata has let through, from whoever is at this port and to him."""
+        returned = (m.in_port(RETURN_OFPORT), m.masked(f.VLAN_VID, _TAGGED, _TAGGED))
+        flagged = int(mac.replace(":", ""), 16) | _GROUP_BIT
+        again = (
+            a.pop_vlan(),
+            a.set_mac(f.ETH_SRC, mac),
+            a.set_field(f.IN_PORT_16, port),
+            r.L7_STATE.load(r.L7_INSPECTED),
+            a.resubmit(self._number(t.CLASSIFIER)),
+        )
+        yield self._flow(t.CLASSIFIER, NORMAL, *returned, m.exact(f.ETH_SRC, flagged), do=again)
+        delivered = (a.pop_vlan(), a.set_mac(f.ETH_DST, mac), a.output(port))
+        plain = m.masked(f.ETH_SRC, 0, _GROUP_BIT)  # pods choose where their frames go, not their source
+        yield self._flow(t.CLASSIFIER, NORMAL, *returned, plain, m.exact(f.ETH_DST, flagged), do=delivered)
+
+    def _of_clients(self, version: int) -> Iterator[Flow]:
+        """Egress rules decide once a Service's endpoint is chosen: its address is put back."""
+        marked = (m.protocol(f.PROTO_TCP, version), r.L7_EGRESS_MARK.match(1))
+        sent = (*marked, m.ct_state("-rpl-inv+trk"), r.L7_BEHIND.match(0), r.DENIED.match(0))
+        divert = self._divert(f.ETH_SRC, r.L7_FOR_EGRESS)
+        yield self._flow(t.EGRESS_METRIC, _FIRST, *sent, do=divert)
+        asked = (_ASKED[version], a.move(f.CT_TP_DST, f.TCP_DST))
+        yield self._flow(t.EGRESS_METRIC, _FIRST + 1, *sent, r.SERVICE_MARK.match(1), do=(*asked, *divert))
+        answered = (*marked, m.ct_state("+rpl+trk"), r.OUTPUT.match(r.TO_PORT))
+        yield self._flow(t.OUTPUT, _FIRST - 1, *answered, do=self._divert(f.ETH_DST, r.L7_FOR_EGRESS))
+
+    def _of_servers(self, version: int) -> Iterator[Flow]:
+        marked = (m.protocol(f.PROTO_TCP, version), r.L7_INGRESS_MARK.match(1))
+        received = (*marked, m.ct_state("-rpl+trk"), r.OUTPUT.match(r.TO_PORT))
+        # Below the flows of traces, which want to see the packet first.
+        yield self._flow(t.OUTPUT, NORMAL + 1, *received, do=self._divert(f.ETH_DST, r.L7_FOR_INGRESS))
+        answered = (*marked, m.ct_state("+rpl+trk"), r.L7_STATE.match(r.L7_LOOKED_UP))
+        yield self._flow(t.CONNTRACK_ZONE, _FIRST, *answered, do=self._divert(f.ETH_SRC, r.L7_FOR_INGRESS))
+
+    def _look_up(self, port: int) -> Iterator[Flow]:
+        """A server's answers are recognized before they get a Service's address. Not the first packets of its
+        own connections: they need every recirculation that the userspace datapath allows."""
+        for version in self._families:
+            answer = (m.protocol(f.PROTO_TCP, version), m.masked(f.TCP_FLAGS, _ACK, _ACK))
+            look = a.ct(r.ZONE[version], table=self._number(t.CONNTRACK_ZONE))
+            yield self._flow(
+                t.CONNTRACK_ZONE, _FIRST, m.in_port(port), *answer, r.L7_STATE.match(0),
+                do=(r.L7_STATE.load(r.L7_LOOKED_UP), look),
+            )  # fmt: skip
+
+    def _divert(self, pod: f.Field, state: int) -> tuple[bytes, ...]:
+        flag = a.set_field(pod, _GROUP_BIT, _GROUP_BIT)
+        return flag, r.L7_STATE.load(state), a.resubmit(self._number(t.OUTPUT))
+
+
+def _to_suricata(vlan: int) -> tuple[bytes, ...]:
+    return a.push_vlan(), a.set_field(f.VLAN_VID, _TAGGED | vlan), a.output(TARGET_OFPORT)

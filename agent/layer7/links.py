@@ -1,0 +1,52 @@
+"""Two veth pairs between the bridge and Suricata.
+
+Unlike an internal port, a veth without offloads has the kernel cut large segments and fill in checksums
+before Suricata copies them, so pods keep their offloads. It also outlives vswitchd.
+"""
+
+from __future__ import annotations
+
+import functools
+
+from pyroute2 import IPRoute
+
+from agent.cni import veth
+from agent.layer7 import INLET, OUTLET, RETURN, RETURN_OFPORT, TARGET, TARGET_OFPORT
+from agent.nodes.gateway import link_index
+from agent.nodes.hostrules import HOST_ENDS
+from agent.nodes.netlink import Netlink
+from agent.ovs import commands
+from agent.ovs.bridge import OVSBridge
+from agent.ovs.ports import TYPE
+
+VLAN_HEADER = 4
+
+
+async def ensure(bridge: OVSBridge, host: Netlink, mtu: int) -> None:
+    """``mtu`` is that of pods. Raises OSError and DatabaseError."""
+    for port, peer, number in ((TARGET, INLET, TARGET_OFPORT), (RETURN, OUTLET, RETURN_OFPORT)):
+        if await host.run(functools.partial(_pair, port, peer, mtu + VLAN_HEADER)):
+            await bridge.delete_port(port)  # vswitchd may hold on to a device that is gone
+        columns = {"type": "", "ofport_request": [number]}
+        ids = {TYPE: "traffic-control"}
+        await bridge.database.transact(commands.ensure_port(bridge.name, port, columns, ids))
+        await bridge.wait_ofport(port, timeout=30)
+
+
+async def remove(bridge: OVSBridge, host: Netlink) -> None:
+    for port in (TARGET, RETURN):
+        if bridge.port(port) is not None:
+            await host.run(functools.partial(veth.delete, host_name=port))
+            await bridge.delete_port(port)
+
+
+def _pair(port: str, peer: str, mtu: int, ipr: IPRoute) -> bool:
+    """Whether it had to be made."""
+    missing = not ipr.link_lookup(ifname=peer)
+    if missing:
+        ipr.link("add", ifname=port, kind="veth", peer=peer)
+    for name in (port, peer):
+        veth.keep_kernel_out(name)
+        veth.disable_checksum_offload(name)
+        ipr.link("set", index=link_index(ipr, name), mtu=mtu, group=HOST_ENDS, state="up")
+    return missing

@@ -1,0 +1,80 @@
+"""What a node makes of layer 7 rules that it cannot inspect, and the bounds of those that it can."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from agent.layer7.engine import Engine
+from agent.layer7.inspection import MAX_RULES, Inspection, VlanIds
+from agent.layer7.settings import EventLog
+from agent.layer7.suricata import SuricataError, find
+from agent.model import Action, NodeConfig
+from agent.pipeline.client import ConjunctionIds, FlowProgrammer
+from agent.policies import wire
+from tests.agent.policies.support import policy_message
+from tests.agent.policies.test_native import ALLOW, EVERYTHING, SERVICE, Node
+
+
+def message(target: str = "web") -> bytes:
+    made = wire.pb.NetworkPolicy.FromString(
+        policy_message("p", [{**ALLOW, "name": "api"}], [target], place=(250, 5))
+    )
+    made.rules[0].l7Protocols.add(http={"path": "/"})
+    return made.SerializeToString()
+
+
+async def test_without_the_gate_the_rule_drops_and_says_so() -> None:
+    rules, failure = await Node().apply(message())
+    assert [(rule.action, rule.layer7) for rule in rules] == [(Action.DROP, ())]
+    assert failure == (
+        "The layer 7 rule api lets nothing through on this Node: "
+        "the agent's feature gate L7NetworkPolicy is off."
+    )
+
+
+async def test_it_is_for_pods_alone() -> None:
+    node = Node(EVERYTHING)
+    node.targets("service", SERVICE)
+    rules, failure = await node.apply(message("service"))
+    assert not rules and failure.endswith("layer 7 rules can only be applied to Pods.")
+
+
+async def test_a_rule_too_many_waits_for_the_end_of_another(tmp_path: Path) -> None:
+    node = Node()
+    node.reconciler.uninspected = lambda _: ""
+    (rule,), _ = await node.apply(message())
+    programmer = FlowProgrammer(
+        tmp_path / "none", NodeConfig("n", (), (), "gw", "02:00:00:00:00:01", (), 2, 1), tmp_path
+    )
+    engine, vlans = (
+        Engine(tmp_path, EventLog(tmp_path), lambda: asyncio.sleep(0), lambda: None),
+        VlanIds(None),
+    )
+    inspection = Inspection(programmer, ConjunctionIds(None), vlans, engine)
+    for name in (*map(str, range(MAX_RULES)), "last"):
+        inspection.follow_rule(name, replace(rule, id=name))
+    assert "at most 256 rules" in inspection.trouble("last") and not programmer.flows("layer7/last")
+    inspection.follow_rule("0", None)
+    assert inspection.trouble("last") is None and programmer.flows("layer7/last")
+    assert vlans.get("last") == MAX_RULES + 1, "not the id of the rule that has just ended"
+
+
+async def test_suricata_6_is_not_used(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "suricata").write_text("#!/bin/sh\necho This is Suricata version 6.0.10 RELEASE\n")
+    (tmp_path / "suricata").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(SuricataError, match=r"version 6\.0\.10; install Suricata 7"):
+        await find()
+
+
+@pytest.mark.parametrize(("limit", "left"), [(30, [10, 10, 10]), (25, [10, 10]), (5, [0])])
+def test_the_oldest_events_go_first(tmp_path: Path, limit: int, left: list[int]) -> None:
+    days = [tmp_path / f"eve-2026-01-0{day}.json" for day in (3, 2, 1)]
+    for path in days:
+        path.write_bytes(bytes(10))
+    EventLog(tmp_path, limit).trim()
+    assert {path: path.stat().st_size for path in tmp_path.iterdir()} == dict(zip(days, left, strict=False))
