@@ -36,6 +36,7 @@ from runtime.tasks import Supervisor
 from tests.agent.policies import support as wire
 
 COLUMNS = ("row", "flows", "s", "CPU s", "change ms", "delete s", "longest step ms", "MB")
+LAYER7_COLUMNS = ("requests/s", "plain/s", "added ms")  # see benchmarks.layer7
 PODS = 10
 CHUNK = 1 << 16  # bytes of one read
 
@@ -184,6 +185,12 @@ def shape(make: Callable[..., Events], count: int, **options: Any) -> Callable[[
     return partial(with_bridge, measure)
 
 
+def layer7() -> common.Row:
+    from benchmarks.layer7 import measure  # the lab's modules would count as memory of the other rows
+
+    return measure()
+
+
 # Every row, and a function without arguments that gives its columns.
 ROWS: dict[str, Callable[[], common.Row]] = {
     "1,000 rules": shape(rules, 1_000),
@@ -195,6 +202,7 @@ ROWS: dict[str, Callable[[], common.Row]] = {
     "one rule, a named port of 50,000 pods": shape(
         members, 50_000, direction="Out", services=[("TCP", "http", None)]
     ),
+    "layer 7, HTTP": layer7,
 }
 
 
@@ -204,7 +212,7 @@ def main() -> None:
         return
     arguments = common.parser("What a node needs for policies.", list(ROWS)).parse_args()
     title = f"Policies on a node; {common.conditions()}"
-    common.run(title, COLUMNS, list(ROWS), lambda row, _: ROWS[row](), arguments)
+    common.run(title, COLUMNS + LAYER7_COLUMNS, list(ROWS), lambda row, _: ROWS[row](), arguments)
 
 
 if __name__ == "__main__":

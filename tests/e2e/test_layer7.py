@@ -1,4 +1,4 @@
-"""Layer 7 rules with real packets through a real Suricata. The pods x/a and x/c share a node, x/b has the other."""
+"""Layer 7 rules through a real Suricata. The pods x/a and x/c share a node, x/b has the other."""
 
 from __future__ import annotations
 
@@ -136,7 +136,7 @@ async def client(world: World) -> AsyncIterator[RestClient]:
 async def test_each_keyword_on_each_way(
     world: World, client: RestClient, direction: str, applied: str, servers: str
 ) -> None:
-    """On one node and across nodes, directly and by a Service (also to the client itself), over both families."""
+    """Within a node and across, directly and by a Service (also to the client itself), in both families."""
     await enforce(client, policy(direction, applied, KEYWORDS))
     ways = [(ip, 0) for name in "bc" for ip in world.pods[name].ips]
     ways += [(ip, 8000) for name in servers for ip in world.services[name]["clusterIPs"]]
@@ -246,7 +246,8 @@ async def test_open_connections_follow_changes(world: World, client: RestClient)
     await enforce(client, policy("ingress", "c", [*PUBLIC, {"http": {"path": "/old"}}]))
     a, ip = world.pods["a"], world.pods["c"].ips[0]
     with connect(a, ip) as one, connect(a, ip) as other:
-        assert answered(one, "GET /old") and answered(other, "GET /old")
+        assert answered(one, "GET /old")
+        assert answered(other, "GET /old")
         await enforce(client, policy("ingress", "c", PUBLIC))
         assert answered(one, "GET /public/a")
         assert not answered(one, "GET /old")
@@ -269,19 +270,22 @@ async def test_traces_and_the_audit_log_see_the_connection_once(world: World, cl
         await client.create(path, {**trace, "spec": {**spec, "liveTraffic": name == "live"}})
         found: Manifest = {}
         while found.get("phase") not in ("Succeeded", "Failed"):
-            assert world.asks("GET /public/a") and not world.asks("GET /secret")
+            assert world.asks("GET /public/a")
+            assert not world.asks("GET /secret")
             await asyncio.sleep(0.1)
             found = (await client.request("GET", f"{path}/{name}")).json().get("status", {})
         assert found["reason"] == "Delivered to Pod x/c on Node node-1"
     log = world.lab.directory.node("node-1").log / "networkpolicy/np.log"
     (line,) = [line for line in log.read_text().splitlines() if port in line and "Policy:egress" in line]
-    assert " Allow " in line and "packets in" not in line
+    assert " Allow " in line
+    assert "packets in" not in line
 
 
 async def test_a_rule_past_the_limit_fails_and_lets_nothing_through(world: World, client: RestClient) -> None:
     allowed = [{"http": {"method": "GET", "path": f"/api/v1/things/{number:05}"}} for number in range(300)]
     await enforce(client, policy("ingress", "c", allowed[:150]))
-    assert world.asks("GET /api/v1/things/00149") and not world.asks("GET /secret")
+    assert world.asks("GET /api/v1/things/00149")
+    assert not world.asks("GET /secret")
     await Applier(client).apply(policy("ingress", "c", allowed))
     await status(client, "ingress", "Failed", "use fewer or shorter ones")
     with pytest.raises(TimeoutError):
@@ -300,7 +304,7 @@ async def test_nothing_passes_while_suricata_hangs_is_missing_or_starts(
     await enforce(client, policy("ingress", "c", PUBLIC))
     link, pid = programs / "suricata", suricata_of(world.lab, "node-1")
     real = link.readlink()
-    assert "Uid:\t65534" in Path(f"/proc/{pid}/status").read_text()
+    assert "Uid:\t65534" in await asyncio.to_thread(Path(f"/proc/{pid}/status").read_text)
     with connect(world.pods["a"], world.pods["c"].ips[0]) as earlier:
         assert answered(earlier, "GET /public/a")
         os.kill(pid, signal.SIGSTOP)
@@ -374,7 +378,7 @@ async def test_oracle_explanations_and_packets_agree_on_a_mixture(lab: Lab, clie
         await arena.prepare(lab.directory.nodes(), static=False)
         for seed in seeds(7000, 1):
             assert await arena.run(Layer7Generator(seed, arena.world, dual=False).generate()) == []
-    assert arena.requests[True] and arena.requests[False], "layer 7 rules have decided both ways"
+    assert set(+arena.requests) == {True, False}, "layer 7 rules have decided both ways"
 
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")

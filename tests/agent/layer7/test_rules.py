@@ -40,7 +40,8 @@ async def test_it_is_for_pods_alone() -> None:
     node = Node(EVERYTHING)
     node.targets("service", SERVICE)
     rules, failure = await node.apply(message("service"))
-    assert not rules and failure.endswith("layer 7 rules can only be applied to Pods.")
+    assert not rules
+    assert failure.endswith("layer 7 rules can only be applied to Pods.")
 
 
 async def test_a_rule_too_many_waits_for_the_end_of_another(tmp_path: Path) -> None:
@@ -57,9 +58,11 @@ async def test_a_rule_too_many_waits_for_the_end_of_another(tmp_path: Path) -> N
     inspection = Inspection(programmer, ConjunctionIds(None), vlans, engine)
     for name in (*map(str, range(MAX_RULES)), "last"):
         inspection.follow_rule(name, replace(rule, id=name))
-    assert "at most 256 rules" in inspection.trouble("last") and not programmer.flows("layer7/last")
+    assert "at most 256 rules" in inspection.trouble("last")
+    assert not programmer.flows("layer7/last")
     inspection.follow_rule("0", None)
-    assert inspection.trouble("last") is None and programmer.flows("layer7/last")
+    assert inspection.trouble("last") is None
+    assert programmer.flows("layer7/last")
     assert vlans.get("last") == MAX_RULES + 1, "not the id of the rule that has just ended"
 
 
