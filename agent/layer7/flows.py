@@ -56,7 +56,7 @@ class Layer7Flows:
         for table in (TABLES[Direction.EGRESS].native, TABLES[Direction.EGRESS].default):
             if table in self._layout:
                 decided = r.PACKET_IN_TABLE.match(self._number(table))
-                yield self._flow(t.OUTPUT, _FIRST, *again, decided, r.L7_EGRESS_MARK.match(1))
+                yield self._flow(t.OUTPUT, _FIRST, *again, decided)
 
     def rule(self, rule: PolicyRule, conjunction: int, vlan: int) -> Iterator[Flow]:
         if rule.direction is Direction.EGRESS:

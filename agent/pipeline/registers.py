@@ -90,7 +90,7 @@ OPENING, OPENED = _reg(10, 1, 1), _reg(10, 2, 2)
 # Where a packet is on its way through Suricata (see agent.layer7.flows); 0: nobody has looked yet.
 L7_STATE = _reg(10, 24, 26)
 L7_LOOKED_UP, L7_INSPECTED, L7_FOR_INGRESS, L7_FOR_EGRESS = 1, 3, 4, 6
-L7_BEHIND = _reg(10, 25, 25)  # tells L7_INSPECTED from the states before it
+L7_BEHIND = _reg(10, 25, 25)  # a client's packet goes on: L7_INSPECTED, or made up for a trace
 # Never written, so always zero: clauses that match on it form classifier tables of their own (see
 # policy_flows).
 ZERO = 11

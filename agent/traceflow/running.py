@@ -154,7 +154,7 @@ class RunningTrace:
         target = self._around.interfaces.by_ip(packet.destination)
         to_mac = target.mac if target is not None else self._around.node.gateway_mac
         frame = frames.made(packet, _mac(to_mac), _mac(pod.mac))
-        inspected = r.L7_STATE.load(r.L7_INSPECTED)  # it carries nothing for Suricata to decide on
+        inspected = r.L7_BEHIND.load(1)  # it carries nothing for Suricata to decide on
         actions = a.set_field(f.IP_DSCP, self.tag) + inspected + a.output(a.TABLE)
         in_port = m.in_port(pod.ofport)
         self._around.programmer.send(lambda xid: messages.packet_out(xid, frame, actions, in_port))

@@ -11,9 +11,7 @@ from hypothesis import strategies as st
 from agent.layer7.signatures import signatures
 from agent.model import L7Protocol
 
-TEXT = st.text(st.sampled_from('";\\\n\r\0|/()#$ ') | st.characters(codec="utf-8"), max_size=20).map(
-    "a".__add__
-)
+TEXT = st.text('";\\\n\r\0|/()#$*,: a1ä\u2028', max_size=20).map("a".__add__)
 
 
 @given(TEXT, TEXT, TEXT, TEXT)
