@@ -70,9 +70,14 @@ def test_real_traffic_goes_on_without_the_tag(tmp_path: Path) -> None:
     )
     assert found["ConntrackState"] == [caught]
     on = "set_field:0->ip_dscp,output:NXM_NX_REG1[]"
-    assert found["Output"] == [f"203 {TUNNEL} show,output:NXM_NX_REG1[]", f"202 {OUT} show,{on}"]
+    inspected = f"205 ct_mark=0x80/0x80,ip,{OUT} show,set_field:0->ip_dscp,resubmit(,Output)"
+    assert found["Output"] == [f"203 {TUNNEL} show,output:NXM_NX_REG1[]", f"202 {OUT} show,{on}", inspected]
     found = of(NODE1, replace(LIVE, dropped_only=True), tmp_path)
-    assert found["Output"] == [f"203 {TUNNEL} output:NXM_NX_REG1[]", f"202 {OUT} {on}"]
+    assert found["Output"] == [
+        f"203 {TUNNEL} output:NXM_NX_REG1[]",
+        f"202 {OUT} {on}",
+        inspected.replace("show,", ""),
+    ]
 
 
 def test_traces_that_look_for_the_same_packets_get_one_each(tmp_path: Path) -> None:

@@ -382,6 +382,8 @@ def allowed_by_documents(
             ]
             if not targets:
                 continue
+            if "l7Protocols" in rule:  # these nodes inspect nothing
+                rule = {**rule, "action": "Drop"}
             isolated = isolated or place is None
             if _document_rule_holds(documents, rule, targets[0], peer_ip, probe, direction):
                 holding.append((place, rule.get("action", "Allow")))
@@ -392,9 +394,7 @@ def _is_beyond_the_agent(rule: dict[str, Any], place: Place | None) -> bool:
     """Whether a rule is left out and reported, because this version cannot enforce it."""
     if rule.get("action") == "Pass" and place is not None and place[0] >= 253:
         return True
-    return "l7Protocols" in rule or any(
-        peer in rule[side] for side in ("from", "to") for peer in ("fqdns", "toServices")
-    )
+    return any(peer in rule[side] for side in ("from", "to") for peer in ("fqdns", "toServices"))
 
 
 def _document_rule_holds(
