@@ -7,7 +7,7 @@ export PYTHONDONTWRITEBYTECODE :=
 PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@
 UNIT = not lab and not kernel and not soak and not image and not kubernetes and not cluster
 
-.PHONY: demo test quick setup lint types unit lab kernel kubernetes cluster conformance soak generate bench clean
+.PHONY: demo test quick setup lint types unit lab kernel kubernetes cluster conformance policy-conformance soak generate bench clean
 
 demo: setup
 	$(PY) -m lab.demo
@@ -53,6 +53,10 @@ cluster: setup
 # All cases of that suite about networks, or those whose names match: make conformance FOCUS='Netpol'
 conformance: setup
 	$(PY) -m tests.cluster '$(or $(FOCUS),sig-network)'
+
+# The suite of policy.networking.k8s.io, in such a cluster; FOCUS as above.
+policy-conformance: setup
+	$(PY) -m tests.cluster.policyapi '$(FOCUS)'
 
 # The long versions of the lab's tests, as CI runs them.
 soak: setup

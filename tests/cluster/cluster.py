@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,7 +26,7 @@ class Cluster:
 
 
 @contextmanager
-def running(nodes: int = 2) -> Iterator[Cluster]:
+def running(nodes: int = 2, gates: Mapping[str, bool] = {}) -> Iterator[Cluster]:
     """Raises binaries.Unavailable and MachineError. Everything ends with the block, or with this process."""
     began = time.monotonic()
 
@@ -49,6 +49,6 @@ def running(nodes: int = 2) -> Iterator[Cluster]:
         say("the nodes run")
         for node in members:
             plane.machine.until(*plane.command("get", "node", node.name))
-        installation.install(plane, members, directory / "my-cluster")
+        installation.install(plane, members, directory / "my-cluster", gates)
         say("antrea-py is ready")
         yield Cluster(directory, plane, members)

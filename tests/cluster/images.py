@@ -58,6 +58,19 @@ def archives() -> list[Path]:
         return [*_suite(target), _project(target)]
 
 
+def of_policy_suite() -> Path:
+    """The agnhost that the suite of network-policy-api names. Its Pods would not start without SCTP sockets,
+    so tests/kubernetes/go/rawsctp stands in front of it. Raises as ``archives`` does."""
+    name, target = f"{SUITE}/agnhost:2.45", programs.directory() / "policyapi"
+    files: Members = {}
+    if not (target / _file_name(name)).exists():
+        target.mkdir(parents=True, exist_ok=True)
+        files = _tools(target / "debs")
+        for path, program in (("agnhost", programs.RAW_SCTP), ("usr/bin/agnhost", "agnhost")):
+            files[path] = _file(path, programs.require(program).read_bytes())
+    return _write(target, name, files, "agnhost")
+
+
 def _project(target: Path) -> Path:
     """Made anew when a file of the checkout that goes into it is another."""
     kept = hashlib.sha256()
@@ -116,7 +129,7 @@ def _write(target: Path, name: str, files: Members, *commands: str) -> Path:
         for old in target.glob(f"{archive.name.rpartition('-')[0]}*"):
             old.unlink()
         for command in commands:
-            files[command] = _file(command, programs.require(command).read_bytes())
+            files.setdefault(command, _file(command, programs.require(command).read_bytes()))
         config: dict[str, Any] = {"Entrypoint": [f"/{commands[0]}"], "Env": [PATH]}
         if commands[0] == "agnhost":
             config["Cmd"] = ["pause"]

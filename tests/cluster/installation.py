@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from pathlib import Path
 
 import yaml
@@ -25,8 +26,8 @@ SETTINGS = {
 }
 
 
-def overlay(directory: Path) -> Path:
-    """The directory ``my-cluster`` of docs/install.md."""
+def overlay(directory: Path, gates: Mapping[str, bool] = {}) -> Path:
+    """The directory ``my-cluster`` of docs/install.md. ``gates`` are the controller's."""
     directory.mkdir()
     base = os.path.relpath(ROOT / "deploy/overlays/userspace-datapath", directory)
     image, _, tag = images.PROJECT.rpartition(":")
@@ -46,17 +47,18 @@ def overlay(directory: Path) -> Path:
     }
     (directory / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))
     for name, settings in SETTINGS.items():
-        (directory / name).write_text(yaml.safe_dump(settings))
+        more = {"featureGates": dict(gates)} if gates and name == "antrea-controller.conf" else {}
+        (directory / name).write_text(yaml.safe_dump(settings | more))
     return directory
 
 
-def install(plane: ControlPlane, nodes: list[Node], directory: Path) -> None:
+def install(plane: ControlPlane, nodes: list[Node], directory: Path, gates: Mapping[str, bool] = {}) -> None:
     """Over when all of it is ready, the cluster's DNS as well."""
     # Where the machine is busy, the node authorizer hears of new Pods late, and kubelets cannot report them.
     plane.kubectl(
         "create", "clusterrolebinding", "nodes", "--clusterrole=system:node", "--group=system:nodes"
     )
-    plane.kubectl("apply", "-k", overlay(directory))
+    plane.kubectl("apply", "-k", overlay(directory, gates))
     plane.kubectl("apply", "-f", MANIFESTS / "dns.yaml")
     for node in nodes:
         pods = plane.kubectl("get", "node", node.name, "-o", "jsonpath={.spec.podCIDR}")

@@ -18,6 +18,9 @@ PACKAGES = {
     "agnhost": "k8s.io/kubernetes/test/images/agnhost",
     "regression-issue-74839": "k8s.io/kubernetes/test/images/regression-issue-74839",
 }
+# Built on demand only (tests.cluster.policyapi).
+POLICY_SUITE, RAW_SCTP = "network-policy-api-0.2.0.test", "rawsctp"
+POLICY_API, POLICY_MODULE = "sigs.k8s.io/network-policy-api", binaries.MODULE / "policyapi"
 COREDNS = "github.com/coredns/coredns@v1.11.4"
 STRIPPED = ("-ldflags", "-s -w")
 
@@ -51,6 +54,14 @@ def require(name: str) -> Path:
 def _build(name: str, target: Path) -> None:
     if name == SUITE:
         binaries.go_run("test", "-c", "-vet=off", "-trimpath", *STRIPPED, "-o", f"{target / name}", "./suite")
+    elif name == POLICY_SUITE:
+        binaries.go_run(
+            "test", "-c", "-vet=off", "-trimpath", *STRIPPED, "-o", f"{target / name}",
+            "-gcflags=k8s.io/...=-N -l",  # it only waits, and is built sooner without optimization
+            f"{POLICY_API}/conformance", module=POLICY_MODULE,
+        )  # fmt: skip
+    elif name == RAW_SCTP:
+        binaries.go_build([f"./{name}"], target, *STRIPPED)
     elif name == "coredns":
         _coredns(target)
     else:
