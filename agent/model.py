@@ -217,3 +217,4 @@ class PolicyRule:
     layer7: tuple[L7Protocol, ...] = ()  # of an Allow rule: its connections carry only this
     asking: frozenset[OFPort] = frozenset()  # egress to domain names: pods whose DNS answers have to wait
     on_node: bool = False  # applied to the node itself instead of pods; that side of the rule is empty
+    staged: bool = False  # counted and logged, never enforced

@@ -202,4 +202,5 @@ def _policies(
         minimum_ttl=value.fqdn_cache_min_ttl,
         abilities=Abilities(services=node.proxy, node_ports=node.proxy_all, nodes=of_nodes),
     )
+    switch.policies.whole = policies.reconciler.whole
     return policies, rules

@@ -21,9 +21,11 @@ from agent.openflow.packetins import RATE, Category, PacketIns
 from agent.packets import dns
 from agent.packets.answers import DNSAnswers
 from agent.packets.audit import AuditLog
+from agent.packets.naming import Naming
 from agent.packets.policy import PolicyPackets
 from agent.packets.reject import Rejections
 from agent.pipeline.told import ToldRule
+from agent.policies.cache import RuleCache
 from agent.policies.names import NameCache
 from benchmarks import common
 from benchmarks.flows import NODE
@@ -91,7 +93,8 @@ async def once(row: str) -> float:
         return True
 
     rule = ToldRule("AntreaClusterNetworkPolicy:a", "rule", 14500, "")
-    audit = AuditLog({20: "AntreaPolicyIngressRule"}, interfaces, {5: rule}.get, sent.append)
+    naming = Naming(interfaces, RuleCache(), lambda _: "", sent.append)
+    audit = AuditLog({20: "AntreaPolicyIngressRule"}, interfaces, {5: rule}.get, naming)
     answers = DNSAnswers(learn, realized, send)
     packet_ins = PacketIns(COUNT)
     packet_ins.on(Category.POLICY, PolicyPackets(audit, Rejections(NODE, 12, interfaces, send)).handle)

@@ -182,7 +182,7 @@ class Graph:
             known.namespace = namespace
             if self._pending.ended:
                 usage.resume(self._pending, known)
-        known.generation = meta.generation
+        known.set_version(meta, self._warn)
         self._build(known, translation, meta.name)
         self._pending.policies[known] = None
 
@@ -208,6 +208,8 @@ class Graph:
             encoded.append(encode_rule(rule, names, namespace.logging))
         usage.assign(self._pending, policy, (target,), tuple(used))
         rules = b"".join(encoded)
+        if policy.staged:
+            rules = wire.staged(rules)
         applied_to = wire.applied_to_field(target.name)
         source = wire.source_field(b"K8sNetworkPolicy", namespace.field, name, policy.uid)
         policy.body = rules + applied_to + source

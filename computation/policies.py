@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING
 from apis.controlplane.records import PolicyRecord
 
 if TYPE_CHECKING:
+    from apis.kubernetes.enforcement import PolicyMeta
     from computation.groups import AddressGroup, AppliedToGroup, Reach
     from computation.namespaces import Namespace
+    from computation.reading import Warn
 
 
 class Policy:
@@ -31,6 +33,22 @@ class Policy:
         self.source_at = 0
         self.record: PolicyRecord | None = None
         self.removed = False
+
+    def set_version(self, meta: PolicyMeta, warn: Warn) -> None:
+        """An annotation does not change an object's generation, and agents report what they have in force by
+        that alone: so the generation of a staged policy is negative."""
+        self.generation = meta.generation
+        if meta.annotations is None:
+            return
+        if meta.staged:
+            self.generation = -(meta.generation or 1)
+        elif meta.misspelling:
+            name = f"{meta.namespace}/{meta.name}".lstrip("/")
+            warn(f"The policy {name} is enforced, because {meta.misspelling}")
+
+    @property
+    def staged(self) -> bool:
+        return self.generation < 0
 
     @property
     def reach(self) -> Reach:

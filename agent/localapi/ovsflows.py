@@ -24,7 +24,7 @@ from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.service_flows import ServiceFlows
 from agent.policies.controller import PolicyController
 from agent.policies.objects import Policy
-from agent.policies.wire import place, rule_of
+from agent.policies.wire import rule_of
 from runtime import log
 
 logger = log.get(__name__)
@@ -131,7 +131,7 @@ class OVSFlows:
 
     def _rule_flows(self, policy: Policy, name: str) -> list[Flow]:
         """Of all its rules, or of the one with a name or at a place such as ``ingress[0]``."""
-        chosen = {rule.id for rule in policy.rules if name in ("", rule.name) or name == place(policy, rule)}
+        chosen = {rule.id for rule in policy.rules if name in ("", rule.name, rule.place)}
         if name and not chosen:
             raise Refused(404, f"{policy.reference} has no rule {name}")
         return [

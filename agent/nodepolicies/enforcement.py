@@ -61,6 +61,8 @@ class NodePolicies:
         self._present: Ruleset | None = None  # what is in the table; None: nobody knows
         self._one_at_a_time = asyncio.Lock()
         self._failure = ""
+        self._read: dict[int, tuple[int, int]] = {}  # what the table's counters said last, by their place
+        self._counted: list[tuple[PolicyRule, int, int]] | None = None  # None: nobody asks
 
     def set(self, rule: PolicyRule) -> None:
         """Raises ValueError for a rule that cannot be expressed."""
@@ -91,6 +93,30 @@ class NodePolicies:
         if rule_id in self._rules:
             return [self._failure] if self._failure else []
         return self._refused(rule_id)
+
+    async def counted(self) -> list[tuple[PolicyRule, int, int]]:
+        """Packets and bytes that rules have decided on since the last call: of a connection, the first."""
+        async with self._one_at_a_time:
+            counted = self._counted = self._counted or []
+            await self._count(self._present)
+            self._counted = []
+            return counted
+
+    async def _count(self, present: Ruleset | None) -> None:
+        if self._counted is None or present is None or not present.counters:
+            return
+        try:
+            found = await self._table.counters()
+        except (NftError, OSError, RuntimeError, TimeoutError) as error:
+            logger.log(log.V(1), "The counters of the nftables table %s cannot be read: %s", TABLE, error)
+            return
+        if len(found) != len(present.counters):
+            return  # somebody else has changed the table
+        for place, (packets, size) in enumerate(found):
+            before = self._read.get(place, (0, 0))
+            if packets > before[0]:
+                self._counted.append((present.counters[place], packets - before[0], size - before[1]))
+        self._read = dict(enumerate(found))
 
     def start(self, supervisor: Supervisor, netlink: Netlink, on_failures: Callable[[], None]) -> None:
         """See ``run``."""
@@ -151,7 +177,9 @@ class NodePolicies:
             if present != wanted and await self._table.exists():
                 await self._table.remove()
         elif present is None or not wanted.is_like(present) or not await self._patch(present, wanted):
+            await self._count(present)
             await self._table.change(self._table.text(wanted.text()))
+            self._read = {}
         self._present = wanted
 
     async def _patch(self, present: Ruleset, wanted: Ruleset) -> bool:

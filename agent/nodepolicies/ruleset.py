@@ -2,6 +2,7 @@
 
     chain ingress   what comes in: first what always passes, then the rules in their order
     chain egress    what goes out, in the same way
+    chain staged-…  the same with staged rules among the others: it counts and logs, and accepts everything
     chain rule-N    the alternatives of a rule that has several ports or protocols
     chain refuse    what Reject answers: an ICMP message alone ends an attempt over TCP and IPv6 late
     set rule-N-V    the single addresses (IPvV) at the other end of a rule: they come and go with pods
@@ -18,6 +19,7 @@ Users choose names, labels and protocols: nothing of them gets through that coul
 from __future__ import annotations
 
 import ipaddress
+import itertools
 import re
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, field
@@ -53,6 +55,7 @@ class Ruleset:
 
     chains: str = ""
     sets: Mapping[str, Set[str]] = field(default_factory=dict)  # addresses by the name of their set
+    counters: tuple[PolicyRule, ...] = ()  # whose each counter of the chains is, in their order
 
     def text(self) -> str:
         """With the addresses, as nft reads it inside of the table."""
@@ -97,15 +100,25 @@ def ruleset(rules: Iterable[PolicyRule], exceptions: Iterable[str] = ()) -> Rule
     ordered = sorted(rules, key=lambda rule: (rule.precedence, rule.id))
     lines: list[str] = []
     sets: dict[str, Set[str]] = {}
-    for direction, (name, hook, device, _) in _CHAINS.items():
+    counters: list[PolicyRule] = []
+    for staged, (direction, (name, hook, device, _)) in itertools.product((False, True), _CHAINS.items()):
+        prefix = "staged-" if staged else ""
+        if staged and not any(rule.staged and rule.direction is direction for rule in ordered):
+            continue
         core: list[str] = []
+        in_core: list[PolicyRule] = []
         for number, rule in enumerate(ordered):
-            if rule.direction is direction:
-                core += _rule(rule, f"rule-{number}", lines, sets)
+            if rule.direction is direction and (staged or not rule.staged):
+                then = _then(rule) if rule.staged == staged else ["accept"]
+                entries, chain = _rule(rule, f"{prefix}rule-{number}", then, sets)
+                core += entries
+                lines += chain
+                counted = [rule for line in chain or entries if " counter " in line.partition('"')[0]]
+                (counters if chain else in_core).extend(counted)
         if core:
             lines += [
-                f"  chain {name} {{",
-                f"    type filter hook {hook} priority filter; policy accept;",
+                f"  chain {prefix}{name} {{",
+                f"    type filter hook {hook} priority filter{' - 1' if staged else ''}; policy accept;",
                 "    ct state established,related accept",
                 f'    {device} "lo" accept',
                 f"    icmpv6 type {{ {NEIGHBORS} }} accept",
@@ -113,36 +126,39 @@ def ruleset(rules: Iterable[PolicyRule], exceptions: Iterable[str] = ()) -> Rule
                 *core,
                 "  }",
             ]
+            counters += in_core
     if any(_VERDICTS[Action.REJECT] in line for line in lines):
         lines = [*_REFUSE, *lines]
-    return Ruleset("".join(f"{line}\n" for line in lines), sets)
+    return Ruleset("".join(f"{line}\n" for line in lines), sets, tuple(counters))
 
 
-def _rule(rule: PolicyRule, name: str, lines: list[str], sets: dict[str, Set[str]]) -> list[str]:
-    """The rule's lines in the chain of its direction. A chain of its own, where it needs one, is added to
-    ``lines``, and its addresses to ``sets``."""
+def _rule(
+    rule: PolicyRule, name: str, then: list[str], sets: dict[str, Set[str]]
+) -> tuple[list[str], list[str]]:
+    """The rule's lines in the chain of its direction, and a chain of its own where it needs one. Its
+    addresses are added to ``sets``."""
     places = _places(rule, name, sets)
-    if not places:
-        return []
-    then = _then(rule)
     services = [match for service in rule.services for match in _matches(service)] or [""]
-    if len(services) > 1:
-        lines += [f"  chain {name} {{"]
-        lines += [f"    {one}{statement}" for one in services for statement in then]
-        lines += ["  }"]
+    chain: list[str] = []
+    if places and len(services) > 1:
+        chain = [f"  chain {name} {{", *(f"    {one}{each}" for one in services for each in then), "  }"]
         services, then = [""], [f"jump {name}"]
     comment = _plain(f"Antrea: rule {rule.name}, policy {rule.policy}")[:LONGEST_COMMENT]
-    return [f'    {place}{services[0]}{one} comment "{comment}"' for place in places for one in then]
+    return [f'    {place}{services[0]}{one} comment "{comment}"' for place in places for one in then], chain
 
 
 def _then(rule: PolicyRule) -> list[str]:
     """What is done with a packet, each statement in a rule of its own: a limit ends the one that it is in."""
     assert rule.action is not None
-    verdict = _VERDICTS[rule.action]
-    if not rule.enable_logging:
+    verdict = f"counter {'accept' if rule.staged else _VERDICTS[rule.action]}"
+    if not (rule.enable_logging or (rule.staged and rule.action is not Action.ALLOW)):
         return [verdict]
     letter = "I" if rule.direction is Direction.INGRESS else "O"
-    prefix = f"Antrea:{letter}:{rule.action.value}:{_plain(rule.log_label)[:LONGEST_LABEL]}:"
+    word = f"Would{rule.action.value}" if rule.staged else rule.action.value
+    prefix = f"Antrea:{letter}:{word}:{_plain(rule.log_label)[:LONGEST_LABEL]}:"
+    if rule.staged:
+        named = f"{prefix} policy={_plain(str(rule.policy))} rule={_plain(rule.name)}"
+        prefix = f"{named[: LONGEST_COMMENT - 1]} "
     return [f'limit rate {LOGS_PER_SECOND}/second log prefix "{prefix}"', verdict]
 
 

@@ -4,10 +4,12 @@ transaction."""
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 from collections.abc import Callable
 
 TIMEOUT = 10.0  # seconds
+_COUNTER = re.compile(rb'^[^"\n]*\bcounter packets (\d+) bytes (\d+)', re.MULTILINE)  # not in a comment
 
 
 class NftError(Exception):
@@ -58,6 +60,11 @@ class Table:
     async def exists(self) -> bool:
         """Raises as ``replace`` does."""
         return bool(await _run("", "--terse", "list", "table", *self.name.split()))
+
+    async def counters(self) -> list[tuple[int, int]]:
+        """Packets and bytes of the rules that count, in their order. Raises as ``replace`` does."""
+        listing = await _run("", "--terse", "list", "table", *self.name.split())
+        return [(int(packets), int(size)) for packets, size in _COUNTER.findall(listing)]
 
     async def change(self, commands: str) -> None:
         """Any of nft's commands that concern the table, all or none. Raises as ``replace`` does."""

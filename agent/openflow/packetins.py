@@ -44,6 +44,7 @@ class Category(enum.IntEnum):
     IGMP = 3
     SERVICE_REJECT = 4
     FRAGMENT = 5  # ours
+    STAGED = 6  # ours
 
 
 class _Queue:

@@ -4,7 +4,8 @@
     <namespace/pod> <source> <port> <destination> <port> <protocol> <length> <log label>
 
 What is not known or does not apply is ``<nil>``. Allowed connections have a line each. Equal lines about
-other packets are gathered for a second and become one, which ends with ``[3 packets in 1.0002s]``.
+other packets are gathered for a second and become one, which has ``[3 packets in 1.0002s]`` there.
+The names of agent.packets.naming follow. Staged rules say ``WouldAllow``, ``WouldDrop`` and ``WouldReject``.
 """
 
 from __future__ import annotations
@@ -15,12 +16,16 @@ import itertools
 import math
 import time
 from collections.abc import Callable, Mapping
+from typing import NamedTuple
 
 from agent.interfaces import InterfaceStore
+from agent.model import IPAddress
 from agent.openflow.codec.events import PacketIn
 from agent.openflow.codec.fields import PROTO_TCP, PROTO_UDP
+from agent.packets.naming import Naming
 from agent.packets.packet import NAMES, Packet, address
 from agent.pipeline import registers as r
+from agent.pipeline.staged_flows import ISOLATION
 from agent.pipeline.telling import Disposition
 from agent.pipeline.told import ToldRule
 
@@ -31,8 +36,15 @@ _WITH_PORTS = (PROTO_TCP, PROTO_UDP)
 _WORDS = {disposition: disposition.name.capitalize() for disposition in Disposition}
 
 
+class _Line(NamedTuple):
+    columns: str
+    decider: str  # policy and rule
+    source: IPAddress
+    destination: IPAddress
+
+
 class AuditLog:
-    """``tables``: names by number; ``rule``: the rule of a conjunction id; ``write`` takes a line.
+    """``tables``: names by number; ``rule``: the rule of a conjunction id; ``naming`` takes the lines.
     ``run`` belongs to a supervisor."""
 
     def __init__(
@@ -40,29 +52,34 @@ class AuditLog:
         tables: Mapping[int, str],
         interfaces: InterfaceStore,
         rule: Callable[[int], ToldRule | None],
-        write: Callable[[str], None],
+        naming: Naming,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._tables = tables
         self._interfaces = interfaces
         self._rule = rule
-        self._write = write
+        self._naming = naming
         self._clock = clock
-        self._gathering: dict[str, tuple[float, int]] = {}  # line → when it was first seen, and how often
+        self._gathering: dict[_Line, tuple[float, int]] = {}  # line → when it was first seen, and how often
         self._work = asyncio.Event()
 
-    def log(self, event: PacketIn, registers: list[int], packet: Packet) -> None:
+    def log(self, event: PacketIn, registers: list[int], packet: Packet, staged: bool = False) -> None:
         """One packet. Raises ValueError for one that no rule can be found for."""
         disposition = Disposition(r.DISPOSITION.read(registers))
-        line = self._line(event, registers, packet, disposition)
+        line = self._line(event, registers, packet, disposition, staged)
         if disposition is Disposition.ALLOW:
-            self._write(f"{_now()} {line}")
+            self._write(line)
             return
         first, count = self._gathering.get(line, (self._clock(), 0))
         self._gathering[line] = (first, count + 1)
         self._work.set()
 
-    def _line(self, event: PacketIn, registers: list[int], packet: Packet, disposition: Disposition) -> str:
+    def _write(self, line: _Line, repeated: str = "") -> None:
+        self._naming.write(f"{_now()} {line.columns}{repeated} {line.decider}", line.source, line.destination)
+
+    def _line(
+        self, event: PacketIn, registers: list[int], packet: Packet, disposition: Disposition, staged: bool
+    ) -> _Line:
         number = r.PACKET_IN_TABLE.read(registers) or event.table
         table = self._tables.get(number, str(number))
         ingress = "Ingress" in table
@@ -70,14 +87,26 @@ class AuditLog:
         destination, destination_text = address(packet.destination)
         pod = self._interfaces.by_ip(destination if ingress else source)
         has_ports = packet.protocol in _WITH_PORTS
-        policy, rule, priority, label = self._decision(registers, ingress, disposition)
-        return " ".join(
+        told = self._decision(registers, ingress, disposition, staged)
+        if told is None:
+            policy, rule, priority, label = "K8sNetworkPolicy", NIL, NIL, NIL
+            isolating = self._naming.isolating(pod, ingress, staged) if pod is not None else ""
+            decider = f"policy={isolating or NIL} rule={NIL}"
+        else:
+            policy, rule, priority, label = (
+                told.policy,
+                told.name or NIL,
+                str(told.priority),
+                told.label or NIL,
+            )
+            decider = f"policy={policy} rule={told.name or self._naming.rule(told.id) or NIL}"
+        columns = " ".join(
             (
                 table,
                 policy,
                 rule,
                 "Ingress" if ingress else "Egress",
-                _WORDS[disposition],
+                f"Would{_WORDS[disposition]}" if staged else _WORDS[disposition],
                 priority,
                 f"{pod.namespace}/{pod.pod}" if pod is not None else NIL,
                 source_text,
@@ -89,23 +118,26 @@ class AuditLog:
                 label,
             )
         )
+        return _Line(columns, decider, source, destination)
 
     def _decision(
-        self, registers: list[int], ingress: bool, disposition: Disposition
-    ) -> tuple[str, str, str, str]:
-        """Policy, rule, OpenFlow priority and log label of what was decided."""
-        denied = disposition in (Disposition.DROP, Disposition.REJECT)
-        if denied and not r.DENIED.read(registers):
-            # No rule allowed it: which of the policies that isolate the pod should be named?
-            return "K8sNetworkPolicy", NIL, NIL, NIL
-        carrier = (
-            r.DENIED_CONJUNCTION if denied else r.INGRESS_CONJUNCTION if ingress else r.EGRESS_CONJUNCTION
-        )
-        number = carrier.read(registers)
+        self, registers: list[int], ingress: bool, disposition: Disposition, staged: bool
+    ) -> ToldRule | None:
+        """The rule that has decided; None: the pod is isolated, and no rule allows it."""
+        if staged:
+            number = r.STAGED_RULE.read(registers)
+            if number & ISOLATION:
+                return None
+        elif disposition in (Disposition.DROP, Disposition.REJECT):
+            if not r.DENIED.read(registers):
+                return None
+            number = r.DENIED_CONJUNCTION.read(registers)
+        else:
+            number = (r.INGRESS_CONJUNCTION if ingress else r.EGRESS_CONJUNCTION).read(registers)
         rule = self._rule(number)
         if rule is None:
             raise ValueError(f"no rule that is to be logged has the conjunction id {number}")
-        return rule.policy, rule.name or NIL, str(rule.priority), rule.label or NIL
+        return rule
 
     # --- lines that are gathered ---
 
@@ -126,7 +158,7 @@ class AuditLog:
                 return False
             del self._gathering[line]
             repeated = f" [{count} packets in {_duration(now - first)}]" if count > 1 else ""
-            self._write(f"{_now()} {line}{repeated}")
+            self._write(line, repeated)
         return bool(self._gathering)
 
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
 from agent.config import Settings
 from agent.interfaces import InterfaceStore
+from agent.model import IPAddress
 from agent.openflow.connection import OpenFlowError
 from agent.openflow.packetins import Category, PacketIns
 from agent.packets import dns
@@ -13,6 +15,7 @@ from agent.packets.answers import DNSAnswers
 from agent.packets.audit import AuditLog
 from agent.packets.auditfile import AuditFile, Rotation
 from agent.packets.fragments import Fragments
+from agent.packets.naming import Naming
 from agent.packets.policy import PolicyPackets
 from agent.packets.reject import Rejections
 from agent.packets.resolver import Resolver, Server
@@ -30,7 +33,8 @@ METER_PERIOD = 30.0  # seconds between two looks at what they dropped
 
 
 class PacketHandling:
-    """``told``: the rules whose packets come. ``server``: of domain names; None: the node's own resolver."""
+    """``told``: the rules whose packets come. ``server``: of domain names; None: the node's own resolver.
+    ``remote`` names the pods of other nodes (``PodNames.get``)."""
 
     def __init__(
         self,
@@ -41,15 +45,19 @@ class PacketHandling:
         policies: PolicyController,
         file: AuditFile,
         server: Server | None,
+        remote: Callable[[IPAddress], str | None] = lambda _: "",
     ) -> None:
         layout, node = programmer.layout, programmer.node
         self.packet_ins = packet_ins
         self.dropped_by_meters: dict[int, int] = {}  # as of a moment ago
         self._programmer = programmer
         self._file = file
-        self._audit = AuditLog(layout.names, interfaces, told.get, file.write)
+        self._naming = Naming(interfaces, policies.cache, remote, file.write)
+        self._audit = AuditLog(layout.names, interfaces, told.get, self._naming)
         rejections = Rejections(node, layout.number(t.L3_FORWARDING), interfaces, programmer.send)
-        packet_ins.on(Category.POLICY, PolicyPackets(self._audit, rejections).handle)
+        decided = PolicyPackets(self._audit, rejections)
+        packet_ins.on(Category.POLICY, decided.handle)
+        packet_ins.on(Category.STAGED, decided.handle_staged)
         packet_ins.on(Category.SERVICE_REJECT, UnansweredServices(programmer.send).handle)
         packet_ins.on(Category.FRAGMENT, Fragments(programmer.send).handle)
 
@@ -65,6 +73,7 @@ class PacketHandling:
         supervisor.on_close("the audit log", self._close)
         supervisor.start("audit-file", self._file.run)
         supervisor.start("audit-log", self._audit.run)
+        supervisor.start("audit-names", self._naming.run)
         supervisor.start("dns-answers", self._answers.run)
         supervisor.start("dns-questions", self._resolver.run)
         supervisor.start("packet-ins", self.packet_ins.run)
@@ -87,6 +96,7 @@ class PacketHandling:
         """What was gathered is written before the process ends."""
         while self._audit.tell():
             pass
+        self._naming.flush(patience=0)
         await self._file.flush()
 
 

@@ -11,7 +11,7 @@ from agent.pipeline.telling import Reason
 
 
 class PolicyPackets:
-    """The handler of ``Category.POLICY``."""
+    """The handlers of ``Category.POLICY`` and ``Category.STAGED``."""
 
     def __init__(self, audit: AuditLog, rejections: Rejections) -> None:
         self._audit = audit
@@ -28,3 +28,6 @@ class PolicyPackets:
         finally:  # nobody keeps out of the log by sending what cannot be answered
             if reason & Reason.LOG:
                 self._audit.log(event, registers, packet)
+
+    def handle_staged(self, event: PacketIn) -> None:
+        self._audit.log(event, event.registers()[1], Packet(event.packet), staged=True)

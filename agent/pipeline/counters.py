@@ -17,6 +17,7 @@ from agent.pipeline.building import NORMAL
 from agent.pipeline.cookies import Category
 from agent.pipeline.policy_tables import TABLES
 from agent.pipeline.programmer import FlowProgrammer
+from agent.pipeline.tables import STAGED_METRIC
 
 _NEW = 1  # the bit of ct_state
 
@@ -46,6 +47,18 @@ async def read(programmer: FlowProgrammer) -> dict[int, Traffic]:
                     number, traffic = _counted(record, direction)
                     found[number] = found.get(number, Traffic()) + traffic
             await asyncio.sleep(0)
+    return found
+
+
+async def read_staged(programmer: FlowProgrammer) -> dict[int, Traffic]:
+    """The first packets that staged rules would decide on, by the number that ends each flow's cookie. Raises
+    as ``read`` does."""
+    found: dict[int, Traffic] = {}
+    for part in await programmer.describe(STAGED_METRIC, Category.NETWORK_POLICY):
+        for record in flow_records(part):
+            if record.packets:
+                found[record.flow.cookie & 0xFFFFFFFF] = Traffic(record.packets, record.packets, record.bytes)
+        await asyncio.sleep(0)
     return found
 
 

@@ -27,6 +27,7 @@ from agent.pipeline.policy_tables import TABLES
 from agent.pipeline.priorities import RulePriorities
 from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.rule_flows import RuleFlows
+from agent.pipeline.staged_flows import StagedFlows
 from agent.pipeline.telling import DNS_METER, POLICY_METER, TRACEFLOW_METER, meter
 from agent.pipeline.told import ToldRule, ToldRules
 from agent.proxy.parts import Flows as ServiceFlows
@@ -59,6 +60,8 @@ class PolicyFlows:
         self.told = ToldRules()
         # Told of each layer 7 rule that has flows; None: it has ended, or is one no more.
         self.on_layer7: Callable[[str, PolicyRule | None], None] = lambda *_: None
+        self.staged = StagedFlows(programmer, node, self._rules, packet_in_rate)
+        self.whole: asyncio.Event | None = None  # while it is not set, a policy lacks some of its rules
         programmer.interchangeable(self._rules.isolations)
         self._about: defaultdict[ServiceName, set[str]] = defaultdict(set)  # the rules about each Service
         self._outdated: set[str] = set()  # of the native rules, those whose flows are still as they were
@@ -101,9 +104,16 @@ class PolicyFlows:
             number = self._ids.get(rule.id)
         else:
             self._release(rule.id)
-        self._programmer.want(_owner(rule.id), self._rules.rule(rule, number))
-        if number is not None and rule.enable_logging:
-            self.told.put(number, ToldRule.of(rule, LOW))
+        self._want(rule, number, None)
+
+    def _want(self, rule: PolicyRule, number: int | None, priority: int | None) -> None:
+        if rule.staged:
+            self._programmer.want(_owner(rule.id), self.staged.set(rule, number, priority))
+        else:
+            self._programmer.want(_owner(rule.id), self._rules.rule(rule, number, priority))
+            self.staged.enforced(rule, number, priority)
+        if number is not None and (rule.enable_logging or rule.staged):
+            self.told.put(number, ToldRule.of(rule, priority or LOW))
 
     def delete(self, rule_id: str) -> None:
         """The rule is gone."""
@@ -112,6 +122,7 @@ class PolicyFlows:
 
     def _end(self, rule_id: str) -> None:
         self._programmer.drop(_owner(rule_id))
+        self.staged.delete(rule_id)
         self._release(rule_id)
         self._priorities.release(rule_id)
         self._remember(rule_id, None)
@@ -122,9 +133,12 @@ class PolicyFlows:
         pause = time.monotonic() + SLICE
         while True:
             self._outdated |= self._priorities.settle()
-            if not self._outdated:
+            if self.whole is not None and not self.whole.is_set():
+                await self.whole.wait()
+            elif self._outdated:
+                self._declare(self._native[self._outdated.pop()])
+            elif not self.staged.step():
                 return
-            self._declare(self._native[self._outdated.pop()])
             if time.monotonic() > pause:
                 await asyncio.sleep(0)
                 pause = time.monotonic() + SLICE
@@ -181,10 +195,7 @@ class PolicyFlows:
         self._outdated.add(rule_id)
 
     def _declare(self, rule: PolicyRule) -> None:
-        number, priority = self._ids.get(rule.id), self._priorities.of(rule.id)
-        self._programmer.want(_owner(rule.id), self._rules.rule(rule, number, priority))
-        if rule.enable_logging:
-            self.told.put(number, ToldRule.of(rule, priority))
+        self._want(rule, self._ids.get(rule.id), self._priorities.of(rule.id))
 
 
 def _services(rule: PolicyRule | None) -> list[ServiceName]:

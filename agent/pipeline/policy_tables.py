@@ -39,3 +39,7 @@ TABLES = {
         t.ANTREA_POLICY_EGRESS_RULE, t.EGRESS_RULE, t.EGRESS_DEFAULT_RULE, t.EGRESS_METRIC
     ),
 }
+STAGED_TABLES = {
+    Direction.EGRESS: PolicyTables(t.STAGED[0], t.STAGED[1], t.STAGED[2], t.STAGED_METRIC),
+    Direction.INGRESS: PolicyTables(t.STAGED[3], t.STAGED[4], t.STAGED[5], t.STAGED_METRIC),
+}

@@ -91,6 +91,9 @@ OPENING, OPENED = _reg(10, 1, 1), _reg(10, 2, 2)
 L7_STATE = _reg(10, 24, 26)
 L7_LOOKED_UP, L7_INSPECTED, L7_FOR_INGRESS, L7_FOR_EGRESS = 1, 3, 4, 6
 L7_BEHIND = _reg(10, 25, 25)  # a client's packet goes on: L7_INSPECTED, or made up for a trace
+# Staged rules have got their copy of the packet; in the copy, the one that has decided (see staged_flows).
+EGRESS_COPIED, INGRESS_COPIED = _reg(10, 16, 16), _reg(10, 17, 17)
+STAGED_RULE = _reg(3)
 # Never written, so always zero: clauses that match on it form classifier tables of their own (see
 # policy_flows).
 ZERO = 11

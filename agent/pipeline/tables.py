@@ -167,6 +167,18 @@ DECLARED: tuple[Table, ...] = (
     SCTP_LEARNED,
 )
 
+# Tables for staged rules (see staged_flows). They are empty on most nodes, and stand outside of every layout
+# under fixed numbers, so that they change neither upstream's numbers nor the round.
+STAGED: tuple[Table, ...] = tuple(
+    _table(f"Staged{table.name}", table.stage, _IP)
+    for table in (
+        *(ANTREA_POLICY_EGRESS_RULE, EGRESS_RULE, EGRESS_DEFAULT_RULE),
+        *(ANTREA_POLICY_INGRESS_RULE, INGRESS_RULE, INGRESS_DEFAULT_RULE),
+    )
+)
+STAGED_METRIC = _table("StagedMetric", Stage.OUTPUT, _IP)
+_FIXED = {table: number for number, table in enumerate((*STAGED, STAGED_METRIC), start=240)}
+
 
 class Layout:
     """The tables that exist on a node, and their numbers. The same features give the same layout."""
@@ -176,6 +188,7 @@ class Layout:
         order = sorted(DECLARED, key=lambda table: table.pipeline)  # stable: keeps the order of declaration
         self.tables: tuple[Table, ...] = tuple(table for table in order if table.needs <= active)
         self._numbers: dict[Table, int] = {table: number for number, table in enumerate(self.tables)}
+        self._numbers |= _FIXED
 
     @classmethod
     def for_node(cls, node: NodeConfig) -> Layout:

@@ -27,6 +27,7 @@ from agent.pipeline.priorities import ESTABLISHED
 from agent.pipeline.tables import Layout, Table
 
 POLICY_METER, TRACEFLOW_METER, DNS_METER = 256, 257, 258
+STAGED_METER = 259  # ours: what would be dropped takes nothing away from what is
 
 DNS_CONJUNCTION = 1  # no rule gets this id
 DNS_PRIORITY = ESTABLISHED + 1

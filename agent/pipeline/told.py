@@ -19,10 +19,11 @@ class ToldRule:
     name: str
     priority: int  # of its flows
     label: str
+    id: str = ""
 
     @classmethod
     def of(cls, rule: PolicyRule, priority: int) -> ToldRule:
-        return cls(str(rule.policy), _in_a_line(rule.name), priority, _in_a_line(rule.log_label))
+        return cls(str(rule.policy), _in_a_line(rule.name), priority, _in_a_line(rule.log_label), rule.id)
 
 
 def _in_a_line(text: str) -> str:

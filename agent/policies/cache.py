@@ -174,12 +174,15 @@ class RuleCache:
         self._dirty_policies[policy.name] = None
         before = {rule.id: rule for rule in old.rules} if old else {}
         after = {rule.id: rule for rule in policy.rules}
+        # What is known of domain names outlasts the moment between the old rules and the new ones.
+        self.names.select(policy.name, [name for rule in before.values() for name in rule.peer.fqdns])
         for rule_id, rule in before.items():
             if after.get(rule_id) != rule:
                 self._unindex(rule)
         for rule_id, rule in after.items():
             if before.get(rule_id) != rule:
                 self._index(rule)
+        self.names.unselect(policy.name)
         return True
 
     def _with_known_peer(self, rule: Rule) -> Rule:

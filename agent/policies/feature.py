@@ -7,6 +7,7 @@ from agent.feature import Feature
 from agent.figures import AgentCollector
 from agent.packets import resolver
 from agent.packets.handling import PacketHandling, audit_file
+from agent.packets.podnames import PodNames
 from agent.shared import Agent
 from runtime.tasks import Supervisor
 
@@ -23,6 +24,7 @@ class NetworkPolicies(Feature):
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
         self._policies, self._switch = agent.policies, agent.switch
+        self._names = PodNames(agent.kube, lambda: (agent.nodes.known or {}).values())
         self._packets = PacketHandling(
             agent.switch.packet_ins,
             agent.switch.programmer,
@@ -31,6 +33,7 @@ class NetworkPolicies(Feature):
             agent.policies,
             audit_file(agent.settings),
             resolver.server(agent.settings.config.dns_server_override),
+            self._names.get,
         )
         self.figures = [
             AgentCollector(agent.interfaces, agent.policies, agent.switch.programmer, self._packets)
@@ -48,6 +51,7 @@ class NetworkPolicies(Feature):
         await self._policies.wait_for_state()
 
     def start(self, supervisor: Supervisor) -> None:
+        supervisor.start("pod-names", self._names.run)
         self._policies.start_reconciling(supervisor)
         self.agent.rules.start(supervisor, self.agent.host, self._policies.reconsider)
 

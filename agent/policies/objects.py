@@ -135,6 +135,8 @@ class Rule(msgspec.Struct, frozen=True):
     layer7: tuple[L7Protocol, ...] = ()
     precedence: Precedence | None = None
     unsupported: str = ""
+    staged: bool = False
+    place: str = ""  # in the spec: ingress[0]
 
     @property
     def has_named_ports(self) -> bool:

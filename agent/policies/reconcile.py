@@ -5,7 +5,8 @@ what to delete, and commits once: however many events came in between, OVS sees 
 
 Two rules of order make a round safe at any point where it may be interrupted: what is new is set before what
 is old is deleted, and the old rules of an edited policy stay until all the new ones have what they need, so
-that no pod loses its isolation in between.
+that no pod loses its isolation in between. Other features commit, too: they wait for ``whole``, so that no
+pod is isolated by the first rule of a policy before the second allows something.
 """
 
 from __future__ import annotations
@@ -84,6 +85,8 @@ class Reconciler:
         self._installed: dict[str, dict[str, PolicyRule]] = {}  # rule id → what it stands for in the datapath
         self._lingering: defaultdict[str, set[str]] = defaultdict(set)  # policy → rules that it no longer has
         self._addresses: dict[str, tuple[Group, Addresses]] = {}
+        self.whole = asyncio.Event()  # not set while a round rests between two rules of one policy
+        self.whole.set()
 
     @property
     def installed(self) -> Iterable[PolicyRule]:
@@ -107,13 +110,21 @@ class Reconciler:
         return await self._stage(rules, policies)
 
     async def _stage(self, rules: dict[str, str], policies: set[str]) -> Round:
+        try:
+            return await self._declare(rules, policies)
+        finally:
+            self.whole.set()
+
+    async def _declare(self, rules: dict[str, str], policies: set[str]) -> Round:
         outcome = Round()
         gone: list[str] = []
-        pause = time.monotonic() + SLICE
-        for rule_id in rules:
-            if time.monotonic() > pause:
+        pause, last = time.monotonic() + SLICE, ""
+        for rule_id, policy in rules.items():
+            if time.monotonic() > pause or (policy != last and not self.whole.is_set()):
+                self.whole.clear() if policy == last else self.whole.set()
                 await asyncio.sleep(0)
                 pause = time.monotonic() + SLICE
+            last = policy
             rule = self._cache.rule(rule_id)
             if rule is None:
                 if rule_id in self._installed:

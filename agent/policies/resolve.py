@@ -184,6 +184,7 @@ def _variant(
         enable_logging=rule.enable_logging,
         name=rule.name,
         log_label=rule.log_label,
+        staged=rule.staged,
     )
 
 
@@ -210,6 +211,7 @@ def _named_variant(
         enable_logging=rule.enable_logging,
         name=rule.name,
         log_label=rule.log_label,
+        staged=rule.staged,
     )
 
 
@@ -230,6 +232,7 @@ def _isolation(rule: Rule, isolated: Addresses) -> PolicyRule:
         enable_logging=rule.enable_logging,
         name=rule.name,
         log_label=rule.log_label,
+        staged=rule.staged,
     )
 
 

@@ -85,6 +85,14 @@ def policy(raw: bytes) -> Policy:
     """A NetworkPolicy message with its rules. Raises WireError."""
     message = pb.NetworkPolicy()
     _parse(message, raw, Kind.NETWORK_POLICY.singular)
+    # It changes with every restart of the controller: not part of the object.
+    if message.metadata.resourceVersion:
+        message.metadata.resourceVersion = ""
+        raw = message.SerializeToString()
+    staged = bool(message.stagedRules)
+    for entry in message.stagedRules:  # ``raw`` keeps them apart, for an older agent that finds it on disk
+        entry.ClearField("l7Protocols")  # nothing is redirected for a staged rule
+        message.rules.append(entry)
     _check_text(message)
     source = message.sourceRef
     reference = PolicyReference(source.type, source.namespace, source.name, source.uid)
@@ -92,16 +100,15 @@ def policy(raw: bytes) -> Policy:
     applied_to = tuple(message.appliedToGroups)
     unsupported = _unsupported(message)
     rules: dict[str, Rule] = {}
+    counts = {"In": 0, "Out": 0}
     for entry in () if unsupported else message.rules:
-        made = _rule(entry, name, reference, applied_to, _precedence(message, entry))
+        precedence = _precedence(message, entry)
+        position = counts[entry.direction] if precedence is None else precedence.rule
+        counts[entry.direction] += 1
+        made = _rule(entry, name, reference, applied_to, precedence, position, staged)
         rules.setdefault(
             made.id, made
         )  # a rule written twice in one policy is one rule, where it stands first
-    if (
-        message.metadata.resourceVersion
-    ):  # it changes with every restart of the controller: not part of the object
-        message.metadata.resourceVersion = ""
-        raw = message.SerializeToString()
     return Policy(
         name=name,
         uid=uid,
@@ -117,20 +124,6 @@ def policy(raw: bytes) -> Policy:
 def rule_of(variant: str) -> str:
     """The id of the rule that a rule of the datapath stands for: what follows it tells variants apart."""
     return "/".join(variant.split("/")[:3])
-
-
-def place(policy: Policy, wanted: Rule) -> str:
-    """Where a rule stands in the spec of its policy: ``ingress[0]``. Rules that say the same are one, and the
-    first of them counts. Empty where the policy has changed meanwhile."""
-    message = pb.NetworkPolicy.FromString(policy.raw)
-    direction = wanted.direction
-    entries = [entry for entry in message.rules if entry.direction == direction.value]
-    for index, entry in enumerate(entries):
-        applied_to = tuple(message.appliedToGroups)
-        found = _rule(entry, policy.name, policy.reference, applied_to, _precedence(message, entry))
-        if found.id == wanted.id:
-            return f"{direction.name.lower()}[{index}]"
-    return ""
 
 
 def group_message(value: Group) -> bytes:
@@ -207,6 +200,8 @@ def _rule(
     reference: PolicyReference,
     applied_to: tuple[str, ...],
     precedence: Precedence | None,
+    position: int,
+    staged: bool,
 ) -> Rule:
     direction = Direction(entry.direction)
     peer = _peer(entry.to if direction is Direction.EGRESS else getattr(entry, "from"), reference)
@@ -220,7 +215,7 @@ def _rule(
     per_rule = tuple(entry.appliedToGroups)
     content = (direction.value, peer, services, action, per_rule, entry.enableLogging, entry.name)
     return Rule(
-        id=f"{name}/{direction.value}/{_digest(content)}",
+        id=f"{name}/{direction.value}/{_digest(content)}{'-staged' if staged else ''}",
         policy_name=name,
         policy=reference,
         direction=direction,
@@ -234,6 +229,8 @@ def _rule(
         log_label=entry.logLabel,
         layer7=tuple(map(_layer7, entry.l7Protocols)),
         precedence=precedence,
+        staged=staged,
+        place=f"{'egress' if direction is Direction.EGRESS else 'ingress'}[{position}]",
         unsupported=unenforced(entry.name, hindrance, "by this version of antrea-py") if hindrance else "",
     )
 

@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
+from collections.abc import Container
 from typing import Any
 
 import msgspec
 
 from agent.feature import Feature
 from agent.localapi.answers import Query
+from agent.model import Action, PolicyRule
 from agent.openflow.connection import OpenFlowError
 from agent.pipeline import counters
 from agent.pipeline.client import ProgrammerError
+from agent.pipeline.staged_flows import ISOLATION
+from agent.policies.wire import rule_of
 from agent.shared import Agent
 from agent.statistics.reporter import LISTS, Reporter
-from agent.statistics.totals import Rule, Totals
+from agent.statistics.totals import WOULD_ALLOW, WOULD_DROP, Rule, Totals
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.tasks import Supervisor
@@ -22,6 +27,7 @@ from runtime.tasks import Supervisor
 logger = log.get(__name__)
 
 PERIOD = 7.0  # seconds; with what Open vSwitch takes to count, numbers are right within ten
+ISOLATED = "(isolation)"  # in the place of a rule: what no rule of a staged Kubernetes policy allows
 
 
 class PolicyStatistics(Feature):
@@ -62,29 +68,49 @@ class PolicyStatistics(Feature):
             await asyncio.sleep(PERIOD)
 
     async def _count(self) -> None:
-        counted = await counters.read(self.agent.switch.programmer)
+        switch = self.agent.switch
+        counted = await counters.read(switch.programmer)
+        if any(switch.policies.staged.counters()):
+            staged = await counters.read_staged(switch.programmer)
+            counted |= {-number: traffic for number, traffic in staged.items()}
         if not self._all_are_new:
             self._totals.begin(counted)
             self._all_are_new = True
-        changed = self._totals.add(counted, self._meaning())
+        changed = self._totals.add(counted, self._meaning(counted))
+        for rule, packets, size in await self.agent.rules.counted():
+            key = self._key(rule)
+            self._totals.count(key, counters.Traffic(packets, packets, size))
+            changed.add(key)
         policies = self.agent.policies
         if policies.synced.is_set():
-            self._totals.retain(policy.reference.uid for policy in policies.cache.policies.values())
+            there = policies.cache.policies.values()
+            self._totals.retain(
+                (policy.reference.uid for policy in there),
+                (policy.reference.uid for policy in there if policy.generation < 0),
+            )
         if changed:
             await asyncio.to_thread(self._totals.save, self._totals.document())
         if policies.connected:
             await self._reporter.report(self._totals.rules, changed)
 
-    def _meaning(self) -> dict[int, Rule]:
-        """What the ids of conjunctions stand for."""
-        ids = self.agent.switch.ids
-        return {
-            ids.get(rule.id): Rule(
-                rule.policy.type, rule.policy.uid, rule.name if rule.precedence is not None else ""
-            )
-            for rule in self.agent.policies.reconciler.installed
-            if rule.id in ids and rule.policy.type in LISTS
-        }
+    def _meaning(self, counted: Container[int]) -> dict[int, set[Rule]]:
+        """For whom these counters count."""
+        ids, found = self.agent.switch.ids, defaultdict(set)
+        for rule in self.agent.policies.reconciler.installed:
+            if rule.id in ids and ids.get(rule.id) in counted and rule.policy.type in LISTS:
+                found[ids.get(rule.id)].add(self._key(rule))
+        for number, rule in self.agent.switch.policies.staged.counters():
+            if -number in counted:
+                key = Rule(WOULD_DROP, rule.policy.uid, ISOLATED) if number & ISOLATION else self._key(rule)
+                found[-number].add(key)
+        return found
+
+    def _key(self, rule: PolicyRule) -> Rule:
+        kind = rule.policy.type
+        if rule.staged:
+            kind = WOULD_ALLOW if rule.action is Action.ALLOW else WOULD_DROP
+        written = self.agent.policies.cache.rule(rule_of(rule.id))
+        return Rule(kind, rule.policy.uid, rule.name or (written.place if written else "(removed)"))
 
     async def _answer(self, query: Query) -> Any:
         references = {
@@ -92,11 +118,12 @@ class PolicyStatistics(Feature):
         }
         return [
             {
-                "type": rule.type,
+                "type": references[rule.uid].type,
                 "namespace": references[rule.uid].namespace,
                 "name": references[rule.uid].name,
                 "rule": rule.name,
                 **traffic._asdict(),
+                **({"staged": rule.type} if rule.staged else {}),
             }
             for rule, traffic in sorted(self._totals.rules.items())
             if rule.uid in references

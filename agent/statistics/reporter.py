@@ -13,16 +13,24 @@ from typing import Any
 import msgspec
 
 from agent.pipeline.counters import Traffic
-from agent.statistics.totals import Rule
+from agent.statistics.totals import WOULD_ALLOW, WOULD_DROP, Rule
 from apis.controlplane.summaries import TOTALS
 from client.resources import NODE_STATS_SUMMARIES
 from client.rest import RestClient
 
-# Lists of the summary, by the policy's type; what is applied by other kinds is not counted (Antrea v2.7).
-LISTS: Mapping[str, str] = {
+# Lists of the summary, by the policy's type: those of Antrea v2.7, and all.
+UPSTREAM_LISTS: Mapping[str, str] = {
     "K8sNetworkPolicy": "networkPolicies",
     "AntreaNetworkPolicy": "antreaNetworkPolicies",
     "AntreaClusterNetworkPolicy": "antreaClusterNetworkPolicies",
+}
+LISTS: Mapping[str, str] = {
+    **UPSTREAM_LISTS,
+    "K8sClusterNetworkPolicy": "otherPolicies",
+    "AdminNetworkPolicy": "otherPolicies",
+    "BaselineAdminNetworkPolicy": "otherPolicies",
+    WOULD_DROP: "wouldDrop",
+    WOULD_ALLOW: "wouldAllow",
 }
 AT_ONCE = 5000  # rules in a request
 
@@ -73,7 +81,7 @@ class Reporter:
 
     async def _post(self, client: RestClient, rules: Mapping[Rule, Traffic]) -> bool:
         """Whether a controller has answered that takes sums, and has none."""
-        body = _summary(self._node, rules)
+        body = _summary(self._node, rules if self._controller else _as_upstream(rules))
         if self._controller or not rules:
             body["metadata"]["annotations"] = {TOTALS: self._name}
         answer = await client.create(NODE_STATS_SUMMARIES.path(), body)
@@ -81,6 +89,16 @@ class Reporter:
         another = controller != self._controller
         self._controller = controller
         return bool(controller) and another
+
+
+def _as_upstream(rules: Mapping[Rule, Traffic]) -> dict[Rule, Traffic]:
+    """Its kinds alone, and Kubernetes' policies each as a whole."""
+    found: dict[Rule, Traffic] = {}
+    for rule, traffic in rules.items():
+        if rule.type in UPSTREAM_LISTS:
+            key = rule._replace(name="") if rule.type == "K8sNetworkPolicy" else rule
+            found[key] = found.get(key, Traffic()) + traffic
+    return found
 
 
 def _summary(node: str, rules: Mapping[Rule, Traffic]) -> dict[str, Any]:

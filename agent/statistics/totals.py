@@ -21,21 +21,26 @@ from runtime import log
 logger = log.get(__name__)
 
 FILE = "policy-statistics.json"
+WOULD_DROP, WOULD_ALLOW = "WouldDrop", "WouldAllow"
 
 
 class Rule(NamedTuple):
     """A rule by its name; the name "" stands for a policy as a whole."""
 
-    type: str  # of the policy, as in NetworkPolicyReference
+    type: str  # of the policy, as in NetworkPolicyReference; WOULD_DROP or WOULD_ALLOW where it is staged
     uid: str
     name: str
+
+    @property
+    def staged(self) -> bool:
+        return self.type in (WOULD_DROP, WOULD_ALLOW)
 
 
 class _State(msgspec.Struct):
     """The file. ``name`` changes when counting begins anew: sums under another name are not continued."""
 
     name: str
-    seen: dict[int, Traffic] = {}  # what flows had counted, by conjunction id
+    seen: dict[int, Traffic] = {}  # what flows had counted, by conjunction id; negative: of staged rules
     rules: list[tuple[Rule, Traffic]] = []
 
 
@@ -52,22 +57,24 @@ class Totals:
         """Where there was no file: flows of an earlier agent have counted what nobody can date."""
         self._seen = counted
 
-    def add(self, counted: Mapping[int, Traffic], meaning: Mapping[int, Rule]) -> set[Rule]:
+    def add(self, counted: Mapping[int, Traffic], meaning: Mapping[int, Iterable[Rule]]) -> set[Rule]:
         """What flows have counted until now. Which rules have more than before."""
         changed = set()
         for number, traffic in counted.items():
             new = traffic.since(self._seen.get(number, Traffic()))
-            rule = meaning.get(number)
-            if new.packets and rule is not None:
-                self.rules[rule] = self.rules.get(rule, Traffic()) + new
+            for rule in meaning.get(number, ()) if new.packets else ():
+                self.count(rule, new)
                 changed.add(rule)
         self._seen = counted
         return changed
 
-    def retain(self, policies: Iterable[str]) -> None:
-        """Policies with other uids are gone."""
-        there = set(policies)
-        for rule in [rule for rule in self.rules if rule.uid not in there]:
+    def count(self, rule: Rule, new: Traffic) -> None:
+        self.rules[rule] = self.rules.get(rule, Traffic()) + new
+
+    def retain(self, policies: Iterable[str], staged: Iterable[str] = ()) -> None:
+        """Policies with other uids are gone, or no longer staged."""
+        there = {False: set(policies), True: set(staged)}
+        for rule in [rule for rule in self.rules if rule.uid not in there[rule.staged]]:
             del self.rules[rule]
 
     def document(self) -> bytes:

@@ -37,7 +37,7 @@ class Deciders:
         rule = cache.rule(wire.rule_of(variant))
         if rule is None:
             return Decider()
-        name = rule.name or wire.place(cache.policies[rule.policy_name], rule)
+        name = rule.name or rule.place
         return Decider(str(rule.policy), name, rule.action)
 
     def isolating(self, direction: Direction, pod: Address) -> str:
@@ -45,14 +45,18 @@ class Deciders:
         names = {
             str(rule.policy)
             for rule in self._policies.reconciler.installed
-            if rule.direction is direction and pod in rule.isolated
+            if rule.direction is direction and pod in rule.isolated and not rule.staged
         }
         more = f" and {len(names) - MOST} more" if len(names) > MOST else ""
         return ", ".join(sorted(names)[:MOST]) + more
 
     async def nearest(self, refused: Refused) -> str:
         """What the rules allow that come closest to a packet that no rule allows; empty where none does."""
-        rules = [rule for rule in self._policies.reconciler.installed if refused.pod in rule.isolated]
+        rules = [
+            rule
+            for rule in self._policies.reconciler.installed
+            if refused.pod in rule.isolated and not rule.staged
+        ]
         # They may have hundreds of thousands of addresses, which never change.
         found = await asyncio.to_thread(nearly, refused, rules)
         texts = (f"rule {self._named(rule.id).rule} of {rule.policy} {what}" for rule, what in found)

@@ -72,7 +72,7 @@ def _row(policy: dict[str, Any]) -> tuple[str, ...]:
     return (
         policy["metadata"]["name"],
         summarize(policy.get("appliedToGroups") or []),
-        str(len(policy.get("rules") or [])),
+        str(len(policy.get("rules") or policy.get("stagedRules") or [])),
         source(policy.get("sourceRef")),
         "" if policy.get("tierPriority") is None else str(policy["tierPriority"]),
         "" if policy.get("priority") is None else str(plain(policy["priority"])),

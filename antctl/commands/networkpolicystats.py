@@ -27,4 +27,5 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
 def table(entries: list[dict[str, Any]]) -> str:
     if not entries:
         return "\n"
-    return render(HEADER, [tuple(str(entry.get(word.lower(), "")) for word in HEADER) for entry in entries])
+    header = (*HEADER, "STAGED") if any("staged" in entry for entry in entries) else HEADER
+    return render(header, [tuple(str(entry.get(word.lower(), "")) for word in header) for entry in entries])

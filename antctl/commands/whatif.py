@@ -24,8 +24,10 @@ nothing changes, 2 where something does, and 1 where that cannot be told."""
 def build(spec: Spec, mode: Mode) -> click.Command:
     def invoke(**values: Any) -> None:
         session = session_of(mode, values)
-        if not (values["filename"] or values["delete"] or values["label"]):
-            raise CommandError("what changes? Say -f FILE, --delete KIND/NAME or --label POD KEY=VALUE")
+        if not (values["filename"] or values["delete"] or values["label"] or values["enforce"]):
+            raise CommandError(
+                "what changes? Say -f FILE, --delete KIND/NAME, --enforce all or --label POD KEY=VALUE"
+            )
         text, different = run(session, **values)
         click.echo(text, nl=False)
         if different:
@@ -34,6 +36,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
     params: list[click.Parameter] = [
         click.Option(["-f", "--filename"], multiple=True, metavar="PATH", help="manifests that are applied"),
         click.Option(["--delete"], multiple=True, metavar="KIND/[NS/]NAME", help="an object that goes"),
+        click.Option(["--enforce"], multiple=True, metavar="KIND/[NS/]NAME", help="a staged policy, or: all"),
         click.Option(
             ["--label"],
             multiple=True,
@@ -58,6 +61,7 @@ def run(
     filename: tuple[str, ...],
     delete: tuple[str, ...],
     label: tuple[tuple[str, str], ...],
+    enforce: tuple[str, ...],
     origin: str,
     output: str,
 ) -> tuple[str, bool]:
@@ -67,7 +71,7 @@ def run(
     from computation.reachability.comparing import State, compare
 
     now = state.of_files(origin) if origin else state.of_cluster(session)
-    then = changed(now, filename, delete, label, offline=bool(origin))
+    then = changed(now, filename, delete, label, offline=bool(origin), enforced=enforce)
     before, after = State(now.graph()), State(then.graph())
     ports = now.ports()
     found = [(each, printing.reason(each, before, after)) for each in compare(before, after, ports)]

@@ -35,6 +35,12 @@ def lines(
     found = [f"{title}: {status['verdict']}", *(f"({note})" for note in notes)]
     for direction, words in SIDES:
         found += ["", *_side(f"{words} {ends[direction]}", status[direction], flows.get(direction))]
+    if staged := status.get("staged"):
+        found += ["", f"if the staged policies were enforced: {staged['verdict']}"]
+        for direction, words in SIDES:
+            if staged[direction] != status[direction]:
+                answer = {**staged[direction], "enforcement": None}
+                found += ["", *_side(f"{words} {ends[direction]}", answer, None)]
     return visible("\n".join(found)) + "\n"
 
 
@@ -59,7 +65,7 @@ def _side(head: str, answer: Document, flows: Flows | None) -> list[str]:
 def _row(rule: Document) -> tuple[str, ...]:
     tier, priority = rule.get("tierPriority"), rule.get("priority")
     return (
-        source(rule["policy"]),
+        source(rule["policy"]) + (" (staged)" if rule.get("staged") else ""),
         str(rule["rule"]),
         "-" if tier is None else str(tier),
         "-" if priority is None else f"{priority:g}",

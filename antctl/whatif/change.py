@@ -1,14 +1,17 @@
-"""What a user wants to change: manifests to apply, objects to delete, labels to set on a pod."""
+"""What a user wants to change: manifests to apply, objects to delete, labels to set on a pod, staged policies
+to enforce."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Any
 
 from msgspec.structs import replace
 
 from antctl.errors import CommandError
 from antctl.whatif.kinds import PODS
-from antctl.whatif.state import State, kind_of, read, understood
+from antctl.whatif.state import Key, State, kind_of, read, understood
+from apis.kubernetes.enforcement import PolicyMeta
 from apis.labels import problem_with_key, problem_with_value
 
 
@@ -19,6 +22,7 @@ def changed(
     labels: Iterable[tuple[str, str]],
     *,
     offline: bool,
+    enforced: Iterable[str] = (),
 ) -> State:
     """The state after all of it; the one before stays as it is. Raises CommandError."""
     after = State(state.objects, off=state.off)
@@ -28,7 +32,27 @@ def changed(
         _delete(after, text)
     for pod, words in labels:
         _label(after, pod, words.split(","))
+    for text in enforced:
+        _enforce(after, text)
+    for key, value in after.objects.items():
+        if _is_staged(value) and value is not state.objects.get(key):
+            after.notes.append(f"{key[0].name} {key[2]} is staged and decides nothing: see --enforce")
     return after
+
+
+def _is_staged(value: Any) -> bool:
+    return isinstance(value.metadata, PolicyMeta) and value.metadata.staged
+
+
+def _enforce(state: State, text: str) -> None:
+    staged = [key for key, value in state.objects.items() if _is_staged(value)]
+    for key in staged if text == "all" else [_named(state, "--enforce", text)]:
+        value = state.objects[key]
+        if not _is_staged(value):
+            raise CommandError(
+                f"--enforce {text}: it is no staged policy; `kubectl get staged -A` lists those"
+            )
+        state.objects[key] = replace(value, metadata=replace(value.metadata, annotations=None))
 
 
 def _apply(state: State, path: str, offline: bool) -> None:
@@ -47,17 +71,23 @@ def _apply(state: State, path: str, offline: bool) -> None:
             state.objects[key] = value
 
 
-def _delete(state: State, text: str) -> None:
+def _named(state: State, option: str, text: str) -> Key:
     word, *name = text.split("/")
     if not name or len(name) > 2 or not all(name):
-        raise CommandError(f"--delete {text}: say KIND/NAME or KIND/NAMESPACE/NAME")
+        raise CommandError(f"{option} {text}: say KIND/NAME or KIND/NAMESPACE/NAME")
     kind = kind_of(word)
     namespace = "" if not kind.namespaced else name[0] if len(name) == 2 else "default"
-    if state.objects.pop((kind, namespace, name[-1]), None) is None:
+    if (kind, namespace, name[-1]) not in state.objects:
         where = f"{namespace}/{name[-1]}" if namespace else name[-1]
-        raise CommandError(f"--delete {text}: there is no {kind.name} {where}")
+        raise CommandError(f"{option} {text}: there is no {kind.name} {where}")
+    return kind, namespace, name[-1]
+
+
+def _delete(state: State, text: str) -> None:
+    kind, namespace, name = _named(state, "--delete", text)
+    del state.objects[kind, namespace, name]
     if kind.name == "Namespace":
-        for key in [key for key in state.objects if key[1] == name[-1]]:
+        for key in [key for key in state.objects if key[1] == name]:
             del state.objects[key]
 
 

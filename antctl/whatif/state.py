@@ -21,6 +21,7 @@ from antctl.whatif.kinds import BY_NAME, KINDS, NAMESPACES, PODS, TIERS, WORDS, 
 from apis.antrea.tiers import BUILT_IN, Tier, TierSpec
 from apis.kubernetes.core import Namespace as KubernetesNamespace
 from apis.kubernetes.core import NamespaceMeta, Pod, PodIP
+from apis.kubernetes.enforcement import PolicyMeta
 from apis.kubernetes.meta import ObjectMeta
 from apis.kubernetes.networking import NetworkPolicy
 from computation.errors import MalformedObject
@@ -219,6 +220,8 @@ def understood(
     value = _decoded(kind, {**document, "metadata": metadata}, source)
     if kind.strict and (unknown := list(strangers(document.get("spec"), type(value.spec)))):
         raise CommandError(f"{source}: {written} {name} has the unknown field spec.{unknown[0]}: correct it")
+    if isinstance(value.metadata, PolicyMeta) and value.metadata.misspelling:
+        raise CommandError(f"{source}: {written} {name}: {value.metadata.misspelling}")
     yield kind, value
 
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import msgspec
 
-from apis.kubernetes.meta import Condition, ObjectMeta
+from apis.kubernetes.enforcement import PolicyMeta
+from apis.kubernetes.meta import Condition
 from apis.kubernetes.networking import IPBlock, NetworkPolicyPort
 from apis.labels import LabelSelector
 
@@ -139,6 +140,6 @@ class PolicyStatus(msgspec.Struct, rename="camel"):
 class AntreaPolicy(msgspec.Struct, omit_defaults=True):
     """Cluster-wide without a namespace."""
 
-    metadata: ObjectMeta = msgspec.field(default_factory=ObjectMeta)
+    metadata: PolicyMeta = msgspec.field(default_factory=PolicyMeta)
     spec: PolicySpec = msgspec.field(default_factory=PolicySpec)
     status: PolicyStatus | None = None

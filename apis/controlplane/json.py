@@ -67,6 +67,7 @@ _MESSAGES: Final[dict[str, dict[int, _Field]]] = {
         4: ("priority", "double", False, _ALWAYS),
         5: ("tierPriority", "int", False, _ALWAYS),
         6: ("sourceRef", "NetworkPolicyReference", False, _OMIT),
+        100: ("stagedRules", "NetworkPolicyRule", True, _OMIT),
     },
     "NetworkPolicyReference": {
         1: ("type", "string", False, _OMIT),

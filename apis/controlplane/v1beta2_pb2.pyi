@@ -266,20 +266,22 @@ class NetworkPolicyReference(_message.Message):
     def __init__(self, type: _Optional[str] = ..., namespace: _Optional[str] = ..., name: _Optional[str] = ..., uid: _Optional[str] = ...) -> None: ...
 
 class NetworkPolicy(_message.Message):
-    __slots__ = ("metadata", "rules", "appliedToGroups", "priority", "tierPriority", "sourceRef")
+    __slots__ = ("metadata", "rules", "appliedToGroups", "priority", "tierPriority", "sourceRef", "stagedRules")
     METADATA_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
     APPLIEDTOGROUPS_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     TIERPRIORITY_FIELD_NUMBER: _ClassVar[int]
     SOURCEREF_FIELD_NUMBER: _ClassVar[int]
+    STAGEDRULES_FIELD_NUMBER: _ClassVar[int]
     metadata: _v1_pb2.ObjectMeta
     rules: _containers.RepeatedCompositeFieldContainer[NetworkPolicyRule]
     appliedToGroups: _containers.RepeatedScalarFieldContainer[str]
     priority: float
     tierPriority: int
     sourceRef: NetworkPolicyReference
-    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., rules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., appliedToGroups: _Optional[_Iterable[str]] = ..., priority: _Optional[float] = ..., tierPriority: _Optional[int] = ..., sourceRef: _Optional[_Union[NetworkPolicyReference, _Mapping]] = ...) -> None: ...
+    stagedRules: _containers.RepeatedCompositeFieldContainer[NetworkPolicyRule]
+    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., rules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., appliedToGroups: _Optional[_Iterable[str]] = ..., priority: _Optional[float] = ..., tierPriority: _Optional[int] = ..., sourceRef: _Optional[_Union[NetworkPolicyReference, _Mapping]] = ..., stagedRules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ...) -> None: ...
 
 class NetworkPolicyList(_message.Message):
     __slots__ = ("metadata", "items")
@@ -328,18 +330,24 @@ class MulticastGroupInfo(_message.Message):
     def __init__(self, group: _Optional[str] = ..., pods: _Optional[_Iterable[_Union[PodReference, _Mapping]]] = ...) -> None: ...
 
 class NodeStatsSummary(_message.Message):
-    __slots__ = ("metadata", "networkPolicies", "antreaClusterNetworkPolicies", "antreaNetworkPolicies", "multicast")
+    __slots__ = ("metadata", "networkPolicies", "antreaClusterNetworkPolicies", "antreaNetworkPolicies", "multicast", "otherPolicies", "wouldDrop", "wouldAllow")
     METADATA_FIELD_NUMBER: _ClassVar[int]
     NETWORKPOLICIES_FIELD_NUMBER: _ClassVar[int]
     ANTREACLUSTERNETWORKPOLICIES_FIELD_NUMBER: _ClassVar[int]
     ANTREANETWORKPOLICIES_FIELD_NUMBER: _ClassVar[int]
     MULTICAST_FIELD_NUMBER: _ClassVar[int]
+    OTHERPOLICIES_FIELD_NUMBER: _ClassVar[int]
+    WOULDDROP_FIELD_NUMBER: _ClassVar[int]
+    WOULDALLOW_FIELD_NUMBER: _ClassVar[int]
     metadata: _v1_pb2.ObjectMeta
     networkPolicies: _containers.RepeatedCompositeFieldContainer[NetworkPolicyStats]
     antreaClusterNetworkPolicies: _containers.RepeatedCompositeFieldContainer[NetworkPolicyStats]
     antreaNetworkPolicies: _containers.RepeatedCompositeFieldContainer[NetworkPolicyStats]
     multicast: _containers.RepeatedCompositeFieldContainer[MulticastGroupInfo]
-    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., networkPolicies: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ..., antreaClusterNetworkPolicies: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ..., antreaNetworkPolicies: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ..., multicast: _Optional[_Iterable[_Union[MulticastGroupInfo, _Mapping]]] = ...) -> None: ...
+    otherPolicies: _containers.RepeatedCompositeFieldContainer[NetworkPolicyStats]
+    wouldDrop: _containers.RepeatedCompositeFieldContainer[NetworkPolicyStats]
+    wouldAllow: _containers.RepeatedCompositeFieldContainer[NetworkPolicyStats]
+    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., networkPolicies: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ..., antreaClusterNetworkPolicies: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ..., antreaNetworkPolicies: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ..., multicast: _Optional[_Iterable[_Union[MulticastGroupInfo, _Mapping]]] = ..., otherPolicies: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ..., wouldDrop: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ..., wouldAllow: _Optional[_Iterable[_Union[NetworkPolicyStats, _Mapping]]] = ...) -> None: ...
 
 class Entity(_message.Message):
     __slots__ = ("pod",)

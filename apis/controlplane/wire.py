@@ -321,6 +321,20 @@ def read_varint(data: bytes, position: int) -> tuple[int, int]:
         shift += 7
 
 
+_STAGED_RULE = b"\xa2\x06"  # the tag of field 100
+
+
+def staged(rules: bytes) -> bytes:
+    """Fields from `rule_field` as ``stagedRules``: who does not know these sees a policy without rules."""
+    parts = []
+    position = 0
+    while position < len(rules):
+        length, start = read_varint(rules, position + 1)
+        parts += [_STAGED_RULE, rules[position + 1 : start + length]]
+        position = start + length
+    return b"".join(parts)
+
+
 def with_logging(body: bytes, enabled: bool) -> bytes:
     """A policy's body with ``enableLogging`` of all its rules set.
 
@@ -329,8 +343,9 @@ def with_logging(body: bytes, enabled: bool) -> bytes:
     """
     changed = bytearray(body)
     position = 0
-    while position < len(body) and body[position] == 0x12:
-        length, start = read_varint(body, position + 1)
+    tag = _STAGED_RULE if body.startswith(_STAGED_RULE) else b"\x12"
+    while body.startswith(tag, position):
+        length, start = read_varint(body, position + len(tag))
         position = start + length
         changed[position - 5] = enabled
     return bytes(changed)

@@ -12,7 +12,8 @@ from typing import ClassVar
 
 import msgspec
 
-from apis.kubernetes.meta import Condition, ObjectMeta
+from apis.kubernetes.enforcement import PolicyMeta
+from apis.kubernetes.meta import Condition
 from apis.labels import LabelSelector
 
 
@@ -111,7 +112,7 @@ class ClusterPolicy(msgspec.Struct):
     reference: ClassVar[str]
     noun: ClassVar[str]
 
-    metadata: ObjectMeta = msgspec.field(default_factory=ObjectMeta)
+    metadata: PolicyMeta = msgspec.field(default_factory=PolicyMeta)
     spec: Spec = msgspec.field(default_factory=Spec)
     status: Status | None = None
 

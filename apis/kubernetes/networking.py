@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from apis.kubernetes.meta import ObjectMeta
+from apis.kubernetes.enforcement import PolicyMeta
 from apis.labels import LabelSelector
 
 
@@ -47,5 +47,5 @@ class NetworkPolicySpec(msgspec.Struct, gc=False, rename="camel", omit_defaults=
 
 
 class NetworkPolicy(msgspec.Struct, gc=False, omit_defaults=True):
-    metadata: ObjectMeta = msgspec.field(default_factory=ObjectMeta)
+    metadata: PolicyMeta = msgspec.field(default_factory=PolicyMeta)
     spec: NetworkPolicySpec = msgspec.field(default_factory=NetworkPolicySpec)

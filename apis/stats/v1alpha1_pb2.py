@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from apis.meta import v1_pb2 as apis_dot_meta_dot_v1__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x61pis/stats/v1alpha1.proto\x12(antrea_io.antrea.pkg.apis.stats.v1alpha1\x1a\x12\x61pis/meta/v1.proto\"@\n\x0cTrafficStats\x12\x0f\n\x07packets\x18\x01 \x01(\x03\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\x10\n\x08sessions\x18\x03 \x01(\x03\"n\n\x10RuleTrafficStats\x12\x0c\n\x04name\x18\x01 \x01(\t\x12L\n\x0ctrafficStats\x18\x02 \x01(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.TrafficStats\"\xa6\x01\n\x12NetworkPolicyStats\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12L\n\x0ctrafficStats\x18\x02 \x01(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.TrafficStats\"\xa7\x01\n\x16NetworkPolicyStatsList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12K\n\x05items\x18\x02 \x03(\x0b\x32<.antrea_io.antrea.pkg.apis.stats.v1alpha1.NetworkPolicyStats\"\x89\x02\n\x1f\x41ntreaClusterNetworkPolicyStats\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12L\n\x0ctrafficStats\x18\x02 \x01(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.TrafficStats\x12T\n\x10ruleTrafficStats\x18\x03 \x03(\x0b\x32:.antrea_io.antrea.pkg.apis.stats.v1alpha1.RuleTrafficStats\"\xc1\x01\n#AntreaClusterNetworkPolicyStatsList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12X\n\x05items\x18\x02 \x03(\x0b\x32I.antrea_io.antrea.pkg.apis.stats.v1alpha1.AntreaClusterNetworkPolicyStats\"\x82\x02\n\x18\x41ntreaNetworkPolicyStats\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12L\n\x0ctrafficStats\x18\x02 \x01(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.TrafficStats\x12T\n\x10ruleTrafficStats\x18\x03 \x03(\x0b\x32:.antrea_io.antrea.pkg.apis.stats.v1alpha1.RuleTrafficStats\"\xb3\x01\n\x1c\x41ntreaNetworkPolicyStatsList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12Q\n\x05items\x18\x02 \x03(\x0b\x32\x42.antrea_io.antrea.pkg.apis.stats.v1alpha1.AntreaNetworkPolicyStats\"/\n\x0cPodReference\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\"\xa9\x01\n\x0eMulticastGroup\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12\r\n\x05group\x18\x02 \x01(\t\x12\x44\n\x04pods\x18\x03 \x03(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.PodReference\"\x9f\x01\n\x12MulticastGroupList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12G\n\x05items\x18\x02 \x03(\x0b\x32\x38.antrea_io.antrea.pkg.apis.stats.v1alpha1.MulticastGroup\"\xd0\x01\n\x14TargetIPLatencyStats\x12\x10\n\x08targetIP\x18\x01 \x01(\t\x12@\n\x0clastSendTime\x18\x02 \x01(\x0b\x32*.k8s.io.apimachinery.pkg.apis.meta.v1.Time\x12@\n\x0clastRecvTime\x18\x03 \x01(\x0b\x32*.k8s.io.apimachinery.pkg.apis.meta.v1.Time\x12\"\n\x1alastMeasuredRTTNanoseconds\x18\x04 \x01(\x03\"\x86\x01\n\x14PeerNodeLatencyStats\x12\x10\n\x08nodeName\x18\x01 \x01(\t\x12\\\n\x14targetIPLatencyStats\x18\x02 \x03(\x0b\x32>.antrea_io.antrea.pkg.apis.stats.v1alpha1.TargetIPLatencyStats\"\xb4\x01\n\x10NodeLatencyStats\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12\\\n\x14peerNodeLatencyStats\x18\x02 \x03(\x0b\x32>.antrea_io.antrea.pkg.apis.stats.v1alpha1.PeerNodeLatencyStats\"\xa3\x01\n\x14NodeLatencyStatsList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12I\n\x05items\x18\x02 \x03(\x0b\x32:.antrea_io.antrea.pkg.apis.stats.v1alpha1.NodeLatencyStats')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x61pis/stats/v1alpha1.proto\x12(antrea_io.antrea.pkg.apis.stats.v1alpha1\x1a\x12\x61pis/meta/v1.proto\"@\n\x0cTrafficStats\x12\x0f\n\x07packets\x18\x01 \x01(\x03\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\x10\n\x08sessions\x18\x03 \x01(\x03\"n\n\x10RuleTrafficStats\x12\x0c\n\x04name\x18\x01 \x01(\t\x12L\n\x0ctrafficStats\x18\x02 \x01(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.TrafficStats\"\xfc\x01\n\x12NetworkPolicyStats\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12L\n\x0ctrafficStats\x18\x02 \x01(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.TrafficStats\x12T\n\x10ruleTrafficStats\x18\x64 \x03(\x0b\x32:.antrea_io.antrea.pkg.apis.stats.v1alpha1.RuleTrafficStats\"\xa7\x01\n\x16NetworkPolicyStatsList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12K\n\x05items\x18\x02 \x03(\x0b\x32<.antrea_io.antrea.pkg.apis.stats.v1alpha1.NetworkPolicyStats\"\x89\x02\n\x1f\x41ntreaClusterNetworkPolicyStats\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12L\n\x0ctrafficStats\x18\x02 \x01(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.TrafficStats\x12T\n\x10ruleTrafficStats\x18\x03 \x03(\x0b\x32:.antrea_io.antrea.pkg.apis.stats.v1alpha1.RuleTrafficStats\"\xc1\x01\n#AntreaClusterNetworkPolicyStatsList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12X\n\x05items\x18\x02 \x03(\x0b\x32I.antrea_io.antrea.pkg.apis.stats.v1alpha1.AntreaClusterNetworkPolicyStats\"\x82\x02\n\x18\x41ntreaNetworkPolicyStats\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12L\n\x0ctrafficStats\x18\x02 \x01(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.TrafficStats\x12T\n\x10ruleTrafficStats\x18\x03 \x03(\x0b\x32:.antrea_io.antrea.pkg.apis.stats.v1alpha1.RuleTrafficStats\"\xb3\x01\n\x1c\x41ntreaNetworkPolicyStatsList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12Q\n\x05items\x18\x02 \x03(\x0b\x32\x42.antrea_io.antrea.pkg.apis.stats.v1alpha1.AntreaNetworkPolicyStats\"/\n\x0cPodReference\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\"\xa9\x01\n\x0eMulticastGroup\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12\r\n\x05group\x18\x02 \x01(\t\x12\x44\n\x04pods\x18\x03 \x03(\x0b\x32\x36.antrea_io.antrea.pkg.apis.stats.v1alpha1.PodReference\"\x9f\x01\n\x12MulticastGroupList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12G\n\x05items\x18\x02 \x03(\x0b\x32\x38.antrea_io.antrea.pkg.apis.stats.v1alpha1.MulticastGroup\"\xd0\x01\n\x14TargetIPLatencyStats\x12\x10\n\x08targetIP\x18\x01 \x01(\t\x12@\n\x0clastSendTime\x18\x02 \x01(\x0b\x32*.k8s.io.apimachinery.pkg.apis.meta.v1.Time\x12@\n\x0clastRecvTime\x18\x03 \x01(\x0b\x32*.k8s.io.apimachinery.pkg.apis.meta.v1.Time\x12\"\n\x1alastMeasuredRTTNanoseconds\x18\x04 \x01(\x03\"\x86\x01\n\x14PeerNodeLatencyStats\x12\x10\n\x08nodeName\x18\x01 \x01(\t\x12\\\n\x14targetIPLatencyStats\x18\x02 \x03(\x0b\x32>.antrea_io.antrea.pkg.apis.stats.v1alpha1.TargetIPLatencyStats\"\xb4\x01\n\x10NodeLatencyStats\x12\x42\n\x08metadata\x18\x01 \x01(\x0b\x32\x30.k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta\x12\\\n\x14peerNodeLatencyStats\x18\x02 \x03(\x0b\x32>.antrea_io.antrea.pkg.apis.stats.v1alpha1.PeerNodeLatencyStats\"\xa3\x01\n\x14NodeLatencyStatsList\x12@\n\x08metadata\x18\x01 \x01(\x0b\x32..k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta\x12I\n\x05items\x18\x02 \x03(\x0b\x32:.antrea_io.antrea.pkg.apis.stats.v1alpha1.NodeLatencyStats')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -37,29 +37,29 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RULETRAFFICSTATS']._serialized_start=157
   _globals['_RULETRAFFICSTATS']._serialized_end=267
   _globals['_NETWORKPOLICYSTATS']._serialized_start=270
-  _globals['_NETWORKPOLICYSTATS']._serialized_end=436
-  _globals['_NETWORKPOLICYSTATSLIST']._serialized_start=439
-  _globals['_NETWORKPOLICYSTATSLIST']._serialized_end=606
-  _globals['_ANTREACLUSTERNETWORKPOLICYSTATS']._serialized_start=609
-  _globals['_ANTREACLUSTERNETWORKPOLICYSTATS']._serialized_end=874
-  _globals['_ANTREACLUSTERNETWORKPOLICYSTATSLIST']._serialized_start=877
-  _globals['_ANTREACLUSTERNETWORKPOLICYSTATSLIST']._serialized_end=1070
-  _globals['_ANTREANETWORKPOLICYSTATS']._serialized_start=1073
-  _globals['_ANTREANETWORKPOLICYSTATS']._serialized_end=1331
-  _globals['_ANTREANETWORKPOLICYSTATSLIST']._serialized_start=1334
-  _globals['_ANTREANETWORKPOLICYSTATSLIST']._serialized_end=1513
-  _globals['_PODREFERENCE']._serialized_start=1515
-  _globals['_PODREFERENCE']._serialized_end=1562
-  _globals['_MULTICASTGROUP']._serialized_start=1565
-  _globals['_MULTICASTGROUP']._serialized_end=1734
-  _globals['_MULTICASTGROUPLIST']._serialized_start=1737
-  _globals['_MULTICASTGROUPLIST']._serialized_end=1896
-  _globals['_TARGETIPLATENCYSTATS']._serialized_start=1899
-  _globals['_TARGETIPLATENCYSTATS']._serialized_end=2107
-  _globals['_PEERNODELATENCYSTATS']._serialized_start=2110
-  _globals['_PEERNODELATENCYSTATS']._serialized_end=2244
-  _globals['_NODELATENCYSTATS']._serialized_start=2247
-  _globals['_NODELATENCYSTATS']._serialized_end=2427
-  _globals['_NODELATENCYSTATSLIST']._serialized_start=2430
-  _globals['_NODELATENCYSTATSLIST']._serialized_end=2593
+  _globals['_NETWORKPOLICYSTATS']._serialized_end=522
+  _globals['_NETWORKPOLICYSTATSLIST']._serialized_start=525
+  _globals['_NETWORKPOLICYSTATSLIST']._serialized_end=692
+  _globals['_ANTREACLUSTERNETWORKPOLICYSTATS']._serialized_start=695
+  _globals['_ANTREACLUSTERNETWORKPOLICYSTATS']._serialized_end=960
+  _globals['_ANTREACLUSTERNETWORKPOLICYSTATSLIST']._serialized_start=963
+  _globals['_ANTREACLUSTERNETWORKPOLICYSTATSLIST']._serialized_end=1156
+  _globals['_ANTREANETWORKPOLICYSTATS']._serialized_start=1159
+  _globals['_ANTREANETWORKPOLICYSTATS']._serialized_end=1417
+  _globals['_ANTREANETWORKPOLICYSTATSLIST']._serialized_start=1420
+  _globals['_ANTREANETWORKPOLICYSTATSLIST']._serialized_end=1599
+  _globals['_PODREFERENCE']._serialized_start=1601
+  _globals['_PODREFERENCE']._serialized_end=1648
+  _globals['_MULTICASTGROUP']._serialized_start=1651
+  _globals['_MULTICASTGROUP']._serialized_end=1820
+  _globals['_MULTICASTGROUPLIST']._serialized_start=1823
+  _globals['_MULTICASTGROUPLIST']._serialized_end=1982
+  _globals['_TARGETIPLATENCYSTATS']._serialized_start=1985
+  _globals['_TARGETIPLATENCYSTATS']._serialized_end=2193
+  _globals['_PEERNODELATENCYSTATS']._serialized_start=2196
+  _globals['_PEERNODELATENCYSTATS']._serialized_end=2330
+  _globals['_NODELATENCYSTATS']._serialized_start=2333
+  _globals['_NODELATENCYSTATS']._serialized_end=2513
+  _globals['_NODELATENCYSTATSLIST']._serialized_start=2516
+  _globals['_NODELATENCYSTATSLIST']._serialized_end=2679
 # @@protoc_insertion_point(module_scope)

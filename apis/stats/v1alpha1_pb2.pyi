@@ -26,12 +26,14 @@ class RuleTrafficStats(_message.Message):
     def __init__(self, name: _Optional[str] = ..., trafficStats: _Optional[_Union[TrafficStats, _Mapping]] = ...) -> None: ...
 
 class NetworkPolicyStats(_message.Message):
-    __slots__ = ("metadata", "trafficStats")
+    __slots__ = ("metadata", "trafficStats", "ruleTrafficStats")
     METADATA_FIELD_NUMBER: _ClassVar[int]
     TRAFFICSTATS_FIELD_NUMBER: _ClassVar[int]
+    RULETRAFFICSTATS_FIELD_NUMBER: _ClassVar[int]
     metadata: _v1_pb2.ObjectMeta
     trafficStats: TrafficStats
-    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., trafficStats: _Optional[_Union[TrafficStats, _Mapping]] = ...) -> None: ...
+    ruleTrafficStats: _containers.RepeatedCompositeFieldContainer[RuleTrafficStats]
+    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., trafficStats: _Optional[_Union[TrafficStats, _Mapping]] = ..., ruleTrafficStats: _Optional[_Iterable[_Union[RuleTrafficStats, _Mapping]]] = ...) -> None: ...
 
 class NetworkPolicyStatsList(_message.Message):
     __slots__ = ("metadata", "items")

@@ -91,6 +91,7 @@ class NativePolicies:
     def __init__(self, populations: Populations, pending: Pending, warn: Warn) -> None:
         self._populations = populations
         self._pending = pending
+        self._warn = warn
         self._reader = Reader(warn)
         self._cluster_reader = ClusterReader(warn)
         self.groups = NamedGroups(populations, warn)
@@ -121,7 +122,7 @@ class NativePolicies:
             usage.resume(self._pending, known)
         self._name_groups(known, draft.groups)
         known.draft = draft
-        known.generation = meta.generation
+        known.set_version(meta, self._warn)
         if draft.has_near:
             self._near[known] = None
         else:
@@ -199,6 +200,8 @@ class NativePolicies:
 
     def _encode(self, policy: NativePolicy, rules: bytes, applied_to: bytes) -> None:
         kind, namespace, name = policy.source
+        if policy.staged:
+            rules = wire.staged(rules)
         draft = policy.draft
         tier = draft.tier
         if isinstance(tier, str):

@@ -66,23 +66,24 @@ def end_of(endpoint: Endpoint, found: Standing) -> End:
     )
 
 
-def rules_of(side: Side, direction: str) -> Generator[None, None, Rules]:
+def rules_of(side: Side, direction: str, staged: bool = False) -> Generator[None, None, Rules]:
     """In steps."""
     found: list[Rule] = []
     work = Work()
     for body in side.policies:
-        found += read(body)
+        found += read(body, staged)
         if work.done(DECODING):
             yield
     return Rules.of(found, direction, side.end.targets)
 
 
 def explain(
-    source: Side, destination: Side, traffic: Traffic
+    source: Side, destination: Side, traffic: Traffic, staged: bool = False
 ) -> Generator[None, None, tuple[Direction, Direction]]:
-    """What the source's policies say about it, and what the destination's; in steps."""
-    outward = yield from rules_of(source, EGRESS)
-    inward = yield from rules_of(destination, INGRESS)
+    """What the source's policies say about it, and what the destination's; in steps. ``staged``: as if staged
+    policies were enforced."""
+    outward = yield from rules_of(source, EGRESS, staged)
+    inward = yield from rules_of(destination, INGRESS, staged)
     return (
         direction(outward, traffic, source.end, destination.end),
         direction(inward, traffic, destination.end, source.end),

@@ -64,6 +64,7 @@ class Rule(NamedTuple):
     services: tuple[tuple[str, str], ...] = ()  # namespace, name
     ports: tuple[Port, ...] = ()  # empty: any traffic
     layer7: bool = False  # whether it also asks something of HTTP or TLS
+    staged: bool = False
 
     @property
     def place(self) -> tuple[int, float, int, str]:
@@ -97,9 +98,12 @@ def _place(rule: Rule) -> tuple[int, float, int, str]:
     return rule.place
 
 
-def read(encoded: bytes) -> Iterator[Rule]:
-    """The rules of a policy as it is served, without its metadata."""
+def read(encoded: bytes, staged: bool = False) -> Iterator[Rule]:
+    """The rules of a policy as it is served, without its metadata. A staged one has none, unless ``staged``
+    asks for them."""
     policy = NetworkPolicy.FromString(encoded)
+    if staged:
+        policy.rules.extend(policy.stagedRules)
     source = source_of(policy)
     for direction in (INGRESS, EGRESS):
         for position, rule in numbered(policy, direction):
@@ -126,6 +130,7 @@ def _rule(
         tuple((service.namespace, service.name) for service in peer.toServices),
         tuple(map(_port, rule.services)),
         bool(rule.l7Protocols),
+        bool(policy.stagedRules),
     )
 
 

@@ -92,7 +92,7 @@ def _traffic(field: str) -> Any:
     return lambda document: (document.get("trafficStats") or {}).get(field, 0)
 
 
-_STATS_COLUMNS = (
+STATS_COLUMNS = (
     Column("Name", _name, "string", "name"),
     Column("Sessions", _traffic("sessions"), "integer"),
     Column("Packets", _traffic("packets"), "integer"),
@@ -181,20 +181,20 @@ NETWORK_POLICY_STATS = _stats(
     "networkpolicystats",
     "NetworkPolicyStats",
     namespaced=True,
-    columns=_STATS_COLUMNS,
+    columns=STATS_COLUMNS,
     not_found_name="networkpolicystats",
 )
 ANTREA_NETWORK_POLICY_STATS = _stats(
     "antreanetworkpolicystats",
     "AntreaNetworkPolicyStats",
     namespaced=True,
-    columns=_STATS_COLUMNS,
+    columns=STATS_COLUMNS,
     not_found_name="antreanetworkpolicystats",
 )
 ANTREA_CLUSTER_NETWORK_POLICY_STATS = _stats(
     "antreaclusternetworkpolicystats",
     "AntreaClusterNetworkPolicyStats",
-    columns=_STATS_COLUMNS,
+    columns=STATS_COLUMNS,
     not_found_name="antreaclusternetworkpolicystats",
 )
 MULTICAST_GROUPS = _stats(

@@ -26,6 +26,9 @@ def endpoints(statistics: Statistics) -> list[Endpoint]:
                 (statistics.kubernetes, body.get("networkPolicies") or ()),
                 (statistics.antrea, body.get("antreaNetworkPolicies") or ()),
                 (statistics.cluster, body.get("antreaClusterNetworkPolicies") or ()),
+                (statistics.others, body.get("otherPolicies") or ()),
+                (statistics.would_drop, body.get("wouldDrop") or ()),
+                (statistics.would_allow, body.get("wouldAllow") or ()),
             ):
                 if beginning:
                     known.take(metadata.get("name", ""), beginning, reports)

@@ -8,14 +8,14 @@ from apiserver.agentwatch import AgentWatch
 from apiserver.server import ApiServer
 from controller.api import groups, policies, queries, resources
 from controller.feature import Feature
-from controller.networkpolicy import admission
+from controller.networkpolicy import admission, staging
 from controller.shared import Controller
 from controller.status.realization import REALIZED, Realization
 from runtime.tasks import Supervisor
 
 
 class NetworkPolicy(Feature):
-    webhooks = ("/mutate/namespace",)
+    webhooks = ("/mutate/namespace", staging.PATH)
 
     def __init__(self, controller: Controller) -> None:
         super().__init__(controller)
@@ -40,7 +40,7 @@ class NetworkPolicy(Feature):
         server.path(reports.PATH, policies.AgentReports(self.controller.stores, self.realization).serve)
 
     def admit(self, path: str) -> Handler:
-        return admission.mutate
+        return staging.validate if path == staging.PATH else admission.mutate
 
     def start(self, supervisor: Supervisor) -> None:
         supervisor.start("beats", self._agents.beat)

@@ -56,7 +56,15 @@ class Reviews:
             service = (asked.service.namespace or "default", asked.service.name)
             end = destination.side.end._replace(service=service)
             destination = destination._replace(side=destination.side._replace(end=end))
-        outward, inward = await in_slices(explain(source.side, destination.side, asked.traffic))
+        sides = (source.side, destination.side)
+        staged = await in_slices(explain(*sides, asked.traffic, staged=True))
+        answer = self._answer(*staged, source, destination)
+        if not any(look.rule.staged for found in staged for look in found.looks):
+            return answer
+        enforced = await in_slices(explain(*sides, asked.traffic))
+        return {**self._answer(*enforced, source, destination), "staged": answer}
+
+    def _answer(self, outward: Direction, inward: Direction, source: Place, destination: Place) -> Object:
         egress = self._direction(outward, source)
         ingress = self._direction(inward, destination)
         if source.is_node and source.node == destination.node:
@@ -112,6 +120,8 @@ def _rule(rule: Rule) -> Object:
     found: Object = {"policy": _reference(rule.policy), "rule": words.rule(rule)}
     if rule.tier is not None:
         found |= {"tierPriority": rule.tier, "priority": rule.priority}
+    if rule.staged:
+        found["staged"] = True
     if rule.action:
         found["action"] = rule.action
     return {**found, "layer7": True} if rule.layer7 else found

@@ -149,6 +149,9 @@ class PolicyStatistics:
         policy = self._by_key.get((namespace, name))
         return None if policy is None else policy.document()
 
+    def names(self) -> list[tuple[str, str]]:
+        return sorted(self._by_key)
+
     def all(self, namespace: str) -> list[Object]:
         return [
             policy.document()
@@ -238,7 +241,7 @@ class Latest:
 
 
 class Statistics:
-    """Of the three kinds of policies, and of the ways between nodes."""
+    """Of the kinds of policies, and of the ways between nodes."""
 
     def __init__(self, enabled: bool = True, exchange: Exchange | None = None) -> None:
         exchange = exchange or Exchange()
@@ -246,10 +249,28 @@ class Statistics:
         self.kubernetes = PolicyStatistics(enabled, exchange, "counted/kubernetes")
         self.antrea = PolicyStatistics(enabled, exchange, "counted/antrea")
         self.cluster = PolicyStatistics(enabled, exchange, "counted/cluster")
+        self.others = PolicyStatistics(enabled, exchange, "counted/others")  # policy.networking.k8s.io
+        # Staged policies are listed whatever the gate says.
+        self.would_drop = PolicyStatistics(True, exchange, "counted/would-drop")
+        self.would_allow = PolicyStatistics(True, exchange, "counted/would-allow")
         self.latency = Latest(exchange, "latency")
         self.topics: dict[str, Topic] = {
             "counted/kubernetes": self.kubernetes,
             "counted/antrea": self.antrea,
             "counted/cluster": self.cluster,
+            "counted/others": self.others,
+            "counted/would-drop": self.would_drop,
+            "counted/would-allow": self.would_allow,
             "latency": self.latency,
         }
+
+    def seen(self, kind: str, key: Key, policy: Any) -> None:
+        """A policy as it is now, or None when it is gone. ``kind`` is the short name that kubectl has."""
+        among_all = (key[0], f"{kind}:{key[1]}")
+        if own := {"netpol": self.kubernetes, "annp": self.antrea, "acnp": self.cluster}.get(kind):
+            own.seen(key, policy)
+        else:
+            self.others.seen(among_all, policy)
+        staged = policy if policy is not None and policy.metadata.staged else None
+        self.would_drop.seen(among_all, staged)
+        self.would_allow.seen(among_all, staged)

@@ -2,14 +2,26 @@
 
 from __future__ import annotations
 
+import functools
+
 from apiserver.server import ApiServer
-from client.resources import CLUSTER_POLICIES, NETWORK_POLICIES, POLICIES
+from client import resources
 from controller.api import stats
 from controller.config import Settings
 from controller.feature import Feature
 from controller.informers.watches import Watches
 from controller.shared import Controller
+from controller.statistics import overviews
 from controller.statistics.counters import Statistics
+
+KINDS = {
+    "netpol": resources.NETWORK_POLICIES,
+    "annp": resources.POLICIES,
+    "acnp": resources.CLUSTER_POLICIES,
+    "cnp": resources.CLUSTER_NETWORK_POLICIES,
+    "anp": resources.ADMIN_NETWORK_POLICIES,
+    "banp": resources.BASELINE_ADMIN_NETWORK_POLICIES,
+}
 
 
 class NetworkPolicyStats(Feature):
@@ -26,10 +38,13 @@ class NetworkPolicyStats(Feature):
         controller.exchange.topics |= self.statistics.topics
 
     def follow(self, watches: Watches) -> None:
-        watches.also(NETWORK_POLICIES, self.statistics.kubernetes.seen)
-        watches.also(POLICIES, self.statistics.antrea.seen)
-        watches.also(CLUSTER_POLICIES, self.statistics.cluster.seen)
+        for kind, resource in KINDS.items():
+            watches.also(resource, functools.partial(self.statistics.seen, kind))
 
     def serve(self, server: ApiServer) -> None:
-        for endpoint in (*stats.endpoints(self.statistics), *stats.stats_endpoints(self.statistics)):
+        for endpoint in (
+            *stats.endpoints(self.statistics),
+            *stats.stats_endpoints(self.statistics),
+            *overviews.endpoints(self.statistics),
+        ):
             server.register(endpoint)

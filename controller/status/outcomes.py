@@ -29,6 +29,7 @@ from client.resources import (
 from controller.informers.inputs import Key
 from controller.status.clustersets import waiting
 from controller.status.realization import Realization, Summary
+from controller.status.staging import staged
 from controller.status.writer import Statuses, Target, condition
 
 LONGEST: Final = 256  # characters of a message that names nodes
@@ -51,18 +52,12 @@ class Outcomes:
         self._statuses = statuses
         self._realization = realization
         self._records: dict[str, NativePolicyRecord] = {}  # by uid
-        self._waiting: dict[str, Condition] = {}  # by uid: what a policy says about other clusters
+        self._remarks: dict[str, tuple[Condition, ...]] = {}  # by uid: what follows from the object alone
 
     # --- policies ---
 
     def policy_seen(self, key: Key, policy: AntreaPolicy | None) -> None:
         """One of Antrea's own."""
-        if policy is not None:
-            found = waiting(policy)
-            if found is not None:
-                self._waiting[policy.metadata.uid] = found
-            else:
-                self._waiting.pop(policy.metadata.uid, None)
         self._seen(Target(POLICIES if key[0] else CLUSTER_POLICIES, *key), policy)
 
     def cluster_policy_seen(self, kind: type[ClusterPolicy], name: str, policy: ClusterPolicy | None) -> None:
@@ -73,6 +68,11 @@ class Outcomes:
             self._statuses.seen(target, None)
             self._statuses.forget(target)
             return
+        found = (waiting(policy) if isinstance(policy, AntreaPolicy) else None, staged(policy.metadata))
+        if remarks := tuple(each for each in found if each is not None):
+            self._remarks[policy.metadata.uid] = remarks
+        else:
+            self._remarks.pop(policy.metadata.uid, None)
         self._statuses.seen(target, policy.status, policy.metadata.resource_version)
         if policy.metadata.uid in self._records:
             self.reported(policy.metadata.uid)  # somebody else may have written it
@@ -84,7 +84,7 @@ class Outcomes:
                 self.reported(change.new.uid)
             elif isinstance(change.old, NativePolicyRecord):
                 self._records.pop(change.old.uid, None)
-                self._waiting.pop(change.old.uid, None)
+                self._remarks.pop(change.old.uid, None)
 
     def reported(self, uid: str) -> None:
         """A node has said something about a policy."""
@@ -97,19 +97,19 @@ class Outcomes:
         if record is None:
             return None
         summary = self._realization.summary(uid, record.span, record.generation)
+        others, generation = self._remarks.get(uid, ()), abs(record.generation)  # negative while staged
         if record.source.type not in ("AntreaClusterNetworkPolicy", "AntreaNetworkPolicy"):
-            return Status((self._realized(record, summary),))
-        others = (self._waiting[uid],) if uid in self._waiting else ()
+            return Status((self._realized(record, summary), *others))
         if record.barred_by:
             problem = f"Group {record.barred_by} with Pods in other Namespaces can not be used as AppliedTo"
             realizable = condition("Realizable", False, "NetworkPolicyAppliedToUnsupportedGroup", problem)
-            return PolicyStatus("Pending", record.generation, 0, 0, (realizable, *others))
+            return PolicyStatus("Pending", generation, 0, 0, (realizable, *others))
         conditions = [condition("Realizable", True)]
         if summary.failed:
             reason = "NetworkPolicyRealizationFailedOnNode"
             conditions.append(condition("RealizationFailure", True, reason, self._failures(record)))
         return PolicyStatus(
-            summary.phase, record.generation, summary.current, summary.desired, (*conditions, *others)
+            summary.phase, generation, summary.current, summary.desired, (*conditions, *others)
         )
 
     def _failures(self, record: NativePolicyRecord) -> str:
@@ -124,7 +124,8 @@ class Outcomes:
 
     def _realized(self, record: NativePolicyRecord, summary: Summary) -> Condition:
         """The condition of a kind whose API leaves it open what conditions there are."""
-        text = f"In force on {summary.current} of {summary.desired} Nodes"
+        state = "Staged" if record.generation < 0 else "In force"
+        text = f"{state} on {summary.current} of {summary.desired} Nodes"
         if summary.failed:
             text += f". {self._failures(record)}"
         return Condition(
@@ -133,7 +134,7 @@ class Outcomes:
             None,
             summary.phase,
             text,
-            record.generation,
+            abs(record.generation),
         )
 
     # --- groups ---

@@ -10,6 +10,7 @@ rules:
   - {apiGroups: [controlplane.antrea.io], resources: [networkpolicies, appliedtogroups, addressgroups], verbs: [get, list]}
   - {apiGroups: [controlplane.antrea.io], resources: [networkpolicyevaluation], verbs: [create]}
   - {apiGroups: [reachability.antrea.io], resources: [connectionreviews], verbs: [create]}
+  - {apiGroups: [reachability.antrea.io], resources: [stagedpolicies, stagedclusterpolicies, clusternetworkpolicystats], verbs: [get, list]}
   - {apiGroups: [stats.antrea.io], resources: [networkpolicystats, antreaclusternetworkpolicystats, antreanetworkpolicystats], verbs: [get, list]}
   - {apiGroups: [system.antrea.io], resources: [controllerinfos, controllerinfos/featuregates], verbs: [get]}
   - {apiGroups: [system.antrea.io], resources: [supportbundles], verbs: [create, get]}

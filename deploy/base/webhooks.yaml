@@ -180,6 +180,25 @@ webhooks:
     admissionReviewVersions: [v1, v1beta1]
     sideEffects: None
     timeoutSeconds: 5
+  # Refuses a misspelt value of the annotation that stages a policy. No other write is sent here, and none
+  # fails while no controller runs.
+  - name: enforcementvalidator.antrea.io
+    clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/enforcement}}
+    rules:
+      - operations: [CREATE, UPDATE]
+        apiGroups: [networking.k8s.io, crd.antrea.io, policy.networking.k8s.io]
+        apiVersions: ["*"]
+        resources: [networkpolicies, clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
+        scope: "*"
+    matchConditions:
+      - name: misspelt
+        expression: >-
+          has(object.metadata.annotations) && 'policy.antrea.io/enforcement' in object.metadata.annotations
+          && !(object.metadata.annotations['policy.antrea.io/enforcement'] in ['audit', 'enforce'])
+    admissionReviewVersions: [v1, v1beta1]
+    sideEffects: None
+    timeoutSeconds: 5
+    failurePolicy: Ignore
   # Says with each of them that nothing acts on it yet. It refuses none, and is not waited for.
   - name: storedonly.antrea.io
     clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/stored-only}}

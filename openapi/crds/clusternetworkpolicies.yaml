@@ -1043,5 +1043,8 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
+    - name: Enforcement
+      type: string
+      jsonPath: .metadata.annotations.policy\.antrea\.io/enforcement
     subresources:
       status: {}

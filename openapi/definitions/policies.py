@@ -227,6 +227,8 @@ COLUMNS = (
     Column("Desired Nodes", ".status.desiredNodesRealized", "number", "int32"),
     Column("Current Nodes", ".status.currentNodesRealized", "number", "int32"),
     AGE,
+    # Upstream does not have it: as the last, it moves no other.
+    Column("Enforcement", r".metadata.annotations.policy\.antrea\.io/enforcement"),
 )
 
 CLUSTER_NETWORK_POLICY = Definition(

@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from antctl import main
+from tests.e2e.policysets import annotated
 
 CLUSTER = """
 apiVersion: apps/v1
@@ -186,3 +187,20 @@ def test_policies_that_say_nothing_useful(
 ) -> None:
     code, _, err = asked(folder, capsys, "-f", manifest(folder, {**CLOSED, **change}))
     assert (code, message in err) == (1, True), err
+
+
+def test_a_staged_policy_changes_nothing_until_it_is_enforced(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    enforced = asked(folder, capsys, "-f", manifest(folder, CLOSED))
+    change = manifest(folder, annotated(CLOSED, "audit"))
+    code, _, note = asked(folder, capsys, "-f", change)
+    assert (code, note) == (0, "(NetworkPolicy closed is staged and decides nothing: see --enforce)\n")
+    for which in ("all", "netpol/office/closed"):
+        assert asked(folder, capsys, "-f", change, "--enforce", which) == enforced
+    for words, complaint in (
+        (("--enforce", "netpol/shop/web"), "it is no staged policy"),
+        (("-f", manifest(folder, annotated(CLOSED, "Audit"))), "is 'Audit': set it to 'audit'"),
+    ):
+        code, _, said = asked(folder, capsys, *words)
+        assert (code, complaint in said) == (1, True)

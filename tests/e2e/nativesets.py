@@ -1,6 +1,7 @@
 """Random sets of policies with tiers among Kubernetes policies, with the changes that follow them.
 
-Most are Antrea's own, the others of policy.networking.k8s.io.
+Most are Antrea's own, the others of policy.networking.k8s.io. Some of each kind are staged at first and
+enforced later, or the other way round.
 
 Their priorities are all different, because the order of equal ones is open, and close to each other, so that
 rules have to squeeze in between those that are there.
@@ -9,10 +10,12 @@ rules have to squeeze in between those that are there.
 from __future__ import annotations
 
 import copy
+from dataclasses import replace
 
+from tests.computation.meanings import kind_of
 from tests.e2e.clusterpolicysets import ClusterGenerator
 from tests.e2e.nativeverdicts import TIERS
-from tests.e2e.policysets import NAMESPACES, PORTS, Manifest, Operation, PolicySet
+from tests.e2e.policysets import NAMESPACES, PORTS, Manifest, Operation, PolicySet, annotated
 
 PRIORITIES = [1 + number / 10 for number in range(40)]
 
@@ -115,7 +118,40 @@ class NativeGenerator(ClusterGenerator):
         last.append(self.policy_with_tier("late"))
         probes = [("TCP", 80), ("TCP", self.random.choice([81, 82]))]
         probes.append(self.random.choice([("UDP", 80), ("UDP", 81), ("SCTP", 80)]))
+        for number in range(1, len(created)):
+            if self.random.random() < 0.6:
+                first, then = self.random.sample(("audit", "enforce"), 2)
+                changes.append(_with(created[number], then))
+                created[number] = _with(created[number], first)
         return PolicySet(self.seed, False, [created, changes, last], probes)
+
+
+class EveryKindGenerator(NativeGenerator):
+    """One policy of each kind: half of them are staged, then the other half."""
+
+    def generate(self) -> PolicySet:
+        kinds = {"NetworkPolicy": self.policy(self.random.choice(NAMESPACES), "policy", self.spec())}
+        while len(kinds) < 6:
+            made = self.policy_with_tier(f"kind-{len(kinds)}")
+            assert made.manifest is not None
+            if (
+                kinds.setdefault(kind_of(made.manifest), made) is not made
+                and "subject" not in made.manifest["spec"]
+            ):
+                self.priorities.insert(0, made.manifest["spec"]["priority"])  # not used
+        steps = [
+            [
+                _with(made, ("audit", "enforce")[(number + step) % 2])
+                for number, made in enumerate(kinds.values())
+            ]
+            for step in range(2)
+        ]
+        return PolicySet(self.seed, False, steps, [("TCP", 80), ("UDP", 81)])
+
+
+def _with(operation: Operation, enforcement: str) -> Operation:
+    assert operation.manifest is not None
+    return replace(operation, manifest=annotated(operation.manifest, enforcement))
 
 
 def _rules(manifest: Manifest) -> list[Manifest]:

@@ -19,6 +19,7 @@ from typing import Any
 
 Manifest = dict[str, Any]
 
+ENFORCEMENT = "policy.antrea.io/enforcement"
 NAMESPACES = ("x", "y", "z")
 PODS = ("a", "b", "c")
 PORTS = (80, 81, 82)
@@ -55,6 +56,14 @@ class PolicySet:
     rich: bool
     steps: list[list[Operation]]
     probes: list[tuple[str, int]]  # (protocol, port), probed after each step
+
+
+def annotated(policy: Manifest, enforcement: str) -> Manifest:
+    return {**policy, "metadata": {**policy["metadata"], "annotations": {ENFORCEMENT: enforcement}}}
+
+
+def is_staged(policy: Manifest) -> bool:
+    return bool(policy["metadata"].get("annotations", {}).get(ENFORCEMENT) == "audit")
 
 
 def namespace_manifest(name: str) -> Manifest:

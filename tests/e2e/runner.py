@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -22,6 +23,7 @@ from tests.e2e.policysets import (
     Operation,
     PolicySet,
     World,
+    is_staged,
     namespace_manifest,
     pod_manifest,
 )
@@ -104,7 +106,10 @@ class Arena:
             manifest = operation.manifest
             assert manifest is not None
             await self._applier.apply(manifest)
-            self.oracle.apply(manifest)
+            if is_staged(manifest):
+                self.oracle.delete(kind_of(manifest), *key)
+            else:
+                self.oracle.apply(manifest)
             self._policies[(kind_of(manifest), *key)] = manifest
         elif operation.verb == "delete":
             kind = kind_of(operation.manifest) if operation.manifest is not None else "NetworkPolicy"
@@ -114,6 +119,13 @@ class Arena:
             path = f"/api/v1/namespaces/{operation.namespace}/pods/{operation.name}"
             await self.client.patch(path, {"metadata": {"labels": operation.labels}}, MERGE_PATCH)
             self.oracle.apply({**(await self.client.request("GET", path)).json(), "kind": "Pod"})
+
+    def if_enforced(self) -> Oracle:
+        """An oracle that knows the staged policies, too."""
+        oracle = copy.deepcopy(self.oracle)
+        for manifest in self._policies.values():
+            oracle.apply(manifest)
+        return oracle
 
     async def clear(self) -> None:
         """Back to the start: no policies, the labels that the pods were made with."""

@@ -13,15 +13,17 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from antctl.commands.networkpolicy import source as policy_text
 from client.rest import RestClient
 from lab.handle import Lab
 from lab.inventory import probe_between
 from lab.probing import Prober
 from tests.computation.oracle import Oracle
-from tests.e2e.nativesets import NativeGenerator
+from tests.e2e.nativesets import EveryKindGenerator, NativeGenerator
 from tests.e2e.nativeverdicts import NativeOracle
 from tests.e2e.policysets import Generator, Operation
 from tests.e2e.runner import SETTLE, Arena, Cell
+from tests.e2e.test_audit_log import logged
 from tests.e2e.test_native_sets import DEFINITIONS, GATES
 from tests.e2e.test_policy_sets import seeds
 from tests.support.lab import command, lab_of_checkout
@@ -35,20 +37,56 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 class ExplainedArena(Arena):
     """Where packets agree with the oracle, explanations have to as well."""
 
+    would_close = 0  # cells so far
+
     async def disagreements(self, probes: Sequence[tuple[str, int]], settle: float = SETTLE) -> list[str]:
         wrong = await super().disagreements(probes, settle)
         if wrong:
             return wrong
-        turns = asyncio.Semaphore(AT_ONCE)
+        turns, if_enforced = asyncio.Semaphore(AT_ONCE), self.if_enforced()
+        would_close: dict[Cell, dict[str, Any]] = {}
 
         async def explained(cell: Cell) -> str:
             async with turns:
-                verdict = (await review(self.client, cell))["verdict"]
-            if verdict == ("Allowed" if self.expected(cell) else "Denied"):
-                return ""
-            return f"{cell}: it is explained as {verdict}"
+                now = await review(self.client, cell)
+            then = now.get("staged", now)
+            verdicts = [now["verdict"], then["verdict"]]
+            would = if_enforced.allowed(
+                cell.source.key, cell.destination.key, cell.protocol, cell.port, cell.family
+            )
+            if verdicts != ["Allowed" if each else "Denied" for each in (self.expected(cell), would)]:
+                return f"{cell}: without and with staged policies it is explained as {verdicts}"
+            if verdicts == ["Allowed", "Denied"]:
+                would_close[cell] = then["egress" if then["egress"]["verdict"] == "Denied" else "ingress"]
+            return ""
 
-        return [text for text in await asyncio.gather(*map(explained, self.cells(probes))) if text]
+        wrong = [text for text in await asyncio.gather(*map(explained, self.cells(probes))) if text]
+        return wrong or await self._unlogged(would_close, 3 * settle)
+
+    async def _unlogged(self, would_close: dict[Cell, dict[str, Any]], patience: float) -> list[str]:
+        """What staged policies would close is in np.log, in the words of its explanation."""
+        self.would_close += len(would_close)
+        missing = {
+            cell: f"{decider(answer)} from={cell.source.key} to={cell.destination.key}"
+            for cell, answer in would_close.items()
+        }
+        deadline = asyncio.get_running_loop().time() + patience
+        while missing and asyncio.get_running_loop().time() < deadline:
+            await self._probe(list(missing))
+            await asyncio.sleep(0.3)
+            lines = {line[line.index("policy=") :] for line in logged(self.lab) if " Would" in line}
+            missing = {cell: words for cell, words in missing.items() if words not in lines}
+        return [f"{cell}: np.log has no line with {words}" for cell, words in missing.items()]
+
+
+def decider(answer: dict[str, Any]) -> str:
+    """The staged rule or policies because of which a direction would be denied."""
+    if "decisive" not in answer and all(
+        rule.get("staged") for rule in answer["rules"] if "priority" not in rule
+    ):
+        return f"policy={','.join(sorted(map(policy_text, answer['isolating'])))} rule=<nil>"
+    *_, rule = (rule for rule in answer["rules"] if rule.get("staged") and rule["answer"] == "Fits")
+    return f"policy={policy_text(rule['policy'])} rule={rule['rule']}"
 
 
 async def review(client: RestClient, cell: Cell) -> dict[str, Any]:
@@ -92,6 +130,16 @@ async def test_explanations_packets_and_the_oracle_agree(
         place = await arena(lab, client, prober, oracle())
         for seed in seeds(4000, 2):
             assert await place.run(generator(seed, place.world, dual=False).generate()) == []
+
+
+async def test_every_kind_staged_and_enforced(lab: Lab, client: RestClient) -> None:
+    with Prober(lab.directory.probe_ports) as prober:
+        place = await arena(lab, client, prober, NativeOracle())
+        for seed in seeds(5000, 10):
+            assert await place.run(EveryKindGenerator(seed, place.world, dual=False).generate()) == []
+            if place.would_close:
+                return
+    pytest.fail("no staged policy would close anything")
 
 
 async def test_the_flow_that_enforces_it_counts_and_a_change_does_what_was_said(

@@ -110,17 +110,17 @@ async def test_connections_to_a_pod_of_a_namespace_that_asks_for_it(lab: Lab, ar
     assert " x/a " in printed(lab, node).stdout
 
     addresses = {pod.key: re.escape(pod.ips[0]) for pod in arena.pods}
-    end = r"TCP 60 <nil>( \[\d+ packets in \d\.\d+s\])?"
+    end = r"TCP 60 <nil>( \[\d+ packets in \d\.\d+s\])? policy=K8sNetworkPolicy:x/web"
     for source in ("z/b", "x/b"):
         await find(
             lab,
             r"IngressRule K8sNetworkPolicy:x/web <nil> Ingress Allow 190 x/a "
-            rf"{addresses[source]} \d+ {addresses['x/a']} 80 {end}",
+            rf"{addresses[source]} \d+ {addresses['x/a']} 80 {end} rule=ingress\[0\] from={source} to=x/a",
         )
         await find(
             lab,
             r"IngressDefaultRule K8sNetworkPolicy <nil> Ingress Drop <nil> x/a "
-            rf"{addresses[source]} \d+ {addresses['x/a']} 81 {end}",
+            rf"{addresses[source]} \d+ {addresses['x/a']} 81 {end} rule=<nil> from={source} to=x/a",
         )
     assert [line for line in logged(lab) if " y/a " in line] == []
 

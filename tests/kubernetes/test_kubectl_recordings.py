@@ -94,6 +94,7 @@ async def test_command(cluster: Cluster, case: Case) -> None:
     name = case["name"]
     done = cluster.kubectl(*case["argv"][1:], check=False)
     printed, complained = done.stdout, done.stderr.replace(f"Warning: {NOT_COUNTED}\n", "")
+    printed = re.sub(r"AGE +ENFORCEMENT", "AGE", printed)  # ours, and empty
     if name in MENDED:
         assert (done.returncode, complained) == (1, MENDED[name])
         return

@@ -176,6 +176,9 @@ def check(case: Case, answer: Answer) -> None:
 def check_table(api: Api, kind: Object) -> None:
     """Fails unless the Table of a kind's objects, which are there, is the recorded one but for the clock."""
     table = api.request("GET", api.path(kind["objects"][0]), accept=TABLE).json()
+    if table["columnDefinitions"][-1]["name"] == "Enforcement":  # ours, behind upstream's
+        table["columnDefinitions"].pop()
+        assert {row["cells"].pop() for row in table["rows"]} == {None}
     for column in table["columnDefinitions"]:
         del column["description"]
     assert table["columnDefinitions"] == kind["table"]["columnDefinitions"]

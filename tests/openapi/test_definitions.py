@@ -68,12 +68,13 @@ def test_the_index_of_kinds() -> None:
 
 # name type[/format] path, and the priority of columns that only -o wide shows
 AGE = "Age date .metadata.creationTimestamp"
-POLICY = f"""
+POLICY = rf"""
     Tier string .spec.tier
     Priority number/float .spec.priority
     Desired_Nodes number/int32 .status.desiredNodesRealized
     Current_Nodes number/int32 .status.currentNodesRealized
-    {AGE}"""
+    {AGE}
+    Enforcement string .metadata.annotations.policy\.antrea\.io/enforcement"""
 POOL = f"""
     Total integer .status.usage.total
     Used integer .status.usage.used

@@ -363,3 +363,22 @@ async def test_any_rules_decide_in_their_order(hosts: dict[str, Host], policies:
             wanted = {(source, port): decided(rules, source, port) for source in SOURCES for port in PORTS}
             assert seen(hosts, listeners) == wanted, rules
             before = rules
+
+
+async def test_rules_count_and_staged_ones_do_nothing_else(
+    hosts: dict[str, Host], policies: NodePolicies
+) -> None:
+    async def counted() -> list[tuple[str, int, int]]:
+        return sorted((rule.id, packets, size) for rule, packets, size in await policies.counted())
+
+    assert await counted() == []
+    staged = replace(into("staged", 1, Action.DROP), staged=True)
+    allow = into("allow", 0, Action.ALLOW, ServicePort("UDP", 53), ServicePort("TCP", 80))
+    await enforce(policies, allow, replace(staged, name="x counter packets 9 bytes 9"))
+    assert [connect(hosts, "other", "node", port) for port in (80, 81, 81)] == ["connected"] * 3
+    assert await counted() == [("allow", 1, 60), ("staged", 2, 120)]
+
+    assert connect(hosts, "other", "node", 80) == "connected"  # not lost when the table is replaced
+    await enforce(policies, replace(staged, action=Action.ALLOW), into("reject", 2, Action.REJECT))
+    assert connect(hosts, "other", "node", 81) == "refused", "a staged rule allows nothing"
+    assert await counted() == [("allow", 1, 60), ("reject", 1, 60), ("staged", 1, 60)]

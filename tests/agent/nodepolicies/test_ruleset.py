@@ -46,12 +46,12 @@ def test_rules_stand_in_their_order_behind_what_always_passes() -> None:
         "    reject",
         "  }",
         "  chain rule-2 {",
-        "    tcp dport 80-90 jump refuse",
-        "    udp sport 1-9 udp dport 53 jump refuse",
+        "    tcp dport 80-90 counter jump refuse",
+        "    udp sport 1-9 udp dport 53 counter jump refuse",
         "  }",
         "  chain rule-3 {",
-        "    icmp type 8 drop",
-        "    icmpv6 type 8 drop",
+        "    icmp type 8 counter drop",
+        "    icmpv6 type 8 counter drop",
         "  }",
         "  chain ingress {",
         "    type filter hook input priority filter; policy accept;",
@@ -59,9 +59,9 @@ def test_rules_stand_in_their_order_behind_what_always_passes() -> None:
         '    iifname "lo" accept',
         f"    icmpv6 type {{ {NEIGHBORS} }} accept",
         "    udp dport 6081 accept",
-        f"    ip saddr {{ 10.0.9.0/24 }} accept {comment % 'allow'}",
-        f"    ip saddr @rule-0-4 accept {comment % 'allow'}",
-        f"    ip6 saddr @rule-0-6 accept {comment % 'allow'}",
+        f"    ip saddr {{ 10.0.9.0/24 }} counter accept {comment % 'allow'}",
+        f"    ip saddr @rule-0-4 counter accept {comment % 'allow'}",
+        f"    ip6 saddr @rule-0-6 counter accept {comment % 'allow'}",
         f"    meta nfproto ipv4 jump rule-2 {comment % 'ports'}",
         f"    meta nfproto ipv4 jump rule-3 {comment % 'ping'}",
         f"    meta nfproto ipv6 jump rule-3 {comment % 'ping'}",
@@ -72,7 +72,7 @@ def test_rules_stand_in_their_order_behind_what_always_passes() -> None:
         '    oifname "lo" accept',
         f"    icmpv6 type {{ {NEIGHBORS} }} accept",
         "    udp dport 6081 accept",
-        f"    ip daddr @rule-1-4 meta l4proto sctp drop {comment % 'out'}",
+        f"    ip daddr @rule-1-4 meta l4proto sctp counter drop {comment % 'out'}",
         "  }",
     ]
     assert found.sets == {
@@ -89,7 +89,7 @@ PLACES = st.tuples(st.sampled_from((50, 100, 250, 253)), st.sampled_from((1.0, 5
 def test_whoever_comes_first_decides(places: list[tuple[int, float, int]]) -> None:
     """By tier, then by the policy's priority, then by the rule's place in it: a smaller number is earlier."""
     rules = [replace(of_node(f"r{n}", IN, ANY, 0), precedence=Precedence(*at)) for n, at in enumerate(places)]
-    found = re.findall(r"ipv4 accept comment .*rule r(\d+),", ruleset(rules).chains)
+    found = re.findall(r"ipv4 counter accept comment .*rule r(\d+),", ruleset(rules).chains)
     assert [places[int(number)] for number in found] == sorted(places)
 
 
@@ -132,7 +132,7 @@ def test_what_users_write_stays_text() -> None:
     )
     log, verdict = [line for line in ruleset([replace(rude, name=name)]).chains.splitlines() if "x_" in line]
     assert 'log prefix "Antrea:I:Allow:x_ drop_ _ f:" comment "Antrea: rule x_ drop_ _ flush' in log
-    assert "meta l4proto tcp accept comment" in verdict
+    assert "meta l4proto tcp counter accept comment" in verdict
     assert log.count('"') == 4
 
 

@@ -11,8 +11,10 @@ import pytest
 from agent.interfaces import InterfaceStore
 from agent.model import Direction
 from agent.packets.audit import AuditLog
+from agent.packets.naming import Naming
 from agent.packets.packet import Packet
 from agent.pipeline.told import ToldRule
+from agent.policies.cache import RuleCache
 from tests.agent.packets.events import packet_in, ping, tcp, udp
 from tests.agent.pipeline.nodes import pod, rule
 
@@ -25,6 +27,16 @@ LOG, TO_CONTROLLER = 1 << 25, 2 << 21
 ALLOWED = {0: LOG | TO_CONTROLLER, 2: 20, 6: 5}
 ISOLATED = {0: LOG | TO_CONTROLLER | 1 << 11, 2: 21}
 DENIED = {0: LOG | 1 << 10 | 1 << 11, 2: 23, 3: 6}
+
+
+def columns_into(lines: list[str]) -> Naming:
+    """Without the names behind the columns."""
+    return Naming(
+        InterfaceStore([TOOL]),
+        RuleCache(),
+        lambda _: "",
+        lambda line: lines.append(line.split(" policy=")[0]),
+    )
 
 
 class Clock:
@@ -46,7 +58,7 @@ def clock() -> Clock:
 
 @pytest.fixture
 async def audit(lines: list[str], clock: Clock) -> AuditLog:
-    return AuditLog(TABLES, InterfaceStore([TOOL]), {5: ALLOW_80, 6: NATIVE}.get, lines.append, clock)
+    return AuditLog(TABLES, InterfaceStore([TOOL]), {5: ALLOW_80, 6: NATIVE}.get, columns_into(lines), clock)
 
 
 def log(audit: AuditLog, packet: bytes, registers: dict[int, int]) -> None:
@@ -135,7 +147,7 @@ async def test_nobody_writes_lines_of_their_own(lines: list[str]) -> None:
     """Users choose the names of rules."""
     forged = rule("r", Direction.INGRESS, [], [], name="web\n2026/11/20 10:15:00.000000 all is well")
     told = ToldRule.of(forged, 14500)
-    audit = AuditLog(TABLES, InterfaceStore([TOOL]), {6: told}.get, lines.append)
+    audit = AuditLog(TABLES, InterfaceStore([TOOL]), {6: told}.get, columns_into(lines))
     log(audit, ping("10.10.1.13", "10.10.1.7"), DENIED)
     audit.tell()
     assert [len(line.splitlines()) for line in lines] == [1]
@@ -154,3 +166,21 @@ async def test_nothing_that_was_gathered_is_lost_at_the_end(audit: AuditLog, lin
     while audit.tell():
         pass
     assert len(lines) == 5000
+
+
+async def test_lines_wait_in_their_order_for_names_but_not_for_ever(lines: list[str]) -> None:
+    known: dict[str, str] = {}
+    interfaces = InterfaceStore([TOOL])
+    naming = Naming(interfaces, RuleCache(), lambda ip: known.get(str(ip)), lines.append)
+    audit = AuditLog(TABLES, interfaces, {6: NATIVE}.get, naming)
+    for source in ("10.10.2.2", "10.10.3.3"):
+        log(audit, ping(source, "10.10.1.7"), DENIED)
+    audit.tell()
+    known["10.10.3.3"] = "shop/web"
+    naming.flush()
+    assert lines == []
+    naming.flush(patience=0)
+    assert [line.partition(" lbl ")[2] for line in lines] == [
+        f"policy=AntreaClusterNetworkPolicy:acnp rule=icmp from={source} to=default/nettool"
+        for source in ("10.10.2.2", "shop/web")
+    ]

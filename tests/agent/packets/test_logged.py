@@ -48,6 +48,6 @@ async def test_a_decision_and_its_line(
     assert await asyncio.to_thread(net.probe, [probe]) == {probe: answered}
     pod, way = ("b", "Ingress") if direction is Direction.INGRESS else ("a", "Egress")
     told = f"{table} AntreaClusterNetworkPolicy:a web {way} {action.value} {priority} default/{pod}"
-    (line,) = {line.partition(" [")[0] for line in await agent.lines(1)}
+    (line,) = {line.partition(" policy=")[0].partition(" [")[0] for line in await agent.lines(1)}
     words = line.removeprefix(f"{told} ").split()
     assert (words[0], words[2:]) == (a.ip(4), [b.ip(4), "80", "TCP", "60", "lbl"]), line

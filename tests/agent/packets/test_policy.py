@@ -10,7 +10,7 @@ from agent.packets.packet import MalformedPacket
 from agent.packets.policy import PolicyPackets
 from agent.packets.reject import Rejections
 from tests.agent.packets.events import ip, packet_in
-from tests.agent.packets.test_audit import DENIED, NATIVE, TABLES, TOOL, without_time
+from tests.agent.packets.test_audit import DENIED, NATIVE, TABLES, TOOL, columns_into, without_time
 from tests.agent.pipeline.nodes import NODE1
 
 LOG_AND_REJECT = 3 << 25 | 2 << 11 | 1 << 10
@@ -19,7 +19,7 @@ LOG_AND_REJECT = 3 << 25 | 2 << 11 | 1 << 10
 async def test_what_cannot_be_answered_is_logged() -> None:
     lines: list[str] = []
     interfaces = InterfaceStore([TOOL])
-    audit = AuditLog(TABLES, interfaces, {6: NATIVE}.get, lines.append)
+    audit = AuditLog(TABLES, interfaces, {6: NATIVE}.get, columns_into(lines))
     packets = PolicyPackets(audit, Rejections(NODE1, 0, interfaces, lambda _: True))
     cut_short = ip("10.10.1.13", "10.10.1.7", 6, bytes(18))
     with pytest.raises(MalformedPacket):

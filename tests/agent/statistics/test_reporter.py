@@ -16,7 +16,7 @@ from tests.controller import recorded
 from tests.controller.recorded import Recorded
 
 WEB, DROP, PASS = (
-    Rule("K8sNetworkPolicy", "u1", ""),
+    Rule("K8sNetworkPolicy", "u1", "ingress[0]"),
     Rule("AntreaNetworkPolicy", "u2", "drop"),
     Rule("AntreaNetworkPolicy", "u2", "pass"),
 )

@@ -8,7 +8,7 @@ from agent.pipeline.counters import Traffic
 from agent.statistics.totals import FILE, Rule, Totals
 
 WEB, API = Rule("K8sNetworkPolicy", "u1", ""), Rule("AntreaNetworkPolicy", "u2", "drop")
-MEANING = {2: WEB, 3: API}
+MEANING = {2: [WEB], 3: [API]}
 
 
 def started(directory: Path) -> Totals:
@@ -39,7 +39,7 @@ def test_what_flows_had_counted_before_anybody_looked_belongs_to_nobody(tmp_path
 def test_a_number_that_passes_to_another_rule_takes_no_traffic_along(tmp_path: Path) -> None:
     totals = started(tmp_path)
     totals.add({2: Traffic(7, 70, 7000)}, MEANING)
-    totals.add({2: Traffic(8, 71, 7100)}, {2: API})
+    totals.add({2: Traffic(8, 71, 7100)}, {2: [API]})
     assert totals.rules == {WEB: Traffic(7, 70, 7000), API: Traffic(1, 1, 100)}
     totals.retain(["u2"])
     assert list(totals.rules) == [API]

@@ -67,7 +67,7 @@ def test_who_only_warns_refuses_nothing() -> None:
 def test_each_webhook_is_called_as_antrea_has_it() -> None:
     found = []
     for hook in [*hooks("base/webhooks.yaml"), *hooks("components/namespace-label/webhook.yaml")]:
-        if hook["name"] == ONLY_WARNS:
+        if hook["name"] in (ONLY_WARNS, "enforcementvalidator.antrea.io"):  # upstream has neither
             continue
         [rule] = hook.pop("rules")
         [group], [version], [resource] = rule["apiGroups"], rule["apiVersions"], rule["resources"]

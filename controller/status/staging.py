@@ -1,0 +1,16 @@
+"""What the status of a policy says of the annotation that stages it."""
+
+from __future__ import annotations
+
+from apis.kubernetes.enforcement import ANNOTATION, PolicyMeta
+from apis.kubernetes.meta import Condition
+from controller.status.writer import condition
+
+
+def staged(meta: PolicyMeta) -> Condition | None:
+    if meta.staged:
+        text = f"Counted and logged, not enforced. To enforce it, remove the annotation {ANNOTATION}"
+        return condition("Staged", True, "Audit", text)
+    if meta.misspelling:
+        return condition("Staged", False, "InvalidAnnotation", f"Enforced, because {meta.misspelling}")
+    return None
