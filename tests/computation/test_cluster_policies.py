@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import textwrap
 from pathlib import Path
 from typing import Any
 
@@ -151,12 +150,8 @@ def test_what_cannot_be_computed_is_left_out_by_name(spec: dict[str, Any], field
 def test_the_documented_example() -> None:
     """docs/policies.md: monitoring reaches everybody; strangers reach the shop where its team lets them."""
     text = (Path(__file__).parents[2] / "docs" / "policies.md").read_text()
-    block = next(
-        part
-        for part in re.findall(r"(?:^    .*\n|^\n)+", text, re.MULTILINE)
-        if "kind: ClusterNetworkPolicy" in part
-    )
-    examples = list(yaml.safe_load_all(textwrap.dedent(block)))
+    blocks = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
+    examples = list(yaml.safe_load_all(next(block for block in blocks if "k8s.io/v1alpha2" in block)))
     for number, example in enumerate(examples):
         example["metadata"]["uid"] = f"uid-{number}"
     names = ("shop", "monitoring", "other")

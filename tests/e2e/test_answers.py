@@ -44,7 +44,7 @@ class ExplainedArena(Arena):
         if wrong:
             return wrong
         turns, if_enforced = asyncio.Semaphore(AT_ONCE), self.if_enforced()
-        would_close: dict[Cell, dict[str, Any]] = {}
+        would_close: list[tuple[Cell, dict[str, Any]]] = []
 
         async def explained(cell: Cell) -> str:
             async with turns:
@@ -57,26 +57,27 @@ class ExplainedArena(Arena):
             if verdicts != ["Allowed" if each else "Denied" for each in (self.expected(cell), would)]:
                 return f"{cell}: without and with staged policies it is explained as {verdicts}"
             if verdicts == ["Allowed", "Denied"]:
-                would_close[cell] = then["egress" if then["egress"]["verdict"] == "Denied" else "ingress"]
+                side = "egress" if then["egress"]["verdict"] == "Denied" else "ingress"
+                would_close.append((cell, then[side]))
             return ""
 
         wrong = [text for text in await asyncio.gather(*map(explained, self.cells(probes))) if text]
         return wrong or await self._unlogged(would_close, 3 * settle)
 
-    async def _unlogged(self, would_close: dict[Cell, dict[str, Any]], patience: float) -> list[str]:
+    async def _unlogged(self, would_close: list[tuple[Cell, dict[str, Any]]], patience: float) -> list[str]:
         """What staged policies would close is in np.log, in the words of its explanation."""
         self.would_close += len(would_close)
         missing = {
-            cell: f"{decider(answer)} from={cell.source.key} to={cell.destination.key}"
-            for cell, answer in would_close.items()
+            f"{decider(answer)} from={cell.source.key} to={cell.destination.key}": cell
+            for cell, answer in would_close
         }
         deadline = asyncio.get_running_loop().time() + patience
         while missing and asyncio.get_running_loop().time() < deadline:
-            await self._probe(list(missing))
+            await self._probe(list(missing.values()))
             await asyncio.sleep(0.3)
             lines = {line[line.index("policy=") :] for line in logged(self.lab) if " Would" in line}
-            missing = {cell: words for cell, words in missing.items() if words not in lines}
-        return [f"{cell}: np.log has no line with {words}" for cell, words in missing.items()]
+            missing = {words: cell for words, cell in missing.items() if words not in lines}
+        return [f"{cell}: np.log has no line with {words}" for words, cell in missing.items()]
 
 
 def decider(answer: dict[str, Any]) -> str:

@@ -1,0 +1,193 @@
+"""The examples of docs/policies.md and docs/staged-policies.md do what these pages say."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import io
+import json
+import re
+import subprocess
+from collections.abc import AsyncIterator, Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from antctl import main
+from antctl.explain import flows
+from client.errors import ApiError
+from client.rest import RestClient
+from lab.apply import Applier, apply_all
+from lab.handle import Lab
+from lab.inventory import LabPod
+from lab.probing import Probe, Prober
+from lab.probing.model import PASSED
+from tests.e2e.policysets import ENFORCEMENT, Manifest, annotated
+from tests.e2e.test_audit_log import find
+from tests.e2e.test_native_sets import DEFINITIONS, GATES
+from tests.support.lab import lab_of_checkout
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
+
+DOCS = Path(__file__).parents[2] / "docs"
+PATIENCE = 60.0
+CLAIM = re.compile(r"^# (allowed|denied): +(\S+) (\S+)$", re.MULTILINE)
+
+
+def blocks(page: str) -> list[str]:
+    return re.findall(r"```yaml\n(apiVersion.*?)```", (DOCS / page).read_text(), re.DOTALL)
+
+
+EXAMPLES = {next(yaml.safe_load_all(text))["metadata"]["name"]: text for text in blocks("policies.md")}
+
+
+def example(name: str) -> Manifest:
+    found: Manifest = list(yaml.safe_load_all(EXAMPLES[name]))[-1]
+    return found
+
+
+async def eventually(look: Callable[[], Any], expected: Any) -> None:
+    deadline = asyncio.get_running_loop().time() + PATIENCE
+    while (found := look()) != expected:
+        assert asyncio.get_running_loop().time() < deadline, found
+        await asyncio.sleep(0.3)
+
+
+@dataclass
+class Shop:
+    lab: Lab
+    client: RestClient
+    prober: Prober
+    pods: dict[str, LabPod]
+
+    def probe(self, source: str, target: str) -> Probe | None:
+        """None where an end is outside of the lab: nothing is sent there."""
+        name, port, protocol = re.findall(r"(.*):(\d+)/?(\w*)", target)[0]
+        if name not in self.pods or "/" not in source:
+            return None
+        where = self.pods[source].netns if source in self.pods else self.lab.node_netns(source.split("/")[1])
+        return Probe(source, str(where), self.pods[name].ips[0], int(port), protocol.upper() or "TCP", name)
+
+    def passes(self, source: str, target: str, seconds: float = 0.3) -> bool:
+        probe = self.probe(source, target)
+        assert probe is not None
+        return self.prober.probe(probe, seconds).outcome in PASSED
+
+    def explain(self, *words: str) -> str:
+        with contextlib.redirect_stdout(io.StringIO()) as printed:
+            assert main.run(["antctl", "explain", *words, "--kubeconfig", str(self.lab.kubeconfig)]) == 0
+        return printed.getvalue()
+
+    def kubectl(self, words: str) -> list[list[str]]:
+        command = ["kubectl", "--kubeconfig", str(self.lab.kubeconfig), *words.split()]
+        return [line.split() for line in subprocess.check_output(command, text=True, timeout=60).splitlines()]
+
+    @contextlib.asynccontextmanager
+    async def having(self, *policies: Manifest) -> AsyncIterator[None]:
+        await apply_all(self.client, policies)
+        try:
+            yield
+        finally:
+            for policy in policies:
+                await Applier(self.client).delete(policy)
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    made = lab_of_checkout("e2e-examples")
+    made.up(nodes=2, feature_gates={**GATES, "NodeNetworkPolicy": True}, load=DEFINITIONS)
+    try:
+        command = ["kubectl", "--kubeconfig", made.kubeconfig, "apply", "-f", DOCS / "examples/shop.yaml"]
+        subprocess.run(command, check=True, timeout=120)
+        yield made
+    finally:
+        made.down()
+
+
+@pytest.fixture
+async def shop(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Shop]:
+    # Agents are reached from inside of the lab only; test_answers asks them for flows.
+    monkeypatch.setattr(flows, "enforcing", lambda *_: flows.Flows())
+    keys = ["shop/web", "shop/db", "office/client", "monitoring/prometheus", "kube-system/dns"]
+    async with lab.client() as client:
+        pods = await lab.wait_pods_ready(client, keys, timeout=120)
+        with Prober(lab.directory.probe_ports) as prober:
+            yield Shop(lab, client, prober, {pod.key: pod for pod in pods})
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+async def test_example(shop: Shop, name: str) -> None:
+    claims = {(source, target): word for word, source, target in CLAIM.findall(EXAMPLES[name])}
+    assert set(claims.values()) == {"allowed", "denied"}
+    sent = {ends: word == "allowed" for ends, word in claims.items() if shop.probe(*ends)}
+    await eventually(lambda: all(shop.passes(*ends) for ends in sent), True)
+    async with shop.having(*yaml.safe_load_all(EXAMPLES[name])):
+        await eventually(lambda: {ends: shop.passes(*ends) for ends in sent}, sent)
+        await eventually(
+            lambda: {ends: shop.explain(*ends).split("\n")[0].split()[-1].lower() for ends in claims}, claims
+        )
+
+
+async def test_a_misspelt_annotation_is_refused(shop: Shop) -> None:
+    for name in ("db", "payments", "tenants", "monitoring", "no-office", "default"):
+        with pytest.raises(ApiError, match=f"{ENFORCEMENT} is 'adit': set it to 'audit'"):
+            await apply_all(shop.client, [annotated(example(name), "adit")])
+
+
+async def test_from_staged_to_enforced(shop: Shop) -> None:
+    client, web, node = (
+        ("office/client", "shop/db:5432"),
+        ("shop/web", "shop/db:5432"),
+        ("node/" + shop.pods["shop/db"].node, "shop/db:5432"),
+    )
+    policies = [yaml.safe_load(blocks("staged-policies.md")[0]), annotated(example("nodes"), "audit")]
+
+    def realized() -> bool:
+        answers = (json.loads(shop.explain(*ends, "-o", "json"))["status"] for ends in (client, node))
+        return all('"InForce"' in json.dumps(each.get("staged")) for each in answers)
+
+    def table(words: str, columns: int) -> list[list[str]]:
+        return [row[:columns] for row in shop.kubectl(f"get {words} --no-headers") if row]
+
+    async with shop.having(*policies):
+        await eventually(realized, True)
+        assert all(shop.passes(*ends, 5) for ends in (client, client, client, web, node))
+        words = "policy=K8sNetworkPolicy:shop/db rule=<nil> from=office/client to=shop/db"
+        await find(
+            shop.lab, f"IngressDefaultRule K8sNetworkPolicy <nil> Ingress WouldDrop .* {words}", PATIENCE
+        )
+        now, _, then = shop.explain(*client).partition("if the staged policies were enforced: Denied")
+        assert now.startswith("office/client → shop/db, TCP port 5432: Allowed")
+        assert "K8sNetworkPolicy:shop/db (staged)" in then
+        await eventually(
+            lambda: sorted([row[0].split("/")[1], *row[1:]] for row in table("staged -n shop", 3)),
+            [["acnp:nodes", "1", "0"], ["netpol:db", "3", "1"]],
+        )
+        assert table("networkpolicystats -n shop", 2) == [["db", "0"]]
+        assert shop.kubectl("get acnp nodes")[1][-1] == "audit"
+        status = "{.status.observedGeneration},{.status.phase},{.status.conditions[1].type}"
+        await eventually(
+            lambda: shop.kubectl(f"get acnp nodes -o jsonpath={status}"), [["1,Realized,Staged"]]
+        )
+
+        shop.kubectl(f"annotate networkpolicy db -n shop {ENFORCEMENT}=enforce --overwrite")
+        shop.kubectl(f"annotate acnp nodes {ENFORCEMENT}-")
+        async with shop.having(
+            example("monitoring"),
+            example("office") | {"spec": {"podSelector": {"matchLabels": {"app": "none"}}}},
+        ):
+            denied = (client, node, ("office/client", "shop/web:80"))
+            await eventually(lambda: any(shop.passes(*ends) for ends in denied), False)
+            assert shop.passes(*web, 5)
+            assert table("staged -A", 1) == []
+            await eventually(
+                lambda: [row[0] for row in table("clusternetworkpolicystats", 2) if row[1] != "0"],
+                ["acnp:nodes", "cnp:strangers"],
+            )
+            by_sessions = "networkpolicystats -n shop --sort-by=.trafficStats.sessions"
+            await eventually(lambda: table(by_sessions, 2), [["office", "0"], ["db", "1"]])
+            rules = "get networkpolicystats db -n shop -o jsonpath={.ruleTrafficStats[*].name}"
+            assert shop.kubectl(rules) == [["ingress[0]"]]
