@@ -26,7 +26,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         session = session_of(mode, values)
         if not (values["filename"] or values["delete"] or values["label"] or values["enforce"]):
             raise CommandError(
-                "what changes? Say -f FILE, --delete KIND/NAME, --enforce all or --label POD KEY=VALUE"
+                "what changes? Say -f FILE, --delete KIND/NAME or --label POD KEY=VALUE, or --enforce all"
             )
         text, different = run(session, **values)
         click.echo(text, nl=False)
