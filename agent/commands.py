@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import gc
 
-from runtime import sigterm
+from runtime import garbage, sigterm
 
 
 def agent() -> None:
     sigterm.heed()
     gc.disable()  # imports leave next to no garbage, and looking for it would take a tenth of their time
-    from agent import garbage, libraries
+    from agent import libraries
 
     libraries.load()
     from agent.main import main

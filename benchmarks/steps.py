@@ -21,6 +21,7 @@ from typing import Any
 import msgspec
 
 from benchmarks import shapes
+from runtime import garbage
 
 NODES = [f"Node-{number}" for number in range(shapes.NODES)]
 EVENTS = [
@@ -240,6 +241,7 @@ def policy(namespace: str, peer: Document) -> Document:
 @asynccontextmanager
 async def loaded(directory: Path) -> AsyncIterator[tuple[Controller, Clock, dict[str, float]]]:
     clock, controller = Clock(), Controller()
+    garbage.keep_collections_short()
     clock.start()
     controller.run()
     clock.reset()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 
 from client import aiohttp_light
-from runtime import sigterm
+from runtime import garbage, sigterm
 
 
 def controller() -> None:
@@ -14,6 +14,5 @@ def controller() -> None:
     aiohttp_light.load()
     from controller.main import main
 
-    gc.freeze()
-    gc.enable()
+    garbage.keep_collections_short()
     main()

@@ -15,6 +15,8 @@ from collections import Counter
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from typing import ClassVar, NamedTuple, Protocol
 
+import msgspec
+
 from apis.controlplane.json import SLICE, to_json, to_json_in_steps
 from apis.controlplane.wire import REMOVED_TAG, metadata_field
 from apis.record import Media
@@ -31,7 +33,7 @@ def _metadata(name: str, uid: str, version: str) -> bytes:
     return metadata_field(encoded, encoded if uid is name else uid.encode(), version)
 
 
-class Member(NamedTuple):
+class Member(msgspec.Struct, frozen=True, gc=False):
     """An encoded member (from wire.member_field) and the node it is on ("" where the group has no views)."""
 
     node: str
@@ -283,12 +285,14 @@ class GroupRecord:
     def encode_in_steps(
         self, media: Media, view: str | None, version: str
     ) -> Generator[None, None, bytes] | None:
-        """`encode` of many members as JSON; protobuf only joins what is there, which takes no steps."""
-        if media is not Media.JSON or (view is not None and self.has_views) or not self._is_large():
+        """`encode` of many members; None for few, and for those of one node."""
+        if view is not None and self.has_views:
             return None
-        return self._json(version)
+        if media is Media.JSON:
+            return self._json(version) if self._larger_than(SLICE) else None
+        return self._protobuf(version) if self._larger_than(JOINED_AT_ONCE) else None
 
-    def _is_large(self) -> bool:
+    def _larger_than(self, members: int) -> bool:
         undone = 0  # members that have gone since this version
         newest = self
         while newest._next is not None:
@@ -296,7 +300,15 @@ class GroupRecord:
             undone += len(newest._delta.removed)
             newest = newest._next
         assert newest._source is not None
-        return undone > SLICE or newest._source.larger_than(SLICE - undone)
+        return undone > members or newest._source.larger_than(members - undone)
+
+    def _protobuf(self, version: str) -> Generator[None, None, bytes]:
+        members, parts = self.members(), [self._metadata(version)]
+        for start in range(0, len(members), JOINED_AT_ONCE):
+            yield
+            parts.append(b"".join(members[start : start + JOINED_AT_ONCE]))
+        yield
+        return b"".join(parts)
 
     def _json(self, version: str) -> Generator[None, None, bytes]:
         members = self.members()

@@ -21,7 +21,7 @@ from apis.envelope import (
     wrap,
 )
 from apis.meta import v1 as meta
-from apis.record import Media, Record
+from apis.record import Media
 from apiserver.request import JSON, PROTOBUF, Form, truthy
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import table
@@ -49,13 +49,11 @@ class EventEncoder(Protocol):
     alike: Hashable
     """Equal for encoders that make the same of a change; None where it depends on what came before."""
 
-    def initial(self, store: str, stored: Stored) -> bytes: ...
+    def initial(self, store: str, stored: Stored) -> bytes | Long:
+        """The frame, or how to make it where that takes steps."""
 
     def change(self, event: str, entry: Entry) -> bytes:
         """The frame, or nothing when no event is due in this stream's view."""
-
-    def long_initial(self, store: str, stored: Stored) -> Long | None:
-        """What `initial` would take too long for, or None: call that."""
 
     def long_change(self, event: str, entry: Entry) -> Long | None:
         """What `change` would take too long for, or None: call that."""
@@ -125,32 +123,20 @@ class BodyEncoder:
             return b"".join((start, memoryview(body)[1:], b"}\n"))
         return watch_line(event, head + (b"}" if body == b"{}" else b"," + body[1:]))
 
-    def _view(self, record: Record) -> str | None:
-        return self._node if self._node and record.has_views else None
-
-    def initial(self, store: str, stored: Stored) -> bytes:
-        info = self._infos[store]
-        record = stored.record
-        view = self._view(record)
-        if view is not None or self._shared is None:
+    def initial(self, store: str, stored: Stored) -> bytes | Long:
+        info, record, shared = self._infos[store], stored.record, self._shared
+        view = self._node if self._node and record.has_views else None
+        if view is not None or shared is None:
             return self._frame(ADDED, info, info.kind, record.encode(self._media, view, str(stored.version)))
         key = (self._form, info.api_version, store, stored.version)
-        frame = self._shared.get(key)
-        if frame is None:
-            body = record.encode(self._media, None, str(stored.version))
-            frame = self._frame(ADDED, info, info.kind, body)
-            if record.span is None or len(record.span) > 1:
-                self._shared.keep(key, frame)
-        return frame
+        if (frame := shared.get(key)) is not None:
+            return frame
+        if (steps := steps_of(record, self._media, None, stored.version)) is not None:
+            return self._long_initial(steps, info, shared, key)
+        frame = self._frame(ADDED, info, info.kind, record.encode(self._media, None, str(stored.version)))
+        return shared.keep(key, frame) if record.span is None or len(record.span) > 1 else frame
 
-    def long_initial(self, store: str, stored: Stored) -> Long | None:
-        record = stored.record
-        if self._protobuf or self._view(record) is not None or self._shared is None:
-            return None
-        info, shared, media = self._infos[store], self._shared, self._media
-        key = (media.value, info.api_version, store, stored.version)
-        if shared.get(key) is not None or (steps := steps_of(record, media, None, stored.version)) is None:
-            return None
+    def _long_initial(self, steps: Steps, info: ResourceInfo, shared: SharedFrames, key: Hashable) -> Long:
         made = self._long_frame(steps, ADDED, info, info.kind, lambda frame: shared.keep(key, frame))
         return Long(key, lambda: shared.get(key), lambda: made)
 
@@ -164,21 +150,18 @@ class BodyEncoder:
         return frame
 
     def long_change(self, event: str, entry: Entry) -> Long | None:
-        if event == DELETED or (self._protobuf and not entry.takes_steps):
+        is_short_patch = event == MODIFIED and self._patches and self._protobuf and not entry.takes_steps
+        if event == DELETED or is_short_patch:
             return None
         key = self._key(event, entry)
         if key in entry.frames:
             return None
         *_, view, patch = key
-        if not patch and self._protobuf:
-            return None
         record, info, media = entry.new, self._infos[entry.resource], self._media
         assert record is not None
-        if not patch and event == MODIFIED and _silent(entry, media, view):
-            return None
         source: Any = entry.delta if patch else record
         steps = steps_of(source, media, view, entry.version)
-        if steps is None:
+        if steps is None or (not patch and event == MODIFIED and _silent(entry, media, view)):
             return None
         kind = source.kind if patch else info.kind
         made = self._long_frame(steps, event, info, kind, lambda frame: entry.keep(key, frame))
@@ -290,9 +273,6 @@ class TransformEncoder:
 
     def initial(self, store: str, stored: Stored) -> bytes:
         return self._event(ADDED, full_object(self._info, self._read(stored.record), stored.version))
-
-    def long_initial(self, store: str, stored: Stored) -> Long | None:
-        return None
 
     def long_change(self, event: str, entry: Entry) -> Long | None:
         return None

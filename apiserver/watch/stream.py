@@ -18,7 +18,7 @@ from apiserver.connections.tls import offering
 from apiserver.pace import Turns
 from apiserver.request import Context
 from apiserver.responses.framecache import SharedFrames
-from apiserver.responses.incremental import Makers
+from apiserver.responses.incremental import Long, Makers
 from apiserver.watch.broadcast import Audiences, chunk
 from apiserver.watch.events import EventEncoder, frame_of, long_of
 from apiserver.watch.snapshot import Snapshot
@@ -79,10 +79,9 @@ class Sender:
         """``first`` are ready frames to be sent after the snapshot: the bookmark, and markers."""
         with self._frames:
             for step in snapshot.steps():
-                frame = b""
-                if step is not None:
-                    long = self._encoder.long_initial(*step)
-                    frame = await self._makers.text(long, True) if long else self._encoder.initial(*step)
+                frame = b"" if step is None else self._encoder.initial(*step)
+                if isinstance(frame, Long):
+                    frame = await self._makers.text(frame, True)
                 await self._add(frame, initial=True)
         for frame in first:
             await self._add(frame, initial=True)

@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import time
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Protocol, TypeVar
@@ -28,7 +28,6 @@ logger = log.get("controller.pump")
 SLICE = 0.005  # seconds; the promise is 20 ms for everything that one turn of the loop does
 # What is published in one call: each change weighs 4 and the nodes that it concerns.
 WEIGHT = 512
-COLLECT_AFTER = (10_000, 10, 10)  # for gc.set_threshold
 SETTLED = 256  # states of Pods reported in one call
 
 FLUSHES = metrics.Counter(
@@ -96,6 +95,7 @@ class Pump:
         self._publish = publish
         self._settled = settled
         self._together = together
+        self._uncounted: defaultdict[str, int] = defaultdict(int)  # published changes, by resource
         self._until = 0.0  # when the present slice is over, whichever part of the work it began with
         self._whole = asyncio.Lock()  # held by a batch, and by a question between two of them
         self.synced = asyncio.Event()  # everything of the first lists is in the stores
@@ -108,8 +108,12 @@ class Pump:
             self._queue.wake.clear()
             if self._queue.operations:
                 async with self._whole:
-                    await self._batch()
-                await asyncio.sleep(0)  # requests that waited for the end of the batch look now
+                    seconds = await self._batch()
+                # Watches send now, and requests that waited for the end of the batch look: metrics can wait.
+                await asyncio.sleep(0)
+                FLUSHES.inc()
+                FLUSH_SECONDS.observe(seconds)
+                self._count_changes()
 
     async def ask(self, question: Generator[None, None, T]) -> T:
         """The answer to a question that reads the graph, as of one moment between two batches. The next batch
@@ -136,15 +140,14 @@ class Pump:
         # Nobody is served yet, and the first state is large: what is computed is published at once.
         await self._publish_all(self._graph.steps())
         gc.freeze()
-        # A thousand nodes that connect make a million objects that stay; by Python's own thresholds the
-        # collector would walk through all of them a hundred times meanwhile.
-        gc.set_threshold(*COLLECT_AFTER)
+        self._count_changes()
         gc.enable()
         self.synced.set()
         counts = ", ".join(f"{source.received} {kind}" for kind, source in self._inputs.items())
         logger.info("Computed the first state from %s in %.2f s", counts, time.perf_counter() - started)
 
-    async def _batch(self) -> None:
+    async def _batch(self) -> float:
+        """Returns the seconds that it took."""
         started = time.perf_counter()
         self._until = started + SLICE
         taken: list[Operation] = []
@@ -153,8 +156,7 @@ class Pump:
         with self._together():
             await self._publish_all(changes)
         await self._report(taken)
-        FLUSHES.inc()
-        FLUSH_SECONDS.observe(time.perf_counter() - started)
+        return time.perf_counter() - started
 
     async def _take(self, taken: list[Operation]) -> None:
         """Feed what is queued now to the graph; what arrives meanwhile belongs to the next batch."""
@@ -206,8 +208,13 @@ class Pump:
         if not changes:
             return
         self._publish(changes)
-        for resource, count in Counter([change.resource for change in changes]).items():
+        for change in changes:
+            self._uncounted[change.resource] += 1
+
+    def _count_changes(self) -> None:
+        for resource, count in self._uncounted.items():
             CHANGES.labels(resource).inc(count)
+        self._uncounted.clear()
 
     async def _pause(self) -> None:
         """After a slice that was filled: let others run.
@@ -229,6 +236,7 @@ class Pump:
 
 
 def _weight(change: Change) -> int:
-    new = change.new if change.new is not None else change.old
-    span = new.span if new is not None else None
-    return 4 + (len(span) if span else 0)
+    """Nodes that lose an object are work as well."""
+    before = change.old.span if change.old is not None else None
+    after = change.new.span if change.new is not None else None
+    return 4 + max(len(before or ()), len(after or ()))

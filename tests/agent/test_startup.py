@@ -32,7 +32,7 @@ def test_the_agent_imports_no_library_that_it_does_not_need_and_can_still_have_t
 def test_collections_pass_over_what_is_old_and_cycles_still_go() -> None:
     run("""
         import gc, weakref
-        from agent import garbage
+        from runtime import garbage
 
         class Cycle:
             def __init__(self):

@@ -9,7 +9,7 @@ from collections.abc import Generator
 import pytest
 
 from apis.controlplane.json import SLICE
-from apis.controlplane.records import AddressGroupRecord, FixedMembers, GroupDelta, Member
+from apis.controlplane.records import JOINED_AT_ONCE, AddressGroupRecord, FixedMembers, GroupDelta, Member
 from apis.controlplane.wire import delimited, member_field
 from apis.record import Change, Media
 from apiserver.pace import Turns
@@ -48,11 +48,12 @@ def whole(steps: Generator[None, None, bytes] | None) -> tuple[bytes, int]:
         pauses += 1
 
 
-def test_a_group_as_json_in_steps_is_the_same_as_in_one() -> None:
-    group = record(members())
-    text, pauses = whole(group.encode_in_steps(Media.JSON, None, "7"))
-    assert text == group.encode(Media.JSON, None, "7")
-    assert pauses > MEMBERS // 1024
+@pytest.mark.parametrize("media, step", [(Media.JSON, SLICE), (Media.PROTOBUF, JOINED_AT_ONCE)])
+def test_a_group_in_steps_is_the_same_as_in_one(media: Media, step: int) -> None:
+    group = record(members(2 * step + 1))
+    text, pauses = whole(group.encode_in_steps(media, None, "7"))
+    assert text == group.encode(media, None, "7")
+    assert pauses >= 3
 
 
 def test_a_group_takes_steps_while_one_of_its_versions_is_large() -> None:
@@ -115,6 +116,7 @@ async def test_streams_send_long_frames_in_pieces_and_in_order(
     media: Media, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(stream_module, "PIECE_BYTES", 1024)
+    monkeypatch.setattr("apis.controlplane.records.JOINED_AT_ONCE", 1024)
     stores = Stores()
     found = members()
     old, new = record(found), record(found[:1])
@@ -151,6 +153,8 @@ async def test_streams_send_long_frames_in_pieces_and_in_order(
     await asyncio.gather(*tasks)
     assert max(len(part) for part in sent[0]) <= max(1024, stream_module.JOIN_BYTES)
     assert len({b"".join(parts) for parts in sent}) == 1, "all were sent the same"
+    if media is Media.PROTOBUF:
+        assert b"".join(found) in b"".join(sent[0])
     if media is Media.JSON:
         added, patch, deleted = (json.loads(line) for line in b"".join(sent[0]).splitlines())
         assert [each["type"] for each in (added, patch, deleted)] == ["ADDED", "MODIFIED", "DELETED"]

@@ -1,7 +1,7 @@
-"""Keeps Python's garbage collections short, however much the agent knows.
+"""Keeps Python's garbage collections short, however much a daemon knows.
 
-A full collection walks through every object while the event loop stands still. But what an agent has much of
-(code, rules, Services, flows) lives long and forms no cycles: it is freed by its reference counts. So
+A full collection walks through every object while the event loop stands still. But what a daemon has much of
+(code, rules, groups, flows) lives long and forms no cycles: it is freed by its reference counts. So
 whenever many objects have survived a full collection, they are frozen, and later collections pass them over.
 
 A cycle that is frozen and dies afterwards, such as a connection, would stay for ever. Hence everything is
