@@ -81,12 +81,10 @@ class Graph:
 
     def upsert_pod(self, pod: Pod) -> None:
         """Raises MalformedObject."""
-        name = pod.metadata.name
-        if not name or not pod.metadata.namespace:
-            raise MalformedObject(
-                "Pod", pod.metadata.namespace, name, "metadata", "name and namespace must be set"
-            )
-        namespace = self._pods.namespace(pod.metadata.namespace)
+        name, home = pod.metadata.name, pod.metadata.namespace
+        if not name or not home:
+            raise MalformedObject("Pod", home, name, "metadata", "name and namespace must be set")
+        namespace = self._pods.namespaces.get(home) or self._pods.namespace(home)
         try:
             address, target, node = members(pod, namespace.field)
         except MalformedObject:

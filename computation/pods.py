@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from apis.addresses import V4_MAPPED
-from apis.controlplane.wire import ip_field, member_field, pod_field, port_field
+from apis.controlplane.wire import ip_field, pod_members, port_field
 from apis.kubernetes.core import Pod
 from apis.naming import SERVICE_ACCOUNT_LABEL
 from computation.errors import MalformedObject
@@ -76,14 +76,12 @@ def members(pod: Pod, namespace_field: bytes) -> tuple[bytes | None, bytes | Non
     spec = pod.spec
     if spec.host_network or pod.status.phase in ENDED:
         return None, None, ""
-    reference = pod_field(pod.metadata.name, namespace_field)
     ports = b""
     for port in spec.declared_ports():
         if port.name:
             ports += port_field(port.container_port, port.name, port.protocol)
     addresses = _addresses(pod)
-    address = member_field(reference + addresses + ports) if addresses else None
-    if not spec.node_name:
-        return address, None, ""
+    address, target = pod_members(pod.metadata.name, namespace_field, addresses, ports)
     # Node names repeat for every pod of the node: one string for all.
-    return address, member_field(reference + ports), sys.intern(spec.node_name)
+    node = sys.intern(spec.node_name)
+    return address if addresses else None, target if node else None, node

@@ -128,6 +128,13 @@ def member_field(member: bytes) -> bytes:
     return _FIELD_2[len(member)] + member
 
 
+def pod_members(name: str, namespace: bytes, addresses: bytes, ports: bytes) -> tuple[bytes, bytes]:
+    """A pod as `member_field`, with its addresses and without them."""
+    pod = pod_field(name, namespace)
+    length = len(pod) + len(ports)
+    return _FIELD_2[length + len(addresses)] + pod + addresses + ports, _FIELD_2[length] + pod + ports
+
+
 def references(members: list[bytes]) -> list[bytes]:
     """Pods as members (from `member_field`) without anything but their references.
 
@@ -273,7 +280,8 @@ def rule_field(
 
 def applied_to_field(name: str) -> bytes:
     """One of ``appliedToGroups`` (field 3) of a policy."""
-    return delimited(b"\x1a", name.encode())
+    raw = name.encode()
+    return _FIELD_3[len(raw)] + raw
 
 
 def priority_fields(priority: float, tier_priority: int) -> bytes:

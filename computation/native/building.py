@@ -40,7 +40,7 @@ class _Place(NamedTuple):
 
 def build(draft: Draft, populations: Populations, groups: NamedGroups) -> Generator[None, None, Built]:
     """Every group that is in the result has to be used at once (computation.usage.assign)."""
-    return (yield from _Building(draft, populations, groups).run())
+    return _Building(draft, populations, groups).run()
 
 
 class _Building:
@@ -57,8 +57,10 @@ class _Building:
         draft = self._draft
         has_near = draft.has_near
         per_rule = not draft.targets or has_near
-        places = (yield from self._places(draft.targets)) if has_near else []
-        yield from self._groups([place.target for place in places])  # also of those who are in no rule
+        places: list[_Place] = []
+        if has_near:
+            places = yield from self._places(draft.targets)
+            yield from self._groups([place.target for place in places])  # also of those in no rule
         shared = () if per_rule else (yield from self._groups(draft.targets))
         for rule in draft.rules:
             targets = draft.targets or rule.targets

@@ -28,6 +28,8 @@ from computation.policies import Policy
 from computation.populations import Populations
 from computation.reading import Warn, malformed
 
+_NO_GROUPS: frozenset[str] = frozenset()
+
 
 def source_of(policy: AntreaPolicy | ClusterPolicy) -> Source:
     meta = policy.metadata
@@ -57,7 +59,7 @@ class Together:
             (policy,) = self.policies
             policy.barred_by = next((each.name for each in policy.targets if each.selection.barred), "")
             spans = [] if policy.barred_by else [target.span for target in policy.targets]
-            self._span = NO_NODES.union(*spans)
+            self._span = spans[0] if len(spans) == 1 else NO_NODES.union(*spans)
             self.outdated = False
         return self._span
 
@@ -71,7 +73,7 @@ class NativePolicy(Policy):
         super().__init__(uid)
         self.source = source
         self.draft = draft
-        self.groups: frozenset[str] = frozenset()  # that it names, by key
+        self.groups = _NO_GROUPS  # that it names, by key
         self.barred_by = ""
         self.reach = Together(self)
 
@@ -136,6 +138,8 @@ class NativePolicies:
 
     def _name_groups(self, policy: NativePolicy, groups: frozenset[str]) -> None:
         """From now on the policy names these."""
+        if groups == policy.groups:
+            return
         for key in policy.groups - groups:
             del self._by_group[key][policy]
             if not self._by_group[key]:
