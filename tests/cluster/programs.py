@@ -22,7 +22,8 @@ PACKAGES = {
 POLICY_SUITE, RAW_SCTP = "network-policy-api-0.2.0.test", "rawsctp"
 POLICY_API, POLICY_MODULE = "sigs.k8s.io/network-policy-api", binaries.MODULE / "policyapi"
 COREDNS = "github.com/coredns/coredns@v1.11.4"
-STRIPPED = ("-ldflags", "-s -w")
+# These programs mostly wait: optimizing more than Go's own library would take longer than it ever saves.
+STRIPPED = ("-ldflags", "-s -w", "-gcflags=all=-N -l -dwarf=false", "-gcflags=std=")
 
 
 def directory() -> Path:
