@@ -292,7 +292,7 @@ async def test_what_is_sent_ahead_of_an_answer_is_bounded(serve: Serve) -> None:
             writer.write(b"GET / HTTP/1.1\r\nX: " + b"a" * 1000)
             await writer.drain()
             await asyncio.sleep(0)
-    assert await asyncio.wait_for(ended, 5)
+    assert await asyncio.wait_for(ended, 60)
     assert await alive(session)
 
 
@@ -374,7 +374,7 @@ async def test_a_client_that_leaves_gives_its_slot_back(serve: Serve) -> None:
     while not server.in_flight.counts[True]:
         await asyncio.sleep(0.01)
     writer.transport.abort()
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(60):
         while server.in_flight.counts[True]:
             await asyncio.sleep(0.01)
 

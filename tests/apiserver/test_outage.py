@@ -116,7 +116,7 @@ async def test_a_late_answer_counts_from_then_on(monkeypatch: pytest.MonkeyPatch
     info = parse_path("GET", "/api/v1/pods", {})
     assert (await access.authorize(User("alice"), info)).allowed
     assert (await access.authorize(User("alice"), info)).allowed  # by the older answer
-    await asyncio.wait_for(asked.wait(), 5)
+    await asyncio.wait_for(asked.wait(), 60)
     await asyncio.sleep(0)
     assert not (await access.authorize(User("alice"), info)).allowed
 

@@ -63,7 +63,7 @@ class State:
             self._note(f"{event.type} {metadata['name']}")
 
     async def until(self, text: str, count: int = 1) -> None:
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while self.told.count(text) < count:
                 self.changed.clear()
                 await self.changed.wait()

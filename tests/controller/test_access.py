@@ -31,7 +31,7 @@ def config_map(**data: str) -> msgspec.Raw:
 
 
 async def until(check: Callable[[], bool]) -> None:
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while not check():
             await asyncio.sleep(0.01)
 

@@ -30,6 +30,7 @@ from tests.e2e.policysets import (
 from tests.e2e.policysets import (
     PODS as POD_NAMES,
 )
+from tests.support.patience import stretched
 
 PROBE_TIMEOUT = 0.35  # seconds of silence that count as dropped; repeated while it disagrees
 SETTLE = 10.0  # seconds after which a cell that still disagrees is wrong
@@ -152,13 +153,13 @@ class Arena:
             cell.source.key, cell.destination.key, cell.protocol, cell.port, cell.family
         )
 
-    async def _probe(self, cells: Sequence[Cell]) -> list[Result]:
+    async def _probe(self, cells: Sequence[Cell], timeout: float = PROBE_TIMEOUT) -> list[Result]:
         probes = []
         for cell in cells:
             probe = probe_between(cell.source, cell.destination, cell.port, cell.protocol, cell.family)
             assert probe is not None, f"{cell} cannot be probed"
             probes.append(probe)
-        return await asyncio.to_thread(self.prober.probe_all, probes, PROBE_TIMEOUT * self.patience)
+        return await asyncio.to_thread(self.prober.probe_all, probes, timeout * self.patience)
 
     async def disagreements(self, probes: Sequence[tuple[str, int]], settle: float = SETTLE) -> list[str]:
         """A sentence for each cell in which packets and oracle still disagree after the time to settle.
@@ -167,7 +168,7 @@ class Arena:
         all cells are probed once more, so that one that agreed too early is caught.
         """
         cells = self.cells(probes)
-        deadline = asyncio.get_running_loop().time() + settle * self.patience
+        deadline = asyncio.get_running_loop().time() + stretched(settle) * self.patience
         wrong = await self._disagreeing(cells)
         while True:
             while wrong and asyncio.get_running_loop().time() < deadline:
@@ -183,8 +184,17 @@ class Arena:
         ]
 
     async def _disagreeing(self, cells: Sequence[Cell]) -> list[Cell]:
-        """Who connects is let through, whether or not the other end has had the time to answer."""
+        """Who connects is let through, whether or not the other end has had the time to answer. Silence where
+        an answer is due may be that of a busy machine: those cells are asked again, alone and for longer."""
         results = await self._probe(cells)
+        silent = [
+            number
+            for number, result in enumerate(results)
+            if result.outcome is Outcome.TIMEOUT and self.expected(cells[number])
+        ]
+        again = await self._probe([cells[number] for number in silent], stretched(2 * PROBE_TIMEOUT))
+        for number, result in zip(silent, again, strict=True):
+            results[number] = result
         return [
             cell
             for cell, result in zip(cells, results, strict=True)

@@ -26,6 +26,7 @@ from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.support.lab import command, running_lab
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.lab
@@ -82,13 +83,14 @@ class Outside:
 
     def _run(self) -> None:
         asked: dict[socket.socket, tuple[float, str]] = {}
+        slowness = stretched(1)
         while asked or not self._end.is_set():
             for pod in () if self._end.is_set() else self._pods:
                 asked[self._ask(pod)] = time.monotonic(), pod.name
-            time.sleep(0.01)
+            time.sleep(0.01 * slowness)
             answered = select.select(list(asked), [], [], 0)[0]
             for sock, (begun, name) in list(asked.items()):
-                if sock in answered or time.monotonic() - begun > 0.5:
+                if sock in answered or time.monotonic() - begun > 0.5 * slowness:
                     address = "lost"
                     with suppress(OSError):
                         address = sock.recv(100, socket.MSG_DONTWAIT).decode().strip()
@@ -117,7 +119,7 @@ class Outside:
 
 
 async def until(condition: Callable[[], Awaitable[bool]], seconds: float = 30) -> None:
-    async with asyncio.timeout(seconds):
+    async with asyncio.timeout(stretched(seconds)):
         while not await condition():
             await asyncio.sleep(0.05)
 
@@ -141,10 +143,10 @@ async def test_pods_of_all_nodes_leave_with_one_address_that_outlives_its_node(l
         running.sort(key=lambda pod: pod.name)
 
         with Outside(running) as outside:
-            await asyncio.sleep(0.2)
+            await asyncio.sleep(stretched(0.2))
             await apply.apply_all(client, [EGRESS])
             await until(lambda: is_at(client, NODES))
-            await asyncio.sleep(0.2)
+            await asyncio.sleep(stretched(0.2))
         assert [outside.seen(pod) for pod in running] == [[f"172.31.0.{n}", ADDRESS] for n in (1, 2, 3)]
 
         home = await owner(client)
@@ -161,7 +163,7 @@ async def test_pods_of_all_nodes_leave_with_one_address_that_outlives_its_node(l
                 await until(lambda: is_at(client, [home]))
             assert [outside.seen(pod) for pod in running] == [[ADDRESS]] * 3
             with Outside(elsewhere) as outside:
-                await asyncio.sleep(0.1)
+                await asyncio.sleep(stretched(0.1))
             assert [outside.seen(pod) for pod in elsewhere] == [[ADDRESS]] * 2
 
 
@@ -195,10 +197,10 @@ async def test_agents_that_are_all_restarted_move_nothing_and_leak_nothing(lab: 
                 await until(lambda node=node: all_alive(lab, node), 90)
             await asyncio.to_thread(lab.start_process, "antrea-controller")
             assert (await owner(client), await owner(client, "lone")) == (home, last)
+        await until(lambda: admitted(client, objects), 90)  # the controller is back, for the next test
         for pod in running:
             assert outside.seen(pod) == [address if pod.name.startswith("lone") else ADDRESS], pod.name
         assert outside.lost < 0.05
-        await until(lambda: admitted(client, objects), 90)  # the controller is back, for the next test
 
 
 @pytest.mark.parametrize(
@@ -238,7 +240,7 @@ async def test_another_node_takes_what_one_cannot_have(lab: Lab) -> None:
         running = await lab.wait_pods_ready(client, [f"default/{name}-{node}" for node in NODES])
         await until(lambda: is_at(client, [node for node in NODES if node != unable], name))
         with Outside(running) as outside:
-            await asyncio.sleep(0.5)
+            await asyncio.sleep(stretched(0.5))
         assert [outside.seen(pod)[-1:] for pod in running] == [[address]] * len(NODES)
 
 

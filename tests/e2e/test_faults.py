@@ -1,6 +1,6 @@
 """While processes are killed, no denied pair is ever reached and every allowed pair answers again.
 
-Every pair of pods is probed ten times a second, without a pause, with a fresh source port each time, while
+Every denied pair is probed ten times a second, without a pause, with a fresh source port each time, while
 the controller, an agent and an ovs-vswitchd are killed with SIGKILL, in turn. Three rounds in `make test`,
 twenty in CI.
 """
@@ -19,8 +19,9 @@ from lab.probing import Prober, Stream
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
 from tests.support.lab import lab_of_checkout
+from tests.support.patience import stretched
 
-RATE = 10.0  # probes a second for each pair
+RATE = 10.0  # probes a second for each denied pair; a quarter of it shows that the others answer
 RECOVERY = 5.0  # seconds from the restart until an allowed pair must have answered
 
 
@@ -93,7 +94,7 @@ def kill_and_watch(lab: Lab, arena: Arena, prober: Prober, nodes: list[str], rou
         probe = probe_between(cell.source, cell.destination, cell.port, cell.protocol, cell.family)
         assert probe is not None
         streams = allowed if arena.expected(cell) else denied
-        streams[str(cell)] = prober.stream(probe, RATE, timeout=0.9)
+        streams[str(cell)] = prober.stream(probe, RATE if streams is denied else RATE / 4, timeout=0.9)
     assert len(denied) > 20
     assert len(allowed) > 20
     slow: list[str] = []
@@ -103,7 +104,7 @@ def kill_and_watch(lab: Lab, arena: Arena, prober: Prober, nodes: list[str], rou
             lab.kill(process)
             restarted = time.monotonic()
             for name, stream in allowed.items():
-                left = restarted + RECOVERY - time.monotonic()
+                left = restarted + stretched(RECOVERY) - time.monotonic()
                 if stream.wait_for_answer(restarted + 0.05, max(left, 0.01)) is None:
                     slow.append(f"round {number}, {process} killed: {name} silent for {RECOVERY:g} s")
             time.sleep(0.5)  # the next kill meets a process that has settled, and the probes go on

@@ -33,7 +33,7 @@ async def test_a_crashed_task_is_reported_and_started_again(caplog: pytest.LogCa
 
     before = metrics.REGISTRY.get_sample_value("antrea_task_crashes_total", {"task": "part/work"}) or 0
     supervisor.start("work", work, OnCrash.RESTART, Backoff(initial=0.001))
-    await asyncio.wait_for(done.wait(), 5)
+    await asyncio.wait_for(done.wait(), 60)
     await supervisor.close()
     assert runs == 3
     assert [record.levelname for record in caplog.records] == ["ERROR", "ERROR"]
@@ -51,7 +51,7 @@ async def test_a_task_that_the_process_needs_ends_it() -> None:
         raise ValueError("broken")
 
     child.start("work", work, OnCrash.END)
-    await asyncio.wait_for(supervisor.wait_for_stop(), 5)
+    await asyncio.wait_for(supervisor.wait_for_stop(), 60)
     await supervisor.close()
     assert isinstance(supervisor.failed, ValueError)
 

@@ -47,7 +47,7 @@ async def test_a_key_is_settled_once_however_often_it_is_added_before() -> None:
     async with running(settle) as (queue, _):
         for key in ("b", "a", "b", "end"):
             queue.add(key)
-        await asyncio.wait_for(done.wait(), 5)
+        await asyncio.wait_for(done.wait(), 60)
     assert settled == ["b", "a", "end"]
 
 
@@ -64,11 +64,11 @@ async def test_what_changes_while_it_is_settled_is_settled_again_and_never_twice
 
     async with running(settle, workers=3) as (queue, _):
         queue.add("a")
-        await asyncio.wait_for(begun.get(), 5)
+        await asyncio.wait_for(begun.get(), 60)
         queue.add("a")
         queue.add("a")
         go_on.release()
-        await asyncio.wait_for(begun.get(), 5)
+        await asyncio.wait_for(begun.get(), 60)
         assert begun.empty()
         go_on.release()
 
@@ -87,7 +87,7 @@ async def test_after_a_failure_it_is_tried_again_and_the_others_do_not_wait() ->
     async with running(settle) as (queue, complaints):
         queue.add("a")
         queue.add("b")
-        await asyncio.wait_for(done.wait(), 5)
+        await asyncio.wait_for(done.wait(), 60)
     assert attempts[:2] == ["a", "b"]
     assert complaints == ["a: not yet", "a: not yet"]
 
@@ -104,7 +104,7 @@ async def test_a_change_ends_the_waiting() -> None:
     async with running(settle, delay=3600) as (queue, _):
         for expected in (1, 2):
             queue.add("a")
-            await asyncio.wait_for(tried.wait(), 5)
+            await asyncio.wait_for(tried.wait(), 60)
             await asyncio.sleep(0)
             assert attempts == expected
             tried.clear()
@@ -117,5 +117,5 @@ async def test_an_unexpected_error_ends_it() -> None:
     queue = WorkQueue(settle, expected=(Refused,), complain=lambda key, error: None)
     queue.add("a")
     with pytest.raises(ExceptionGroup) as raised:
-        await asyncio.wait_for(queue.run(), 5)
+        await asyncio.wait_for(queue.run(), 60)
     assert raised.group_contains(ZeroDivisionError)

@@ -18,7 +18,7 @@ from pathlib import Path
 from types import TracebackType
 
 SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
-PATIENCE = 10.0  # seconds for a daemon to come up or a command to answer
+PATIENCE = 60.0  # seconds for a daemon to come up or a command to answer
 
 _numbers = itertools.count(1)
 

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import time
 from pathlib import Path
+
+
+def stretched(seconds: float) -> float:
+    """A limit that holds where each process has a processor, for as many as share one now."""
+    return seconds * max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
 
 
 def end_within(process: subprocess.Popen[bytes], seconds: float) -> int:

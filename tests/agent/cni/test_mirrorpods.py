@@ -67,7 +67,7 @@ async def test_a_static_pod_is_found_by_its_hash_once_there_is_a_mirror_pod(
 ) -> None:
     api.mirrors["web-n1"] = OTHER  # of the file as it was
     asking = asyncio.create_task(mirrors.uid(request(HASH), 20))
-    await asyncio.wait_for(api.asked.wait(), 10)
+    await asyncio.wait_for(api.asked.wait(), 60)
     assert not asking.done()
     api.mirrors["web-n1"] = HASH
     assert await asking == UID

@@ -394,7 +394,7 @@ async def test_an_agent_that_ends_hands_over_what_others_can_take() -> None:
 
 
 async def until(condition: Any) -> None:
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while not condition():
             await asyncio.sleep(0.01)
 

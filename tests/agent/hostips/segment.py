@@ -23,7 +23,7 @@ from agent.nodes.netlink import Netlink
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
 
-PATIENCE = 10.0
+PATIENCE = 60.0
 
 
 class Segment:

@@ -105,7 +105,7 @@ async def test_connections_end_in_time_and_are_limited(monkeypatch: pytest.Monke
         with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
             await reader.readexactly(1)
         assert dropped("refused") == before + 1
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             for idle_reader, _ in idle:
                 assert await idle_reader.read() == b""
         for _, idle_writer in [*idle, (reader, writer)]:

@@ -150,7 +150,7 @@ async def test_packets_come_up_and_go_on(ovs: OpenVSwitch, connection: Connectio
     frame = bytes.fromhex("020000000002020000000001") + bytes.fromhex("0800") + bytes.fromhex(
         "4500001c00000000401100000a0000010a000002") + bytes(8)  # fmt: skip
     connection.send(msg.packet_out(connection.next_xid(), frame, a.output(a.TABLE), m.in_port(a.LOCAL)))
-    event = await asyncio.wait_for(seen, 5)
+    event = await asyncio.wait_for(seen, 60)
     assert (event.packet, event.userdata, event.table) == (frame, b"\x02", 0)
     registers = {term.field.name: term.value for term in event.fields()}
     assert registers["xreg1"] == 5

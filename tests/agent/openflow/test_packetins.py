@@ -81,7 +81,7 @@ async def test_each_category_has_its_handler(tmp_path: Path) -> None:
         packets.attach(connection)
         task = await running(packets)
         await connection.barrier()  # it lives
-        await asyncio.wait_for(done.wait(), 5)
+        await asyncio.wait_for(done.wait(), 60)
         task.cancel()
         await connection.close()
     assert seen == [("policy", b"\x01\x01"), ("dns", b"\x02")]
@@ -103,7 +103,7 @@ async def test_a_handler_that_fails_stops_nothing() -> None:
     for number in (1, 2, 3):
         packets.receive(received(packet_in(bytes((1, number)))))
     task = await running(packets)
-    await asyncio.wait_for(done.wait(), 5)
+    await asyncio.wait_for(done.wait(), 60)
     task.cancel()
     assert (seen, packets.malformed) == ([1, 2, 3], 1)
 

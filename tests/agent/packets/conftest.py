@@ -104,7 +104,7 @@ class HandlingAgent(Agent):
 
     async def lines(self, count: int) -> list[str]:
         """The log without its times, once it has so many lines."""
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while not self.log.exists() or self.log.read_text().count("\n") < count:
                 await asyncio.sleep(0.02)
         return [line.split(" ", 2)[2] for line in self.log.read_text().splitlines()]

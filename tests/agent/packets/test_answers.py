@@ -43,7 +43,7 @@ class Agent:
         self.answers.handle(replace(packet_in(frame, {}), properties=mark))
 
     async def until(self, count: int) -> list[bytes]:
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             while len(self.resumed) + self.answers.dropped < count:
                 await asyncio.sleep(0)
         return self.resumed

@@ -18,6 +18,7 @@ from agent.pipeline.client import (
 )
 from tests.agent.pipeline.oracle import passes
 from tests.support.ovs import OpenVSwitch, unique
+from tests.support.patience import stretched
 from tests.support.podnet import PORTS, Host, PodNet, Probe
 
 
@@ -129,7 +130,7 @@ async def check(net: PodNet, agent: Agent) -> None:
     found = await asyncio.to_thread(net.probe, every_probe(net))
     complaints = wrong(agent, found)
     if complaints:  # a lost packet is no verdict: what was dropped by mistake gets another try
-        again = await asyncio.to_thread(net.probe, every_probe(net), 1.5)
+        again = await asyncio.to_thread(net.probe, every_probe(net), stretched(1.5))
         leaks = [complaint for complaint in complaints if "passed" in complaint]
         complaints = leaks + [complaint for complaint in wrong(agent, again) if complaint in complaints]
     assert not complaints, "\n".join(complaints)

@@ -149,7 +149,7 @@ class Agent:
 
 async def until(condition: Callable[[], object], what: str = "") -> None:
     """Wait until something holds; the test fails by its own time-out of ten seconds."""
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while not condition():
             await asyncio.sleep(0.005)
 

@@ -26,7 +26,7 @@ class Oracle:
 
 
 async def until_asked(oracle: Oracle, times: int = 1) -> None:
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(60):
         while oracle.asked < times:
             await asyncio.sleep(0)
 

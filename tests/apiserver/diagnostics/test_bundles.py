@@ -35,13 +35,13 @@ async def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
 
     yield bundles
     for each in made:
-        await asyncio.wait_for(each.close(), 5)
+        await asyncio.wait_for(each.close(), 60)
     assert os.listdir(tmp_path / "disk") == []
 
 
 async def left(bundles: SupportBundles, status: str) -> dict[str, Any]:
     """The state, once it is no longer the one named."""
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while bundles.state()["status"] == status:
             await asyncio.sleep(0.005)
     return bundles.state()

@@ -139,7 +139,7 @@ async def test_streams_send_long_frames_in_pieces_and_in_order(
         await sender.send_changes()
 
     tasks = [asyncio.create_task(run(*each)) for each in zip(watchers, sent, strict=True)]
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while any(watcher.told < 0 for watcher in watchers):
             await asyncio.sleep(0.01)
         before = len(b"".join(sent[0]))

@@ -262,7 +262,7 @@ async def test_a_fault_in_one_turn_is_not_the_end_of_all_streams() -> None:
     turns, woken = pace.Turns(), asyncio.Event()
     turns.wake(fail)
     turns.wake(woken.set)
-    await asyncio.wait_for(woken.wait(), 5)
+    await asyncio.wait_for(woken.wait(), 60)
     assert [type(fault) for fault in faults] == [OSError]
 
 

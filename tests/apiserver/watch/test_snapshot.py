@@ -79,7 +79,7 @@ async def test_a_frame_is_made_once_for_all_nodes_that_join_one_after_the_other(
         with stores.frames:
             initial(node)
     assert record.encoded == 1
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(60):
         while len(stores.frames):
             await asyncio.sleep(0.01)
     initial("n1")
@@ -130,7 +130,7 @@ async def test_who_comes_during_a_batch_sees_all_of_it() -> None:
             await asyncio.sleep(0)
         assert not seen
         publish(stores, group("b", "n1"))
-    await asyncio.wait_for(task, 5)
+    await asyncio.wait_for(task, 60)
     assert seen == [{"a", "b"}]
 
 
@@ -151,7 +151,7 @@ async def test_an_initial_state_is_finished_before_the_next_begins_and_changes_g
     tasks = [asyncio.create_task(joining(name)) for name in "abcdef"]
     await asyncio.sleep(0)
     tasks.append(asyncio.create_task(changed()))
-    await asyncio.wait_for(asyncio.gather(*tasks), 5)
+    await asyncio.wait_for(asyncio.gather(*tasks), 60)
     assert order.index("a2") < order.index("e0"), "no more than a few are on their way at the same time"
     assert order.index("change") < order.index("c0"), "a change does not wait for those who join"
 

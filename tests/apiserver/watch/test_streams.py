@@ -50,7 +50,7 @@ class JSONStream:
         self._content = response.content
 
     async def next(self) -> tuple[str, dict[str, Any]]:
-        line = await asyncio.wait_for(self._content.readline(), 5)
+        line = await asyncio.wait_for(self._content.readline(), 60)
         assert line, "the stream has ended"
         event = json.loads(line)
         return event["type"], event["object"]

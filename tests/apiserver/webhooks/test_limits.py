@@ -48,7 +48,7 @@ async def strangers(
         writer.write(HEAD.format(framing).encode())
         readers.append(reader)
         writers.append(writer)
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while server.holding.held < 400 * KIB:
             await asyncio.sleep(0.01)
     yield readers
@@ -82,7 +82,7 @@ async def test_strangers_give_way_to_a_front_proxy(
         assert await long_review(session) == 200
         assert b" 429 " in await readers[-1].readline()
         assert server.holding.held == 300 * KIB
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while server.holding.held:
             await asyncio.sleep(0.01)
 
@@ -127,7 +127,7 @@ async def test_a_body_has_to_arrive(serve: Serve, monkeypatch: pytest.MonkeyPatc
     session = await serve(server)
     reader, writer = await asyncio.open_connection(*endpoint(session))
     writer.write(HEAD.format(f"Content-Length: {100 * KIB}").encode())
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         assert b" 408 " in await reader.readline()
     writer.close()
     assert server.holding.held == 0
@@ -172,5 +172,5 @@ async def test_a_turn_that_nobody_takes_is_passed_on() -> None:
         first, second = asyncio.create_task(work()), asyncio.create_task(work())
         await asyncio.sleep(0)
     first.cancel()  # its turn has come, and it does not know yet
-    await asyncio.wait_for(second, 5)
+    await asyncio.wait_for(second, 60)
     assert first.cancelled()

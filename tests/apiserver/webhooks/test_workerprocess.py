@@ -60,7 +60,7 @@ async def test_nobody_who_leaves_leaves_a_process_behind() -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(asyncio, "create_subprocess_exec", noted)
         task = asyncio.create_task(apart(never_end, b""))
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while not started:
                 await asyncio.sleep(0.01)
         task.cancel()

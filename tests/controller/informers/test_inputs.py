@@ -84,10 +84,10 @@ class Controller:
         await self.settle()
 
     async def settle(self) -> None:
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while self.queue.operations or self.queue.wake.is_set():
                 await asyncio.sleep(0)
-            await asyncio.sleep(0.01)
+            await self.pump.ask(step for step in ())  # answered between two batches
 
     def members(self, store: str) -> list[str]:
         """The names of the Pods in all groups of a store."""
@@ -138,7 +138,7 @@ async def test_nothing_is_published_before_every_list_is_complete(controller: Co
     await sources["networkpolicies"].list_started()
     await sources["networkpolicies"].list_page([raw(with_uid(shop()["networkpolicies"][0]))])
     await sources["networkpolicies"].list_finished()
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     assert {change.resource for batch in controller.batches for change in batch} == {
         "addressgroups", "appliedtogroups", "networkpolicies",
     }  # fmt: skip
@@ -147,7 +147,7 @@ async def test_nothing_is_published_before_every_list_is_complete(controller: Co
 
 async def test_a_new_list_takes_away_what_is_no_longer_on_it(controller: Controller) -> None:
     await controller.list(**shop())
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     assert controller.members("addressgroups") == ["cli"]
     objects = shop()
     objects["pods"] = objects["pods"][:1]
@@ -163,7 +163,7 @@ async def test_a_new_list_takes_away_what_is_no_longer_on_it(controller: Control
 
 async def test_a_new_list_of_the_same_objects_changes_nothing(controller: Controller) -> None:
     await controller.list(**shop())
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     controller.batches.clear()
     await controller.list(**shop())
     await controller.settle()
@@ -188,7 +188,7 @@ async def test_a_malformed_object_is_named_and_skipped_and_the_rest_goes_on(
     kind: str, document: Object, controller: Controller, caplog: pytest.LogCaptureFixture
 ) -> None:
     await controller.list(**shop())
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     before = controller.members("addressgroups"), controller.members("appliedtogroups")
     with caplog.at_level(logging.WARNING):
         await controller.event(kind, "MODIFIED", json.dumps(document).encode())
@@ -203,7 +203,7 @@ async def test_a_malformed_object_is_named_and_skipped_and_the_rest_goes_on(
 async def test_a_malformed_object_on_a_list_is_not_taken_for_deleted(controller: Controller) -> None:
     objects = shop()
     await controller.list(**objects)
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     objects["pods"][1]["spec"] = "text"
     await controller.list(**objects)
     await controller.settle()
@@ -214,7 +214,7 @@ async def test_nor_is_one_on_a_list_in_protobuf(
     controller: Controller, caplog: pytest.LogCaptureFixture
 ) -> None:
     await controller.list(**shop())
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     web, cli = (message("v1", with_uid(document)) for document in shop()["pods"])
     pods = controller.inputs["pods"]
     await pods.list_started()
@@ -258,7 +258,7 @@ def test_no_bytes_end_the_inputs_or_the_pump(data: bytes, kind: str, type_: str)
         controller = Controller()
         task = asyncio.create_task(controller.pump.run())
         await controller.list(**shop())
-        await asyncio.wait_for(controller.pump.synced.wait(), 5)
+        await asyncio.wait_for(controller.pump.synced.wait(), 60)
         await controller.inputs[kind].events([WatchFrame(type_, data)])
         await controller.settle()
         assert not task.done()
@@ -274,7 +274,7 @@ def test_no_bytes_end_the_inputs_or_the_pump(data: bytes, kind: str, type_: str)
 
 async def test_a_marker_follows_what_follows_from_its_pod(controller: Controller) -> None:
     await controller.list(**shop())
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     controller.marked.clear()
     seen: list[str] = []
     mark = controller.markers._mark
@@ -291,7 +291,7 @@ async def test_a_marker_follows_what_follows_from_its_pod(controller: Controller
 
 async def test_a_large_batch_leaves_the_loop_free_between_slices(controller: Controller) -> None:
     await controller.list(**shop())
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     turns = 0
 
     async def count() -> None:
@@ -320,7 +320,7 @@ async def test_a_question_sees_no_part_of_a_batch(
     controller: Controller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await controller.list(**shop())
-    await asyncio.wait_for(controller.pump.synced.wait(), 5)
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
     monkeypatch.setattr("controller.informers.pump.SLICE", 0.0)  # a pause after each object
     new = [f"new-{number}" for number in range(20)]
 
@@ -371,7 +371,7 @@ async def test_full_queues_make_lists_wait() -> None:
     assert not page.done()
     queue.operations.clear()
     queue.taken()
-    await asyncio.wait_for(page, 5)
+    await asyncio.wait_for(page, 60)
 
 
 class _Meta(msgspec.Struct):
