@@ -13,7 +13,7 @@ demo: setup
 	$(PY) -m lab.demo
 
 test: setup
-	@tools/tiers lab lint types unit kernel kubernetes cluster
+	@tools/tiers lab kernel lint types unit kubernetes cluster
 
 # What concerns the files that were changed, in three minutes.
 quick: setup

@@ -52,7 +52,6 @@ def run(checkout: Path, *tiers: str, **environment: str) -> tuple[int, str, list
     )
 
 
-@pytest.mark.skipif(os.cpu_count() == 1, reason="one processor carries one tier at a time")
 def test_who_waits_for_packets_runs_beside_who_computes(checkout: Path) -> None:
     code, said, summary = run(checkout, "lab", "unit")
     assert (code, summary) == (0, ["ok lab ", "ok unit 2 passed, 1 skipped in 3.21s"])
