@@ -7,6 +7,7 @@ reflector ─▶ Table ─┬▶ on_object: each change, with what was there bef
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
 
@@ -17,6 +18,8 @@ from client.watch import WatchFrame
 from runtime import log
 
 logger = log.get(__name__)
+
+AT_ONCE = 25  # objects of a list: an EndpointSlice takes up to half a millisecond
 
 T = TypeVar("T")
 S = TypeVar("S")
@@ -66,7 +69,9 @@ class Table(Generic[T]):
         self._listing = set()
 
     async def list_page(self, items: Sequence[msgspec.Raw]) -> None:
-        for raw in items:
+        for number, raw in enumerate(items, 1):
+            if number % AT_ONCE == 0:
+                await asyncio.sleep(0)
             key = self._take(raw)
             if self._listing is not None:
                 self._listing.add(key)

@@ -94,6 +94,9 @@ class RuleCache:
     def has_dirty(self) -> bool:
         return bool(self._dirty_rules or self._dirty_policies)
 
+    def is_dirty(self, policy: str) -> bool:
+        return policy in self._dirty_policies
+
     def mark_pod(self, namespace: str, name: str) -> None:
         """A local pod was attached, changed or detached: its rules have to be looked at."""
         for group in self._groups_of_pod.get((namespace, name), ()):

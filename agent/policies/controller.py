@@ -75,7 +75,13 @@ class PolicyController:
         self.cache = RuleCache(self.names)
         self.disk = PolicyDisk(directory)
         self.watcher = Watcher(
-            node, connect, self.apply, on_change=self._on_connection, avoid=avoid, several=several
+            node,
+            connect,
+            self.apply,
+            on_change=self._on_connection,
+            avoid=avoid,
+            several=several,
+            known=self.cache.policies,
         )
         self.readiness = PolicyReadiness(
             lambda: self.watcher.connected, lambda: self.watcher.multiplexed is True

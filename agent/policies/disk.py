@@ -177,7 +177,7 @@ class PolicyDisk:
                     with contextlib.suppress(OSError):
                         (directory / name).unlink()
                     continue
-                put = self._load_file(kind, directory / name)
+                put = self._load_file(kind, f"{directory}/{name}")
                 if put is not None:
                     self._files[kind, put.value.name] = name
                     yield put
@@ -191,9 +191,10 @@ class PolicyDisk:
             self._dirty[kind, name] = value_of(kind, name)
         self._replayed.clear()
 
-    def _load_file(self, kind: Kind, path: Path) -> Put | None:
+    def _load_file(self, kind: Kind, path: str) -> Put | None:
         try:
-            body = envelope.unwrap(path.read_bytes())
+            with open(path, "rb", buffering=0) as file:
+                body = envelope.unwrap(file.read())
             if body.kind != kind.singular:
                 raise wire.WireError(f"It holds an object of kind {body.kind!r}.")
             return Put(kind, decode(kind, body.raw), body.raw)

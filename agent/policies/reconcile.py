@@ -18,6 +18,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
+import msgspec
 from msgspec.structs import replace
 
 from agent.model import Action, PolicyRule
@@ -26,6 +27,7 @@ from agent.policies.cache import RuleCache
 from agent.policies.groups import Group
 from agent.policies.objects import Policy, Rule
 from agent.policies.resolve import Addresses, Families, InterfacesOf, group_addresses, resolve
+from apiserver.pace import Pace
 from runtime import log
 
 logger = log.get(__name__)
@@ -41,8 +43,7 @@ class PolicyFlows(Protocol):
     def delete(self, rule_id: str) -> None: ...
 
 
-@dataclass(frozen=True, slots=True)
-class Realization:
+class Realization(msgspec.Struct, frozen=True):
     """What this node can say of one policy after a round. ``failure`` is empty or a sentence."""
 
     policy: str
@@ -101,7 +102,12 @@ class Reconciler:
         except BaseException:
             self._cache.mark(rules, policies)
             raise
-        outcome.realized.extend(self._realized(policies | {policy for policy in rules.values() if policy}))
+        pace = Pace()
+        for policy in policies.union(rules.values()):
+            if not self._cache.is_dirty(policy):  # else it is another by now, and the next round tells
+                outcome.realized += self._realized((policy,))
+            if pace.due():
+                await pace.rest()
         return outcome
 
     async def stage(self) -> Round:
@@ -133,9 +139,19 @@ class Reconciler:
                 gone.append(rule_id)
             elif self._cache.is_realizable(rule):
                 self._set(rule, outcome)
-        for policy in {*policies, *rules.values()} & self._lingering.keys():
-            if all(map(self._is_settled, self._rules_of(policy))):
+        self.whole.clear()
+        await self._delete(gone, policies.union(rules.values()), outcome)
+        return outcome
+
+    async def _delete(self, gone: list[str], policies: set[str], outcome: Round) -> None:
+        """These rules, and those that these policies no longer have."""
+        pace = Pace()
+        for policy in policies & self._lingering.keys():
+            # One that has changed again meanwhile has rules that are not set yet.
+            if not self._cache.is_dirty(policy) and all(map(self._is_settled, self._rules_of(policy))):
                 gone.extend(self._lingering.pop(policy))
+            if pace.due():
+                await pace.rest()
         for rule_id in gone:
             rule = self._cache.rule(rule_id)
             if rule is None or not self._cache.is_effective(rule):
@@ -143,7 +159,8 @@ class Reconciler:
                 for variant in self._installed.pop(rule_id, ()):
                     self._flows.delete(variant)
                     outcome.deleted += 1
-        return outcome
+            if pace.due():
+                await pace.rest()
 
     def _set(self, rule: Rule, outcome: Round) -> None:
         """Bring one rule up to date; one that cannot be carried must not keep the others out."""

@@ -11,9 +11,10 @@ follows from this Pod has been sent.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+import msgspec
 from google.protobuf.message import DecodeError
 
 from agent.policies import wire
@@ -33,8 +34,7 @@ class Expired(StreamError):
     """The server does not have the version any more (410): the full state is needed."""
 
 
-@dataclass(frozen=True, slots=True)
-class Put:
+class Put(msgspec.Struct, frozen=True):
     """One object added or replaced. ``raw`` is its message, for the journal."""
 
     kind: Kind
@@ -42,22 +42,19 @@ class Put:
     raw: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Patched:
+class Patched(msgspec.Struct, frozen=True):
     kind: Kind
     patch: GroupPatch
     raw: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Deleted:
+class Deleted(msgspec.Struct, frozen=True):
     kind: Kind
     name: str
     raw: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Marker:
+class Marker(msgspec.Struct, frozen=True):
     """Everything that follows from this Pod has been sent before."""
 
     namespace: str
@@ -85,7 +82,11 @@ class WatchStream:
     ``version`` is the resourceVersion to resume from, None until the server has named one.
     """
 
-    def __init__(self, kinds: Iterable[Kind], version: str | None = None) -> None:
+    def __init__(
+        self, kinds: Iterable[Kind], version: str | None = None, known: Mapping[str, Policy] | None = None
+    ) -> None:
+        """``known``: policies that need not be decoded again."""
+        self._known = known
         self.kinds = frozenset(kinds)
         self.version = version
         self._snapshot = None if version is not None else Snapshot(self.kinds)
@@ -151,7 +152,7 @@ class WatchStream:
         if body.kind not in _KINDS:
             raise StreamError(f"The controller sent an object of the unexpected kind {body.kind!r}.")
         kind = self._expected(_KINDS[body.kind])
-        return Put(kind, decode(kind, body.raw), body.raw)
+        return Put(kind, decode(kind, body.raw, self._known), body.raw)
 
     def _expected(self, kind: Kind) -> Kind:
         if kind not in self.kinds:
@@ -160,9 +161,9 @@ class WatchStream:
         return kind
 
 
-def decode(kind: Kind, raw: bytes) -> Group | Policy:
+def decode(kind: Kind, raw: bytes, known: Mapping[str, Policy] | None = None) -> Group | Policy:
     """A message of one of the kinds. Raises WireError."""
-    value = wire.policy(raw) if kind is Kind.NETWORK_POLICY else wire.group(kind, raw)
+    value = wire.policy(raw, known) if kind is Kind.NETWORK_POLICY else wire.group(kind, raw)
     if not value.name:
         raise wire.WireError(f"An object of kind {kind.singular} has no name.")
     return value

@@ -22,7 +22,7 @@ from typing import Protocol
 
 from agent.policies.attention import Attention
 from agent.policies.cache import UnknownGroup
-from agent.policies.objects import OF_POLICIES, Kind
+from agent.policies.objects import OF_POLICIES, Kind, Policy
 from agent.policies.stream import Item, Snapshot, StreamError, WatchStream
 from apiserver.pace import Pace
 from client.errors import ApiError, ConnectionFailed
@@ -72,6 +72,7 @@ class Watcher:
         on_change: Callable[[bool], None] | None = None,
         avoid: Callable[[], None] = lambda: None,
         several: Callable[[], bool] = lambda: False,
+        known: Mapping[str, Policy] | None = None,
     ) -> None:
         self._node = node
         self._connect = connect
@@ -79,6 +80,7 @@ class Watcher:
         self._on_change = on_change
         self._avoid = avoid
         self._several = several
+        self._known = known
         self._attention = Attention()
         self._source: Source | None = None
         self._version: str | None = None
@@ -125,7 +127,7 @@ class Watcher:
             await self._separate()
 
     async def _multiplexed(self, source: Source) -> None:
-        stream = WatchStream(Kind, self._version)
+        stream = WatchStream(Kind, self._version, self._known)
         query = {"nodeName": self._node}
         if stream.version is not None:
             query["resourceVersion"] = stream.version
@@ -153,7 +155,7 @@ class Watcher:
         while True:
             source = await self._connect()
             started = time.monotonic()
-            stream = WatchStream((kind,))
+            stream = WatchStream((kind,), known=self._known)
             query = {"watch": "true", "fieldSelector": f"nodeName={self._node}"}
             try:
                 await self._read(source, f"{GROUP_PATH}/{kind.value}", query, stream)

@@ -10,7 +10,9 @@ from __future__ import annotations
 import hashlib
 import ipaddress
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
+from typing import Any
 
 from google.protobuf.message import DecodeError, Message
 
@@ -81,23 +83,29 @@ def metadata(raw: bytes) -> meta_pb.ObjectMeta:
         raise WireError(f"An object without readable metadata: {error}.") from error
 
 
-def policy(raw: bytes) -> Policy:
-    """A NetworkPolicy message with its rules. Raises WireError."""
+def policy(raw: bytes, known: Mapping[str, Policy] | None = None) -> Policy:
+    """A NetworkPolicy message with its rules; the ``known`` one of its name if that says the same, as nearly
+    all do in the full state of another controller. Raises WireError."""
     message = pb.NetworkPolicy()
     _parse(message, raw, Kind.NETWORK_POLICY.singular)
+    meta = message.metadata
     # It changes with every restart of the controller: not part of the object.
-    if message.metadata.resourceVersion:
-        message.metadata.resourceVersion = ""
+    if meta.resourceVersion:
+        meta.resourceVersion = ""
         raw = message.SerializeToString()
+    if known and (same := known.get(meta.name)) is not None and same.raw == raw:
+        return same
     staged = bool(message.stagedRules)
     for entry in message.stagedRules:  # ``raw`` keeps them apart, for an older agent that finds it on disk
         entry.ClearField("l7Protocols")  # nothing is redirected for a staged rule
         message.rules.append(entry)
     _check_text(message)
     source = message.sourceRef
-    reference = PolicyReference(source.type, source.namespace, source.name, source.uid)
-    name, uid = message.metadata.name, message.metadata.uid or message.metadata.name
-    applied_to = tuple(message.appliedToGroups)
+    reference = PolicyReference(
+        _shared(source.type), _shared(source.namespace), source.name, _shared(source.uid)
+    )
+    name, uid = _shared(meta.name), _shared(meta.uid or meta.name)
+    applied_to = _shared(tuple(message.appliedToGroups))
     unsupported = _unsupported(message)
     rules: dict[str, Rule] = {}
     counts = {"In": 0, "Out": 0}
@@ -112,10 +120,10 @@ def policy(raw: bytes) -> Policy:
     return Policy(
         name=name,
         uid=uid,
-        generation=message.metadata.generation,
+        generation=meta.generation,
         reference=reference,
         rules=tuple(rules.values()),
-        applied_to=frozenset(applied_to).union(*(rule.applied_to for rule in rules.values())),
+        applied_to=_shared(frozenset(applied_to).union(*(rule.applied_to for rule in rules.values()))),
         raw=raw,
         unsupported=unsupported,
     )
@@ -136,6 +144,12 @@ def group_message(value: Group) -> bytes:
     return b"".join(parts)
 
 
+@lru_cache(maxsize=512)
+def _shared(value: Any) -> Any:
+    """An equal value that was seen lately, in place of this one: policies have much in common."""
+    return value
+
+
 def _parse(message: Message, raw: bytes, kind: str) -> None:
     try:
         message.ParseFromString(raw)
@@ -150,8 +164,9 @@ def _check_text(message: pb.NetworkPolicy) -> None:
     for entry in message.rules:
         texts += (entry.direction, entry.action, entry.name, entry.logLabel, *entry.appliedToGroups)
         for peer in (entry.to, getattr(entry, "from")):
-            texts += (*peer.addressGroups, *peer.fqdns)
-            texts += (text for service in peer.toServices for text in (service.namespace, service.name))
+            if peer.addressGroups or peer.fqdns or peer.toServices:  # to walk through an empty list is dear
+                texts += (*peer.addressGroups, *peer.fqdns)
+                texts += (text for service in peer.toServices for text in (service.namespace, service.name))
         for service in entry.services:
             texts += (service.protocol, service.port.strVal, service.groupAddress)
         for protocol in entry.l7Protocols:
@@ -221,7 +236,7 @@ def _rule(
         direction=direction,
         peer=peer,
         networks=networks(peer.ip_blocks),
-        services=services,
+        services=_shared(services),
         action=action,
         applied_to=per_rule or applied_to,
         enable_logging=entry.enableLogging,
@@ -230,7 +245,7 @@ def _rule(
         layer7=tuple(map(_layer7, entry.l7Protocols)),
         precedence=precedence,
         staged=staged,
-        place=f"{'egress' if direction is Direction.EGRESS else 'ingress'}[{position}]",
+        place=_shared(f"{'egress' if direction is Direction.EGRESS else 'ingress'}[{position}]"),
         unsupported=unenforced(entry.name, hindrance, "by this version of antrea-py") if hindrance else "",
     )
 

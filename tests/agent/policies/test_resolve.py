@@ -321,3 +321,9 @@ def test_a_member_that_comes_again_with_other_ports_has_only_those() -> None:
     assert [(member.ports, set(ips)) for member, ips in group.by_ports({4})] == [
         ((NamedPort("http", "TCP", 80),), {IP("10.1.0.1"), IP("10.1.0.2")})
     ]
+
+
+def test_a_known_policy_is_not_decoded_again_unless_it_has_changed() -> None:
+    known = {"p": wire.policy(policy_message("p", [In], ["a"], version="1"))}
+    assert wire.policy(policy_message("p", [In], ["a"], version="2"), known) is known["p"]
+    assert wire.policy(policy_message("p", [In], ["b"], version="1"), known).applied_to == {"b"}
