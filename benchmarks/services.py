@@ -8,14 +8,13 @@ ServiceFlows and FlowProgrammer to the answer to the commit:
     one endpoint         another one takes the place of one endpoint of one Service, again and again
 
 ``mods`` is what was sent. ``longest step ms`` is the longest time for which the event loop did nothing else,
-in CPU time: CNI requests and others' packets wait for so long. The garbage collector is off meanwhile;
-``collection ms`` is what one full collection takes afterwards.
+in CPU time: CNI requests and others' packets wait for so long. Garbage collections are part of it;
+``collection ms`` is the longest of them.
 """
 
 from __future__ import annotations
 
 import asyncio
-import gc
 import ipaddress
 import json
 import random
@@ -33,6 +32,7 @@ from apiserver.pace import Pace
 from benchmarks import common
 from benchmarks.flows import NODE, with_bridge
 from benchmarks.node import percentiles
+from benchmarks.policies import time_collections
 from benchmarks.steps import Clock, memory
 
 SERVICES, ENDPOINTS = 10_000, 10
@@ -115,8 +115,8 @@ class Side:
 
 async def _known(socket: str, run_dir: Path) -> tuple[Side, dict[str, Any], Clock]:
     """An agent that knows all Services, and what that took."""
+    collections = time_collections()
     ports = {key(number): port(number) for number in range(SERVICES)}
-    gc.disable()
     clock = Clock()
     clock.start(turns=False)
     began = time.perf_counter()
@@ -124,13 +124,11 @@ async def _known(socket: str, run_dir: Path) -> tuple[Side, dict[str, Any], Cloc
     mods = await side.know(ports)
     seconds = time.perf_counter() - began
     await asyncio.sleep(0)  # ends the last step
-    longest, cpu = max(clock.steps), time.process_time()
-    gc.collect()
-    cpu = time.process_time() - cpu
     return side, {
         "Services": SERVICES, "flows": len(side.programmer._installer.installed),
         "groups": len(side.programmer.groups_there()), "mods": mods, "s": seconds,
-        "longest step ms": longest * 1000, "collection ms": cpu * 1000, "MB": round(memory("VmRSS:")),
+        "longest step ms": max(clock.steps) * 1000, "collection ms": max(collections) * 1000,
+        "MB": round(memory("VmRSS:")),
     }, clock  # fmt: skip
 
 

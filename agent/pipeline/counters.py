@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from agent.model import Direction
 from agent.openflow.codec import fields as f
-from agent.openflow.codec.descriptions import FlowRecord, flow_records
+from agent.openflow.codec.descriptions import FlowRecord, used_flow_records
 from agent.pipeline import registers as r
 from agent.pipeline.building import NORMAL
 from agent.pipeline.cookies import Category
@@ -42,7 +42,7 @@ async def read(programmer: FlowProgrammer) -> dict[int, Traffic]:
     found: dict[int, Traffic] = {}
     for direction, tables in TABLES.items():
         for part in await programmer.describe(tables.metric, Category.NETWORK_POLICY):
-            for record in flow_records(part):
+            for record in used_flow_records(part):
                 if record.packets and record.flow.priority == NORMAL:
                     number, traffic = _counted(record, direction)
                     found[number] = found.get(number, Traffic()) + traffic
@@ -55,7 +55,7 @@ async def read_staged(programmer: FlowProgrammer) -> dict[int, Traffic]:
     as ``read`` does."""
     found: dict[int, Traffic] = {}
     for part in await programmer.describe(STAGED_METRIC, Category.NETWORK_POLICY):
-        for record in flow_records(part):
+        for record in used_flow_records(part):
             if record.packets:
                 found[record.flow.cookie & 0xFFFFFFFF] = Traffic(record.packets, record.packets, record.bytes)
         await asyncio.sleep(0)

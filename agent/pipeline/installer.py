@@ -87,7 +87,7 @@ class Installer:
                 await pace.rest()
         self.failed.clear()
         desired.dirty.clear()
-        known: set[bytes] = set()  # conjunctions that are wanted
+        bodies: list[bytes] = []  # of the flows that are wanted
         for key in list(desired.keys()):
             there = installed.get(key)
             try:
@@ -99,13 +99,16 @@ class Installer:
             else:
                 desired.dirty.add(key)
             if keep and wanted is not None:
-                known.update(action[-4:] for action in conjunctions(wanted.body) or ())
+                bodies.append(wanted.body)
             if pace.due():
                 await pace.rest()
         await self._recognize(pace)
+        known: set[bytes] = set()  # conjunctions that are wanted; seldom does anybody need to know
         for flow in keep:
             key = flow.key
             if key in installed and (key in desired.dirty or not desired.wants(key)):
+                if bodies and conjunctions(flow.body):
+                    known, bodies = await _conjunction_numbers(bodies, pace), []
                 desired.keep(flow, known)
             if pace.due():
                 await pace.rest()
@@ -310,6 +313,15 @@ class Installer:
             return (flow or Flow(key, 0, b"")).format(self._layout.names)
         except CodecError:
             return Flow(key, 0, b"").format(self._layout.names)
+
+
+async def _conjunction_numbers(bodies: Iterable[bytes], pace: Pace) -> set[bytes]:
+    numbers: set[bytes] = set()
+    for body in bodies:
+        numbers.update(action[-4:] for action in conjunctions(body) or ())
+        if pace.due():
+            await pace.rest()
+    return numbers
 
 
 async def _described(

@@ -27,11 +27,13 @@ from agent.pipeline.policy_tables import TABLES
 from agent.pipeline.priorities import RulePriorities
 from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.rule_flows import RuleFlows
+from agent.pipeline.rule_parts import RuleParts
 from agent.pipeline.staged_flows import StagedFlows
 from agent.pipeline.telling import DNS_METER, POLICY_METER, TRACEFLOW_METER, meter
 from agent.pipeline.told import ToldRule, ToldRules
 from agent.proxy.parts import Flows as ServiceFlows
 
+MOVES = 500  # rules whose new priorities are written down at once
 SLICE = 0.005  # seconds of work between two looks at what else the event loop has to do
 
 
@@ -50,6 +52,7 @@ class PolicyFlows:
         """``packet_in_rate``: how many packets a second may go to the agent, where there are meters.
         ``services`` knows the groups of Services; None: AntreaProxy is off, and no rule is about any."""
         self._programmer = programmer
+        self._parts = RuleParts(programmer)
         self._ids = ids
         self._priorities = priorities if priorities is not None else RulePriorities()
         groups = services.groups if services is not None else lambda *_: frozenset[int]()
@@ -60,7 +63,7 @@ class PolicyFlows:
         self.told = ToldRules()
         # Told of each layer 7 rule that has flows; None: it has ended, or is one no more.
         self.on_layer7: Callable[[str, PolicyRule | None], None] = lambda *_: None
-        self.staged = StagedFlows(programmer, node, self._rules, packet_in_rate)
+        self.staged = StagedFlows(programmer, node, self._rules, self._parts, packet_in_rate)
         self.whole: asyncio.Event | None = None  # while it is not set, a policy lacks some of its rules
         programmer.interchangeable(self._rules.isolations)
         self._about: defaultdict[ServiceName, set[str]] = defaultdict(set)  # the rules about each Service
@@ -108,9 +111,9 @@ class PolicyFlows:
 
     def _want(self, rule: PolicyRule, number: int | None, priority: int | None) -> None:
         if rule.staged:
-            self._programmer.want(_owner(rule.id), self.staged.set(rule, number, priority))
+            self.staged.set(_owner(rule.id), rule, number, priority)
         else:
-            self._programmer.want(_owner(rule.id), self._rules.rule(rule, number, priority))
+            self._parts.want(_owner(rule.id), rule, lambda part: self._rules.rule(part, number, priority))
             self.staged.enforced(rule, number, priority)
         if number is not None and (rule.enable_logging or rule.staged):
             self.told.put(number, ToldRule.of(rule, priority or LOW))
@@ -121,7 +124,7 @@ class PolicyFlows:
         self._end(rule_id)
 
     def _end(self, rule_id: str) -> None:
-        self._programmer.drop(_owner(rule_id))
+        self._parts.drop(_owner(rule_id))
         self.staged.delete(rule_id)
         self._release(rule_id)
         self._priorities.release(rule_id)
@@ -132,12 +135,12 @@ class PolicyFlows:
         """Declare what has become another. Between the last of it and the return nothing else runs."""
         pause = time.monotonic() + SLICE
         while True:
-            self._outdated |= self._priorities.settle()
+            self._outdated |= self._priorities.settle(MOVES)
             if self.whole is not None and not self.whole.is_set():
                 await self.whole.wait()
             elif self._outdated:
                 self._declare(self._native[self._outdated.pop()])
-            elif not self.staged.step():
+            elif not (self.staged.step() or self._parts.step()):
                 return
             if time.monotonic() > pause:
                 await asyncio.sleep(0)

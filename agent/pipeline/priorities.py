@@ -180,6 +180,7 @@ class RulePriorities:
             tuple[str, Precedence], set[str]
         ] = {}  # empty: remembered, not used since the start
         self._crowded: set[str] = set()  # tables in which places wait
+        self._moved: dict[str, dict[Precedence, int]] = {}  # by table; not in the journal yet
         self._journal = Journal(path, "priorities of rules", self._rules, self._everything)
         self._load()
 
@@ -213,16 +214,19 @@ class RulePriorities:
         self._held[rule_id] = held
         self._rules[held].add(rule_id)
 
-    def settle(self) -> Set[str]:
-        """Makes room where places wait for it. Returns the rules whose priority has changed. Call it before
-        flows with new priorities are sent."""
-        moved: set[str] = set()
+    def settle(self, most: float = math.inf) -> Set[str]:
+        """Makes room where places wait for it. Returns the rules whose priority has changed, about ``most``
+        at a time. Call it until it has returned all before flows with new priorities are sent."""
         while self._crowded:
             table = self._crowded.pop()
-            for place, priority in self._orders[table].make_room().items():
+            self._moved.setdefault(table, {}).update(self._orders[table].make_room())
+        rules: set[str] = set()
+        for table, moved in self._moved.items():
+            while moved and len(rules) < most:
+                place, priority = moved.popitem()
                 self._journal.note(f"{priority} {_words(table, place)}")
-                moved |= self._rules[table, place]
-        return moved
+                rules |= self._rules[table, place]
+        return rules
 
     def release(self, rule_id: str) -> None:
         """The rule is gone. A place is forgotten with its last rule."""
@@ -247,6 +251,8 @@ class RulePriorities:
     def _forget(self, table: str, place: Precedence) -> None:
         del self._rules[table, place]
         order = self._orders[table]
+        if priority := self._moved.get(table, {}).pop(place, 0):  # nothing ends there that has not begun
+            self._journal.note(f"{priority} {_words(table, place)}")
         if place not in order.waiting:
             self._journal.note(f"- {_words(table, place)}")
         order.remove(place)

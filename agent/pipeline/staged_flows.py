@@ -29,6 +29,7 @@ from agent.pipeline.entry import families
 from agent.pipeline.policy_tables import STAGED_TABLES, TABLES
 from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.rule_flows import RuleFlows
+from agent.pipeline.rule_parts import RuleParts
 from agent.pipeline.telling import STAGED_METER, Disposition, meter
 
 ISOLATION = 1 << 30  # in the place of a conjunction id: staged Kubernetes policies isolate the pod
@@ -45,11 +46,14 @@ class _Placed(NamedTuple):
 class StagedFlows:
     """Is told of all rules, and declares flows for those that staging concerns."""
 
-    def __init__(self, programmer: FlowProgrammer, node: NodeConfig, rules: RuleFlows, rate: int) -> None:
+    def __init__(
+        self, programmer: FlowProgrammer, node: NodeConfig, rules: RuleFlows, parts: RuleParts, rate: int
+    ) -> None:
         self._programmer = programmer
         self._build = programmer.builder(cookies.Category.NETWORK_POLICY)
         self._node = node
         self._rules = rules
+        self._parts = parts
         self._meter = meter(STAGED_METER, rate)
         up = a.controller(CONTROLLER_ID, bytes((Category.STAGED,)))
         # The meter stands in the clone itself: only then does one that is full drop nothing but the copy.
@@ -63,14 +67,13 @@ class StagedFlows:
         self._outdated: set[str] = set()  # enforced rules whose mirror has to be made, or to go
         self._changed = False  # staged rules, since ``step`` looked
 
-    def set(self, rule: PolicyRule, number: int | None, priority: int | None) -> list[Flow]:
-        """The flows of a staged rule. Raises ValueError as ``RuleFlows.rule`` does."""
-        flows = list(self._flows(rule, number, priority))
+    def set(self, owner: str, rule: PolicyRule, number: int | None, priority: int | None) -> None:
+        """Declares the flows of a staged rule. Raises ValueError as ``RuleFlows.rule`` does."""
+        self._want(owner, rule, number, priority)
         self.delete(rule.id)
         self._staged[rule.id] = _Placed(rule, number, priority)
         self._subjects.update(_subjects(rule))
         self._changed = True
-        return flows
 
     def enforced(self, rule: PolicyRule, number: int | None, priority: int | None) -> None:
         self._enforced[rule.id] = _Placed(rule, number, priority)
@@ -130,12 +133,15 @@ class StagedFlows:
         placed = self._enforced.get(rule_id)
         if placed is not None and self._concerns(placed.rule):
             self._mirrored.add(rule_id)
-            self._programmer.want(f"mirror/{rule_id}", list(self._flows(*placed)))
+            self._want(f"mirror/{rule_id}", *placed)
         elif rule_id in self._mirrored:
             self._mirrored.remove(rule_id)
-            self._programmer.drop(f"mirror/{rule_id}")
+            self._parts.drop(f"mirror/{rule_id}")
 
     # --- the flows ---
+
+    def _want(self, owner: str, rule: PolicyRule, number: int | None, priority: int | None) -> None:
+        self._parts.want(owner, rule, lambda part: list(self._flows(part, number, priority)))
 
     def _static(self) -> Iterator[Flow]:
         flow, layout = self._build.flow, self._build.layout

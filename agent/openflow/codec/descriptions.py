@@ -79,6 +79,7 @@ def _match_end(data: bytes, offset: int) -> tuple[bytes, int]:
 
 
 _FLOW_HEAD = struct.Struct("!H2xBxHHHHHQHH")
+_NO_PACKETS = struct.pack("!HBBQ", 0x8002, 4 << 1, 8, 0)  # the statistics field OXS_OF_PACKET_COUNT
 
 
 def flows(body: bytes) -> list[Flow]:
@@ -127,6 +128,12 @@ def flow_records(body: bytes) -> list[FlowRecord]:
             offset += 4 + size
         found.append(FlowRecord(flow, idle, hard, flags, packets, octets))
     return found
+
+
+def used_flow_records(body: bytes) -> list[FlowRecord]:
+    """Without flows that no packet has met: they are the most, and are not decoded."""
+    used = b"".join(raw for raw in _records(body, "flow", 32) if _NO_PACKETS not in raw)
+    return flow_records(used)
 
 
 def groups(body: bytes) -> list[Group]:

@@ -130,6 +130,11 @@ def test_random_actions_are_printed_or_refused(data: bytes) -> None:
             pass
 
 
+def test_flows_without_packets_can_be_left_out() -> None:
+    body = b"".join(described(flow, packets=at % 2) for at, flow in enumerate(FLOWS))
+    assert [record.flow for record in d.used_flow_records(body)] == FLOWS[1::2]
+
+
 def test_descriptions_give_back_the_flows() -> None:
     body = b"".join(described(flow, packets=3) for flow in FLOWS)
     assert d.flows(body) == FLOWS

@@ -218,3 +218,22 @@ def test_a_damaged_file_is_not_gone_by(tmp_path: Path, damage: object) -> None:
     assert again.of("b") == 14500
     again.close()
     assert RulePriorities(path).trusted
+
+
+def test_rules_may_end_while_their_moves_are_written_down(tmp_path: Path) -> None:
+    wanted = {f"r{at}": Precedence(250, 5 + at / 1e6, 0) for at in random.Random(1).sample(range(100), 100)}
+    priorities = RulePriorities(tmp_path / "priorities")
+    for name, place in wanted.items():
+        priorities.set(name, TABLE, place)
+    assert len(priorities.settle(10)) == 10
+    for name in list(wanted)[::2]:
+        priorities.release(name)
+        del wanted[name]
+    assert set() < priorities.settle() <= wanted.keys()
+    priorities.save()
+
+    successor = RulePriorities(tmp_path / "priorities")
+    for name, place in wanted.items():
+        successor.set(name, TABLE, place)
+    assert successor.trusted
+    assert list(map(successor.of, wanted)) == list(map(priorities.of, wanted))

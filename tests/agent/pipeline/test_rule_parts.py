@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from unittest.mock import patch
@@ -13,7 +14,7 @@ from hypothesis import strategies as st
 from agent.model import Direction, PolicyRule, ServicePort
 from agent.openflow.codec.flow import Flow
 from agent.pipeline import rule_parts
-from agent.pipeline.client import FlowProgrammer
+from agent.pipeline.client import ConjunctionIds, FlowProgrammer, PolicyFlows
 from agent.pipeline.cookies import Category
 from agent.pipeline.rule_flows import RuleFlows
 from tests.agent.pipeline.nodes import NODE1, rule
@@ -72,3 +73,20 @@ def test_one_peer_less_costs_one_part(tmp_path: Path) -> None:
         node.parts.want("r", of(set(range(peers))), flows_of)
         node.wanted()
         assert sizes == expected
+
+
+@pytest.mark.parametrize("staged", [False, True])
+async def test_all_parts_are_there_or_gone_before_anything_is_sent(tmp_path: Path, staged: bool) -> None:
+    async def flows(part: int) -> list[set[Flow | None]]:
+        node, seen = Node(tmp_path), []
+        policies = PolicyFlows(node.programmer, NODE1, ConjunctionIds(None))
+        with patch.object(rule_parts, "PART", part):
+            policies.set(of(set(range(10))))
+            policies.set(replace(of(set(range(5, 20))), id="other", staged=staged))
+            for gone in ("", "r", "other"):
+                policies.delete(gone)
+                await policies.complete()
+                seen.append(node.wanted())
+        return seen
+
+    assert await flows(3) == await flows(1000)
