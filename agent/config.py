@@ -17,6 +17,7 @@ from typing import Any
 from msgspec import field
 
 from agent.egress.config import Egress, Memberlist
+from agent.externalnode.config import ExternalNode
 from agent.model import IPNetwork, TrafficMode
 from agent.nodeportlocal.config import NodePortLocal
 from agent.packets.config import AuditLogging
@@ -32,6 +33,7 @@ DEFAULT_PATH = "/etc/antrea/antrea-agent.conf"
 LOG_DIRECTORY = "/var/log/antrea"
 
 TUNNEL_TYPES = ("geneve", "vxlan", "gre", "stt")
+NODE_TYPES = ("k8sNode", "externalNode")
 DATAPATHS = ("system", "netdev")
 
 
@@ -71,11 +73,6 @@ class Multicluster(Section):
     enable_pod_to_pod_connectivity: bool = False
     traffic_encryption_mode: str = ""
     wire_guard: WireGuard = field(default_factory=WireGuard)
-
-
-class ExternalNode(Section):
-    external_node_namespace: str = ""
-    policy_bypass_rules: list[dict[str, Any]] = []
 
 
 class SecondaryNetwork(Section):
@@ -136,7 +133,7 @@ class AgentConfig(DaemonConfig):
     ipsec: Inert[IPsec] = field(default_factory=IPsec)
     multicluster: Inert[Multicluster] = field(default_factory=Multicluster)
     node_type: str = "k8sNode"
-    external_node: Inert[ExternalNode] = field(default_factory=ExternalNode)
+    external_node: ExternalNode = field(default_factory=ExternalNode)
     audit_logging: AuditLogging = field(default_factory=AuditLogging)
     secondary_network: Inert[SecondaryNetwork] = field(default_factory=SecondaryNetwork)
     packet_in_rate: int = 5000
@@ -177,6 +174,11 @@ class Settings:
     def apply_tls(self, context: ssl.SSLContext) -> None:
         """What the local API demands of its clients."""
         tls.apply(context, self.minimum_tls, self.cipher_suites)
+
+    @property
+    def external(self) -> bool:
+        """Whether this is a machine outside of the cluster: an ExternalNode, without pods."""
+        return self.config.node_type == "externalNode"
 
     @property
     def traffic_mode(self) -> TrafficMode:
@@ -301,9 +303,7 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
         value.enable_ipsec_tunnel,
         "there is no IPsec yet; leave it out, and write trafficEncryptionMode: wireGuard",
     )
-    check(
-        value.node_type == "k8sNode", "nodeType", source, value.node_type, "only k8sNode is supported so far"
-    )
+    check(value.node_type in NODE_TYPES, "nodeType", source, value.node_type, "write k8sNode or externalNode")
     check(
         value.policy_wait_timeout > 0,
         "policyWaitTimeout",
@@ -331,6 +331,8 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
     if value.api_address:
         check_address(value.api_address, "apiAddress", source)
     gates = FeatureGates("A", value.feature_gates, source)
+    if value.node_type == "externalNode":
+        value.external_node.check(source, gates)
     for name in value.__struct_fields__:
         if isinstance(section := getattr(value, name), FeatureSection):
             section.check(source, gates, TrafficMode.parse(value.traffic_encap_mode))

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from collections import deque
 from typing import Protocol
 
 from client.endpoint import Endpoint
@@ -59,6 +60,7 @@ class ControllerConnection:
     def __init__(self, locator: Locator) -> None:
         self._locator = locator
         self._client: RestClient | None = None
+        self.urls: deque[str] = deque(maxlen=8)  # of the controllers that were asked last
         self._lock = asyncio.Lock()
         self._asked = float("-inf")  # when the locator was, on the monotonic clock
 
@@ -78,6 +80,7 @@ class ControllerConnection:
                     return client
                 # The controller has moved or has another CA: what still runs there comes after us.
                 await client.close()
+            self.urls.append(endpoint.url)
             self._client = RestClient(endpoint, user_agent=f"antrea-agent/{version.FULL}")
             return self._client
 

@@ -30,6 +30,7 @@ class Feature:
     """Every moment may be left out. ``gates``: the feature gates that have an effect here."""
 
     gates: ClassVar[tuple[str, ...]] = ()
+    on_external_nodes: ClassVar[bool] = False  # whether machines outside of the cluster have it, too
 
     @classmethod
     def wanted(cls, settings: Settings) -> bool:
@@ -82,6 +83,8 @@ class Features:
         self._off: list[type[Feature]] = []
         self._made: list[Feature] = []
         for kind in kinds:
+            if agent.settings.external and not kind.on_external_nodes:
+                continue
             if kind.wanted(agent.settings):
                 feature = kind(agent)
                 self._made.append(feature)

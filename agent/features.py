@@ -10,6 +10,7 @@ from agent import config
 from agent.cni.feature import Pods
 from agent.config import Settings
 from agent.egress.feature import Egress
+from agent.externalnode.feature import ExternalNode
 from agent.feature import Feature
 from agent.layer7.feature import Layer7
 from agent.localapi.feature import LocalAPI
@@ -25,6 +26,7 @@ from agent.wireguard.feature import WireGuard
 FEATURES: tuple[type[Feature], ...] = (
     LocalAPI,
     Pods,
+    ExternalNode,
     NetworkPolicies,
     Layer7,
     Peers,

@@ -54,7 +54,7 @@ class AgentInfo:
         document: dict[str, Any] = {"version": version.FULL, "podRef": {}}
         if s.pod_name:
             document["podRef"] = {"kind": "Pod", "namespace": s.namespace, "name": s.pod_name}
-        document["nodeRef"] = {"kind": "Node", "name": s.node.name}
+        document["nodeRef"] = {"kind": "ExternalNode" if s.node.external else "Node", "name": s.node.name}
         document["nodeSubnets"] = [str(cidr) for cidr in s.node.pod_cidrs]
         ovs = {"version": s.ovs_version(), "bridgeName": s.bridge, "flowTable": s.flow_counts()}
         document["ovsInfo"] = {key: value for key, value in ovs.items() if value}

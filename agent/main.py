@@ -34,7 +34,8 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
     await features.restore()
     await agent.switch.synchronize(if_empty=features.switch_is_empty)
     agent.switch.start(supervisor)
-    agent.services.start(supervisor)
+    if not settings.external:
+        agent.services.start(supervisor)
     features.start(supervisor)
     logger.info("antrea-agent of node %s is ready", agent.node.name)
 

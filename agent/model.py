@@ -11,6 +11,9 @@ from typing import NamedTuple
 IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 
+# In place of a pod's key. An external node is told of no ExternalEntity but its own, whose name may change.
+THIS_MACHINE = ("", "")
+
 
 @dataclass(frozen=True, slots=True)
 class PodInterface:
@@ -25,11 +28,12 @@ class PodInterface:
     ofport: int
     pod_uid: str = ""
     ifname: str = "eth0"  # of the pod's end
+    external: bool = False  # no pod's, but that of an external node itself; ``pod`` is its ExternalEntity
 
     @property
     def key(self) -> tuple[str, str]:
         """(namespace, pod name)"""
-        return (self.namespace, self.pod)
+        return THIS_MACHINE if self.external else (self.namespace, self.pod)
 
 
 class TrafficMode(enum.Enum):
@@ -87,6 +91,7 @@ class NodeConfig:
     gateway_ofport: int
     tunnel_ofport: int  # 0: there is no tunnel
     uplink_ofport: int | None = None
+    external: bool = False  # an ExternalNode, named NAMESPACE/NAME: no pods, and nothing is routed
     userspace_datapath: bool = False  # datapath_type=netdev: no marks across taps, SCTP stateless
     meters: bool = True  # the datapath can limit packets a second
     antrea_policy: bool = True  # whether there are tables for Antrea-native policies (gate AntreaPolicy)

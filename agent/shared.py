@@ -79,16 +79,22 @@ async def share(supervisor: Supervisor, settings: Settings) -> Agent:
     kube = await _kubernetes(supervisor, settings)
     controller = await _controller(supervisor, settings, kube)
     api = LocalServer(kube, settings.token_file, settings.apply_tls)
-    waiting = Waiting(api, value.api_address or None, value.api_port)
+    waiting = Waiting(api, value.api_address or ("127.0.0.1" if settings.external else None), value.api_port)
     preparation = Preparation(settings, kube, waiting)
-    facts = await preparation.own_node()
-
-    await check_packet_filter(egress=settings.traffic_mode.tunnels and settings.gates.enabled("Egress"))
+    facts = None
+    if not settings.external:
+        facts = await preparation.own_node()
+        await check_packet_filter(egress=settings.traffic_mode.tunnels and settings.gates.enabled("Egress"))
     database, host = Database(value.ovs_run_dir), Netlink()
     supervisor.on_close("the connection to OVSDB", database.close)
     await database.connect()
     bridge = OVSBridge(database, value.ovs_bridge, datapath_type=value.ovs_datapath_type)
-    node = await preparation.prepare(facts, bridge, host)
+    if facts is None:
+        from agent.externalnode.prepare import prepare_machine
+
+        node = await prepare_machine(settings, bridge, waiting)
+    else:
+        node = await preparation.prepare(facts, bridge, host)
     ovs_version = OVSVersion(database)
     await ovs_version.ask()
     check_switch(ovs_version())

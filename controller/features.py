@@ -9,6 +9,7 @@ from controller.antreapolicy.feature import AntreaPolicy
 from controller.clusterpolicies.feature import AdminNetworkPolicy, ClusterNetworkPolicy
 from controller.egress.feature import Egress
 from controller.externalips.feature import ExternalIPs
+from controller.externalnodes.feature import ExternalNodes
 from controller.feature import Feature
 from controller.infos.feature import Infos
 from controller.networkpolicy.feature import NetworkPolicy
@@ -29,6 +30,7 @@ FEATURES: Final[tuple[type[Feature], ...]] = (
     AdminNetworkPolicy,
     NetworkPolicyStats,
     SupportBundleCollection,
+    ExternalNodes,
     ExternalIPs,
     Egress,
     Traceflow,

@@ -14,6 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 MAX_NODES = 200
+MAX_EXTERNAL_NODES = 20  # their indexes follow those of the nodes
 CONTROL_ADDRESS = "172.30.0.1"  # of the API and the first antrea-controller; the next has the next address
 MAX_CONTROLLERS = 5
 API_PORT = 6443

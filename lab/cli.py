@@ -43,6 +43,7 @@ def feature_gates(text: str) -> dict[str, bool]:
 @click.option(
     "--nodes", default=2, show_default=True, help="How many nodes; 0: only the control plane, no root."
 )
+@click.option("--external-nodes", default=0, help="How many machines outside of the cluster: vm-1, vm-2 …")
 @click.option("--ip-family", type=click.Choice(FAMILIES), default="ipv4", show_default=True)
 @click.option(
     "--datapath",
@@ -91,6 +92,7 @@ def feature_gates(text: str) -> dict[str, bool]:
 def up(
     name: str,
     nodes: int,
+    external_nodes: int,
     ip_family: str,
     datapath: str,
     traffic_mode: str,
@@ -119,6 +121,7 @@ def up(
             proxy_all=proxy_all,
             feature_gates=chosen,
             agent_config=agent_config,
+            external_nodes=external_nodes,
         )
     except Exception:
         if lab.directory.exists and not was_there:

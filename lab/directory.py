@@ -56,6 +56,7 @@ class LabFacts:
     traffic_mode: str = "encap"  # of every agent
     encryption: str = "none"  # of what goes from node to node
     controllers: int = 1  # replicas of antrea-controller
+    external_nodes: int = 0  # machines outside of the cluster that have an agent
     proxy_all: bool = False  # whether agents bring NodePorts and external addresses to Services as well
     feature_gates: dict[str, bool] = field(default_factory=dict)  # of every agent and the controller
     agent_settings: dict[str, Any] = field(default_factory=dict)  # from a user's antrea-agent.conf

@@ -16,7 +16,7 @@ from typing import Any
 from client import kubeconfig
 from client.rest import RestClient
 from lab import agentsettings, inventory, teardown
-from lab.addressing import MAX_CONTROLLERS, MAX_NODES
+from lab.addressing import MAX_CONTROLLERS, MAX_EXTERNAL_NODES, MAX_NODES
 from lab.directory import DATAPATHS, ENCRYPTIONS, FAMILIES, TRAFFIC_MODES, LabDirectory, LabFacts, new_token
 from lab.errors import LabError
 from lab.inventory import LabPod
@@ -61,6 +61,7 @@ class Lab:
         proxy_all: bool = False,
         feature_gates: Mapping[str, bool] = {},
         agent_config: Path | None = None,
+        external_nodes: int = 0,
     ) -> None:
         """Bring the lab up and wait until it is ready. Raises LabError with the reason.
 
@@ -70,7 +71,8 @@ class Lab:
         project's plugin ptp gives pods their network. ``encryption``: wireGuard encrypts what goes from node
         to node; only on the kernel datapath, with encap. ``proxy_all``: Services are reached from the nodes
         and from outside as well. ``feature_gates``: those of Antrea that differ from their defaults.
-        ``agent_config``: an antrea-agent.conf, of which every agent takes what the lab does not decide."""
+        ``agent_config``: an antrea-agent.conf, of which every agent takes what the lab does not decide.
+        ``external_nodes``: how many machines outside of the cluster have an agent, too."""
         if family not in FAMILIES:
             raise LabError(f"the IP family {family!r} is unknown; known are {', '.join(FAMILIES)}")
         if datapath not in DATAPATHS:
@@ -93,6 +95,13 @@ class Lab:
             raise LabError(str(error)) from None
         if not 0 <= nodes <= MAX_NODES:
             raise LabError(f"a lab has 0 to {MAX_NODES} nodes, not {nodes}")
+        if not 0 <= external_nodes <= (MAX_EXTERNAL_NODES if nodes else 0):
+            raise LabError(
+                f"a lab has 0 to {MAX_EXTERNAL_NODES} external nodes, and none without nodes, "
+                f"not {external_nodes}"
+            )
+        if external_nodes:
+            feature_gates = {**feature_gates, "ExternalNode": True}
         if nodes:
             require_node_tools()
             if traffic_mode == "networkPolicyOnly" and shutil.which("ptp", path=CNI_PATH) is None:
@@ -116,6 +125,7 @@ class Lab:
             feature_gates=dict(feature_gates),
             with_nodes=nodes > 0,
             controllers=controllers,
+            external_nodes=external_nodes,
             load=str(load.resolve()) if load else "",
             agent_settings=settings,
         )

@@ -22,6 +22,8 @@ from runtime.tasks import Supervisor
 class LocalAPI(Feature):
     """``bundles`` makes this node's support bundle."""
 
+    on_external_nodes = True
+
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
         settings, switch, node = agent.settings, agent.switch, agent.node
@@ -81,6 +83,8 @@ class LocalAPI(Feature):
         )
 
     def start(self, supervisor: Supervisor) -> None:
+        if self.agent.node.external:  # it reports in the status of its ExternalNode
+            return
         writer = InfoWriter(
             self.agent.kube, self._info, self.agent.node.name, lambda: self.agent.api.certificate
         )

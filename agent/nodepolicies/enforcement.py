@@ -63,6 +63,7 @@ class NodePolicies:
         self._failure = ""
         self._read: dict[int, tuple[int, int]] = {}  # what the table's counters said last, by their place
         self._counted: list[tuple[PolicyRule, int, int]] | None = None  # None: nobody asks
+        self.obstacle = ""  # why no packet meets the flows of any rule
 
     def set(self, rule: PolicyRule) -> None:
         """Raises ValueError for a rule that cannot be expressed."""
@@ -92,7 +93,7 @@ class NodePolicies:
         """What is wrong with a rule at present."""
         if rule_id in self._rules:
             return [self._failure] if self._failure else []
-        return self._refused(rule_id)
+        return [self.obstacle] if self.obstacle else self._refused(rule_id)
 
     async def counted(self) -> list[tuple[PolicyRule, int, int]]:
         """Packets and bytes that rules have decided on since the last call: of a connection, the first."""

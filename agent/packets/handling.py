@@ -54,7 +54,8 @@ class PacketHandling:
         self._file = file
         self._naming = Naming(interfaces, policies.cache, remote, file.write)
         self._audit = AuditLog(layout.names, interfaces, told.get, self._naming)
-        rejections = Rejections(node, layout.number(t.L3_FORWARDING), interfaces, programmer.send)
+        routing = t.L2_FORWARDING_CALC if node.external else t.L3_FORWARDING
+        rejections = Rejections(node, layout.number(routing), interfaces, programmer.send)
         decided = PolicyPackets(self._audit, rejections)
         packet_ins.on(Category.POLICY, decided.handle)
         packet_ins.on(Category.STAGED, decided.handle_staged)

@@ -12,9 +12,7 @@ from agent.pipeline.tables import ROOT_CLASSIFIER, Feature, Layout, PipelineKind
 
 def families(layout: Layout) -> tuple[int, ...]:
     """The IP versions in use on the node: 4, 6 or both."""
-    has_ipv6 = any(Feature.IPV6 in table.needs for table in layout.tables)
-    has_ipv4 = any(Feature.IPV4 in table.needs for table in layout.tables)
-    return tuple(version for version, used in ((4, has_ipv4), (6, has_ipv6)) if used)
+    return tuple(number for number, each in ((4, Feature.IPV4), (6, Feature.IPV6)) if each in layout.features)
 
 
 def entry_flows(build: Builder) -> Iterator[Flow]:

@@ -82,12 +82,13 @@ class ConnectivityFlows:
     # --- the node ---
 
     def static(self) -> Iterator[Flow]:
-        yield from self._gateway()
-        yield from self._tunnel()
-        yield from self._neighbour_discovery()
         yield from self._connection_tracking()
-        yield from self._routing()
-        yield from self._host_to_pods()
+        if not self._node.external:
+            yield from self._gateway()
+            yield from self._tunnel()
+            yield from self._neighbour_discovery()
+            yield from self._routing()
+            yield from self._host_to_pods()
         yield self._build.flow(
             t.OUTPUT, NORMAL, r.OUTPUT.match(r.TO_PORT), do=(a.output_field(r.TARGET_PORT.field),)
         )

@@ -185,6 +185,7 @@ class Layout:
 
     def __init__(self, features: Iterable[Feature]) -> None:
         active = frozenset(features) | {Feature.ROOT}
+        self.features = active
         order = sorted(DECLARED, key=lambda table: table.pipeline)  # stable: keeps the order of declaration
         self.tables: tuple[Table, ...] = tuple(table for table in order if table.needs <= active)
         self._numbers: dict[Table, int] = {table: number for number, table in enumerate(self.tables)}
@@ -211,6 +212,8 @@ class Layout:
             features.add(Feature.TRAFFIC_SHAPING)
         if node.userspace_datapath:
             features.add(Feature.STATELESS_SCTP)
+        if node.external:
+            features.remove(Feature.POD_CONNECTIVITY)
         return cls(features)
 
     def number(self, table: Table) -> int:

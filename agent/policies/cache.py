@@ -234,4 +234,4 @@ class RuleCache:
 def _pods(group: Group | None) -> set[tuple[str, str]]:
     if group is None:
         return set()
-    return {(member.namespace, member.name) for member in group.decoded() if member.type == "Pod"}
+    return {key for member in group.decoded() if (key := member.interface_key)}

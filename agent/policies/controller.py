@@ -277,7 +277,7 @@ class PolicyController:
     def _on_interface(self, change: InterfaceChange) -> None:
         for interface in (change.old, change.new):
             if interface is not None:
-                self.cache.mark_pod(interface.namespace, interface.pod)
+                self.cache.mark_pod(*interface.key)
         self.readiness.note_received()
         self._wake.set()
 

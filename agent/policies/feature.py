@@ -16,6 +16,7 @@ class NetworkPolicies(Feature):
     """Kubernetes' policies are enforced whatever the gates say."""
 
     gates = ("AntreaPolicy", "NodeNetworkPolicy")
+    on_external_nodes = True
 
     @classmethod
     def wanted(cls, settings: Settings) -> bool:

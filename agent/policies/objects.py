@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from agent.model import (
+    THIS_MACHINE,
     Action,
     Direction,
     IPAddress,
@@ -66,6 +67,13 @@ class Member(msgspec.Struct, frozen=True):
     name: str
     ips: tuple[IPAddress, ...] = ()
     ports: tuple[NamedPort, ...] = ()
+
+    @property
+    def interface_key(self) -> tuple[str, str] | None:
+        """By which its interfaces are found here; None for who has none in the bridge."""
+        if self.type == "Pod":
+            return self.namespace, self.name
+        return THIS_MACHINE if self.type == "ExternalEntity" else None
 
 
 class IPBlock(msgspec.Struct, frozen=True, gc=False):

@@ -61,8 +61,8 @@ def resolve(
             entrances.add(ServiceName(member.namespace, member.name))
         elif member.type == "Node":  # the controller tells each node of itself alone
             on_node = rule.precedence is not None  # Kubernetes policies are about pods
-        elif member.type == "Pod":
-            for interface in interfaces_of(member.namespace, member.name):
+        elif key := member.interface_key:
+            for interface in interfaces_of(*key):
                 if interface.ofport > 0:  # OVS has given the port its number
                     attached.setdefault(interface.name, (member, interface))
     if not (attached or entrances or on_node):

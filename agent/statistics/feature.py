@@ -32,6 +32,7 @@ ISOLATED = "(isolation)"  # in the place of a rule: what no rule of a staged Kub
 
 class PolicyStatistics(Feature):
     gates = ("NetworkPolicyStats",)
+    on_external_nodes = True
 
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)

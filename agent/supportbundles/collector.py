@@ -163,11 +163,14 @@ class Collector:
         finally:
             abandoned.set()
         with archive.file:
-            await _upload(server, f"{self._node}_{wanted.metadata.name}.tar.gz", archive)
+            await _upload(server, f"{self._node.rpartition('/')[2]}_{wanted.metadata.name}.tar.gz", archive)
 
     async def _report(self, name: str, error: str) -> None:
         """Until the controller has heard it."""
         node = {"nodeName": self._node, "nodeType": "Node", "completed": not error, "error": error}
+        namespace, _, machine = self._node.rpartition("/")
+        if namespace:
+            node |= {"nodeName": machine, "nodeNamespace": namespace, "nodeType": "ExternalNode"}
         body = {
             "apiVersion": COLLECTIONS.api_version,
             "kind": "SupportBundleCollectionStatus",

@@ -10,6 +10,7 @@ from runtime.tasks import Supervisor
 
 class SupportBundleCollections(Feature):
     gates = ("SupportBundleCollection",)
+    on_external_nodes = True
 
     def start(self, supervisor: Supervisor) -> None:
         local = self.agent.find(LocalAPI)

@@ -24,6 +24,7 @@ KINDS = {
     **dict.fromkeys(("deployment", "deployments", "deploy"), "Deployment"),
     **dict.fromkeys(("service", "services", "svc"), "Service"),
     **dict.fromkeys(("node", "nodes", "no"), "Node"),
+    **dict.fromkeys(("externalnode", "externalnodes"), "ExternalNode"),
 }
 PATHS = {
     "Pod": "/api/v1/namespaces/{}/pods/{}",
@@ -31,6 +32,7 @@ PATHS = {
     "Service": "/api/v1/namespaces/{}/services/{}",
     "Node": "/api/v1/nodes/{1}",
 }
+EXTERNAL_NODE = "/apis/crd.antrea.io/v1alpha1/namespaces/{}/externalnodes/{}"
 _SERVICE_NAME = re.compile(r"([^.]+)\.([^.]+)\.svc(\..*)?")
 
 
@@ -66,6 +68,8 @@ class Finder:
         if inside := _SERVICE_NAME.fullmatch(word):
             word = f"service/{inside[2]}/{inside[1]}"
         kind, namespace, name = _split(word)
+        if kind == "ExternalNode":
+            return self._external_node(namespace, name, port)
         for each in [kind] if kind else PATHS:
             if each == "Node" and not kind and "/" in word:
                 continue
@@ -86,6 +90,16 @@ class Finder:
         if kind == "Service":
             return self._service(found, port, protocol)
         return End({"node": found["metadata"]["name"]}, self._number("a Node", port))
+
+    def _external_node(self, namespace: str, name: str, port: int | str | None) -> End:
+        where = f"ExternalNode {namespace}/{name}"
+        found = self._get(EXTERNAL_NODE.format(quote(namespace, safe=""), quote(name, safe="")))
+        if found is None:
+            raise CommandError(f"there is no {where}: say externalnode/NAMESPACE/NAME")
+        ips = found["spec"]["interfaces"][0].get("ips")
+        if not ips:
+            raise CommandError(f"{where} has no address: write one into spec.interfaces[0].ips")
+        return End({"ip": ips[0]}, self._number(where, port), notes=[f"{where}: asked about {ips[0]}"])
 
     def _pod(self, pod: Document, port: int | str | None, protocol: str) -> End:
         meta, spec = pod["metadata"], pod.get("spec", {})

@@ -49,6 +49,8 @@ def enforcing(session: Session, direction: str, answer: Document, pod: Document 
     isolating = answer.get("isolating") or []
     if not node or not (rule or isolating):
         return Flows()
+    if "/" in node:
+        return Flows(unknown=f"`antctl get ovsflows` on the machine {node} shows them")
     query = _policy(rule["policy"] if rule else isolating[0])
     if rule:
         query["rule"] = rule["rule"]

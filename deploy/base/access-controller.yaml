@@ -21,8 +21,11 @@ rules:
   - {apiGroups: [crd.antrea.io], resources: [externalippools], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [get]}
   - {apiGroups: [crd.antrea.io], resources: [supportbundlecollections], verbs: [list, watch]}
-  # Whom a SupportBundleCollection asks, and what became of it. Its Secret has to be opened to the controller by name.
-  - {apiGroups: [crd.antrea.io], resources: [externalnodes], verbs: [list]}
+  # Machines outside of the cluster, and the ExternalEntities by which policies select them.
+  - {apiGroups: [crd.antrea.io], resources: [externalnodes], verbs: [list, watch]}
+  - {apiGroups: [crd.antrea.io], resources: [externalnodes/status], verbs: [patch]}
+  - {apiGroups: [crd.antrea.io], resources: [externalentities], verbs: [create, patch, delete]}
+  # What became of a SupportBundleCollection. Its Secret has to be opened to the controller by name.
   - {apiGroups: [crd.antrea.io], resources: [supportbundlecollections/status], verbs: [patch]}
   # Addresses of ExternalIPPools: an Egress's is in its spec, a Service's in its status.
   - {apiGroups: [crd.antrea.io], resources: [egresses], verbs: [patch]}

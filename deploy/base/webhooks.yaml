@@ -199,6 +199,19 @@ webhooks:
     sideEffects: None
     timeoutSeconds: 5
     failurePolicy: Ignore
+  # Says so where the feature gate is off. It refuses none, and is not waited for.
+  - name: externalnode.antrea.io
+    clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/externalnode}}
+    rules:
+      - operations: [CREATE, UPDATE]
+        apiGroups: [crd.antrea.io]
+        apiVersions: [v1alpha1]
+        resources: [externalnodes]
+        scope: Namespaced
+    admissionReviewVersions: [v1, v1beta1]
+    sideEffects: None
+    timeoutSeconds: 2
+    failurePolicy: Ignore
   # Says with each of them that nothing acts on it yet. It refuses none, and is not waited for.
   - name: storedonly.antrea.io
     clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/stored-only}}
@@ -206,7 +219,7 @@ webhooks:
       - operations: [CREATE, UPDATE]
         apiGroups: [crd.antrea.io]
         apiVersions: [v1alpha1, v1alpha2]
-        resources: [bgppolicies, externalnodes, flowexporterdestinations, nodelatencymonitors, trafficcontrols]
+        resources: [bgppolicies, flowexporterdestinations, nodelatencymonitors, trafficcontrols]
         scope: "*"
     admissionReviewVersions: [v1, v1beta1]
     sideEffects: None

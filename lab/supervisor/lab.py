@@ -25,6 +25,7 @@ from lab.directory import LabDirectory
 from lab.errors import LabError
 from lab.journal import Journal
 from lab.nodes import netns, ovs, topology
+from lab.nodes.external import ExternalMachine
 from lab.processes import TOKEN_VARIABLE, resident_megabytes
 from lab.supervisor import plan
 from lab.supervisor.control import Progress, number, text
@@ -45,6 +46,9 @@ class RunningLab:
         self.journal = Journal(directory.journal)
         self.children: dict[str, Child] = {}
         self.nodes: dict[str, int] = {}  # name → index
+        self.machines = [
+            ExternalMachine(directory, self.facts, number + 1) for number in range(self.facts.external_nodes)
+        ]
         self.started = time.time()
         self.ready = False
         self.failed = ""
@@ -131,7 +135,12 @@ class RunningLab:
             self._keeping_outside = asyncio.create_task(self.outside.run(), name="outside")
         for name in names:
             await self._start_node_processes(name)
+        for machine in self.machines:
+            self.say(f"{machine.name}: a machine outside of the cluster, at {machine.addresses.underlay[0]}")
+            await machine.start(client, self.journal, self.supervise)
         await asyncio.gather(*(self._wait_node_ready(name) for name in names), self._wait_aggregated())
+        for machine in self.machines:
+            await machine.wait_ready(client, START_TIMEOUT)
         await self._wait_tiers()
 
     async def _wait_tiers(self, timeout: float = 10.0) -> None:
@@ -300,7 +309,7 @@ class RunningLab:
                 raise LabError(
                     f"{name!r} cannot be a node's name: at most 40 lower-case letters, digits and dashes"
                 )
-            if name in self.nodes:
+            if name in self.nodes or any(machine.name == name for machine in self.machines):
                 raise LabError(f"the lab has a node {name} already")
             self.nodes[name] = self._free_index()
             try:

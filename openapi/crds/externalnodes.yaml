@@ -52,3 +52,31 @@ spec:
                     name:
                       description: Name of the interface.
                       type: string
+          status:
+            description: What has come of it.
+            type: object
+            properties:
+              conditions:
+                description: Latest observations of the state.
+                type: array
+                items:
+                  description: One aspect of the state.
+                  type: object
+                  properties:
+                    type:
+                      description: 'Aspect: Valid, InterfaceReady.'
+                      type: string
+                    status:
+                      description: True, False or Unknown.
+                      type: string
+                    reason:
+                      description: Cause of the last change, in one word.
+                      type: string
+                    message:
+                      description: Cause of the last change, for people.
+                      type: string
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+    subresources:
+      status: {}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from openapi.definitions.resource import Definition, Version, root
 from openapi.definitions.schema import Schema, choice, int_or_string, items, record, required, string
-from openapi.definitions.shapes import ip
+from openapi.definitions.shapes import conditions, ip
 
 
 def _entity() -> Schema:
@@ -36,7 +36,8 @@ def _node() -> Schema:
         maxItems=1,
     )
     spec = record("What is wanted.", {"interfaces": required(interfaces)})
-    return root("A machine outside the cluster on which an agent enforces policies.", required(spec))
+    status = record("What has come of it.", {"conditions": conditions("Valid", "InterfaceReady")})
+    return root("A machine outside the cluster on which an agent enforces policies.", required(spec), status)
 
 
 EXTERNAL_ENTITY = Definition(
@@ -51,6 +52,6 @@ EXTERNAL_NODE = Definition(
     "ExternalNode",
     "externalnodes",
     ["en"],
-    [Version("v1alpha1", _node())],
+    [Version("v1alpha1", _node(), status=True)],
     namespaced=True,
 )

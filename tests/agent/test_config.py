@@ -174,7 +174,7 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
         ("noSNAT: true\ntrafficEncapMode: hybrid", "only with trafficEncapMode noEncap"),
         ("trafficEncryptionMode: ipsec", "there is no ipsec yet"),
         ("enableIPSecTunnel: true", "there is no IPsec yet"),
-        ("nodeType: externalNode", "only k8sNode"),
+        ("nodeType: externalNode", "featureGates.ExternalNode"),
         ("apiAddress: localhost", "write an IP address"),
         ("policyWaitTimeout: 0", "above 0"),
         ("egress: {exceptCIDRs: [10.0.0.0/8, 10.0.0.1]}", "Egress Except CIDR 10.0.0.1 is invalid"),

@@ -39,6 +39,7 @@ from client.resources import (
     TIERS,
 )
 from tests.kubernetes.cluster import CONTROLLERS, Cluster
+from tests.kubernetes.external_node import Server
 from tests.kubernetes.kubelet import Kubelet
 from tests.kubernetes.ordinary_pods import OrdinaryPods, cni
 from tests.support.fileserver import documented, file_server
@@ -50,6 +51,7 @@ WORKLOADS = (
     "replicaset-controller",
     "daemonset-controller",
     "endpointslice-controller",
+    "serviceaccount-token-controller",
 )
 PATIENCE = 60.0
 
@@ -65,7 +67,7 @@ GATES = (
 SETTINGS = {
     # Some rights of agent and controller are for these features alone.
     "antrea-agent.conf": f"ovsDatapathType: netdev\nnodePortLocal: {{enable: true}}\n{GATES}",
-    "antrea-controller.conf": GATES,
+    "antrea-controller.conf": GATES.replace("{", "{ExternalNode: true, "),
 }
 
 POLICY = """\
@@ -259,7 +261,7 @@ class Scenario:
         await self.collected()
         await self.older_agents()
         await self.antctl()
-        await self.checked()
+        await asyncio.gather(self.checked(), Server(self).join())
         await self.renewed()
         await self.node_gone()
 

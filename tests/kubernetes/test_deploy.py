@@ -177,16 +177,21 @@ def test_a_pod_says_where_it_is_reachable_at_its_node(deployed: dict[str, Any]) 
     assert entry == {"podPort": 80, **address}
 
 
+def test_a_server_joins_as_the_manual_says(deployed: dict[str, Any]) -> None:
+    assert deployed["external node"]["reached"] == [True, False]
+    assert "vm-ns/db" in deployed["external node"]["antctl"]
+
+
 def test_a_support_bundle_comes_to_a_file_server(deployed: dict[str, Any]) -> None:
     assert deployed["collected"] == [1, "node-1_own.tar.gz"]
 
 
-@pytest.mark.parametrize("component", ["antrea-controller", "antrea-agent"])
+@pytest.mark.parametrize("component", ["antrea-controller", "antrea-agent", "external-node"])
 def test_nothing_is_forbidden(deployed: dict[str, Any], component: str) -> None:
     assert deployed[f"{component} forbidden"] == []
 
 
-@pytest.mark.parametrize("component", ["antrea-controller", "antrea-agent"])
+@pytest.mark.parametrize("component", ["antrea-controller", "antrea-agent", "external-node"])
 def test_every_rule_is_used(deployed: dict[str, Any], component: str) -> None:
     """Least privilege: a verb on a resource that nobody has asked for here is one too many."""
     used = set(deployed[f"{component} used"])

@@ -16,13 +16,14 @@ from pathlib import Path
 from typing import Any
 
 from controller.admission.unbuilt import remark
+from controller.externalnodes.feature import SWITCHED_OFF
 
 DATA = Path(__file__).parents[1] / "data" / "crd"
 
 JSON = "application/json"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
-_NOT_BUILT = re.compile(r'(, )?299 - "' + remark(r"\w+") + '"')
+_NOT_BUILT = re.compile(r'(, )?299 - "(' + remark(r"\w+") + f'|{SWITCHED_OFF})"')
 
 Case = dict[str, Any]
 Object = dict[str, Any]
@@ -195,7 +196,8 @@ def replay(api: Api, case: Case) -> None:
 def _settled(body: Object) -> Object:
     """The body without what differs from run to run."""
     if body.get("kind") == "APIResourceList":
-        return body | {"resources": sorted(body["resources"], key=lambda entry: entry["name"])}
+        entries = [entry for entry in body["resources"] if entry["name"] != "externalnodes/status"]  # ours
+        return body | {"resources": sorted(entries, key=lambda entry: entry["name"])}
     metadata = dict(body.get("metadata") or {})
     for field, word in (("uid", "UID"), ("resourceVersion", "RV"), ("creationTimestamp", "TIME")):
         if field in metadata:

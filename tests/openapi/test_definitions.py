@@ -29,7 +29,7 @@ Egress                   egresses                  eg                -  v1beta1,
 ExternalIPPool           externalippools           eip               -  v1beta1,v1alpha2  status
 IPPool                   ippools                   ipp               -  v1beta1,v1alpha2  status
 ExternalEntity           externalentities          ee                n  v1alpha2          -
-ExternalNode             externalnodes             en                n  v1alpha1          -
+ExternalNode             externalnodes             en                n  v1alpha1          status
 Traceflow                traceflows                tf                -  v1beta1           status
 TrafficControl           trafficcontrols           tc                -  v1alpha2          status
 SupportBundleCollection  supportbundlecollections  sbc               -  v1alpha1          status

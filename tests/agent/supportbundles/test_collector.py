@@ -56,7 +56,7 @@ class Agent:
         self.made: list[float] = []
 
     @asynccontextmanager
-    async def running(self) -> AsyncIterator[None]:
+    async def running(self, node: str = "n1") -> AsyncIterator[None]:
         account = yaml.safe_load((await self._plane.account("antrea-agent")).read_text())
         token = account["users"][0]["user"]["token"]
         url = f"https://127.0.0.1:{self._plane.controller_port}"
@@ -75,7 +75,7 @@ class Agent:
             async def connect() -> RestClient:
                 return client
 
-            task = asyncio.create_task(Collector("n1", connect, make).run())
+            task = asyncio.create_task(Collector(node, connect, make).run())
             try:
                 yield
                 assert not task.done()
@@ -116,6 +116,17 @@ async def test_the_secret_is_closed_until_somebody_opens_it(plane: ControlPlane,
     assert (status["collectedNodes"], status["desiredNodes"]) == (1, 1)
     with tarfile.open(tmp_path / "n1_monday.tar.gz") as bundle:
         assert {"agentinfo", "metrics", "threads"} <= set(bundle.getnames())
+
+
+async def test_of_an_external_node(plane: ControlPlane, tmp_path: Path) -> None:
+    machine = {"metadata": {"name": "vm"}, "spec": {"interfaces": [{"ips": ["192.0.2.9"]}]}}
+    await plane.create({"apiVersion": "crd.antrea.io/v1alpha1", "kind": "ExternalNode", **machine})
+    async with file_server(tmp_path) as server, Agent(plane).running("default/vm"):
+        wanted = server.collection("far", externalNodes={"namespace": "default"})
+        del wanted["spec"]["nodes"]
+        await plane.create(wanted)
+        assert (await says(plane, "far", "Completed"))["collectedNodes"] == 1
+    assert tarfile.is_tarfile(tmp_path / "vm_far.tar.gz")
 
 
 async def test_why_there_is_no_bundle(plane: ControlPlane, tmp_path: Path) -> None:

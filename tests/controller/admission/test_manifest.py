@@ -15,7 +15,7 @@ from tests.controller.control_plane import PROJECT
 OPEN_PATHS = open_paths(FEATURES)
 # Served, but not called unless the cluster's administrator asks for it, or by manifests of old.
 NOT_CALLED = {"/mutate/namespace", "/mutate/anp"}
-ONLY_WARNS = "storedonly.antrea.io"  # of kinds that nothing acts on
+ONLY_WARNS = ("externalnode.antrea.io", "storedonly.antrea.io")  # of objects that nothing acts on
 
 
 def hooks(name: str) -> list[dict[str, Any]]:
@@ -60,14 +60,14 @@ namelabelmutator                 /mutate/namespace                  CU   -  /v1/
 
 
 def test_who_only_warns_refuses_nothing() -> None:
-    (hook,) = (hook for hook in hooks("base/webhooks.yaml") if hook["name"] == ONLY_WARNS)
-    assert hook["failurePolicy"] == "Ignore"
+    found = [hook["failurePolicy"] for hook in hooks("base/webhooks.yaml") if hook["name"] in ONLY_WARNS]
+    assert found == ["Ignore", "Ignore"]
 
 
 def test_each_webhook_is_called_as_antrea_has_it() -> None:
     found = []
     for hook in [*hooks("base/webhooks.yaml"), *hooks("components/namespace-label/webhook.yaml")]:
-        if hook["name"] in (ONLY_WARNS, "enforcementvalidator.antrea.io"):  # upstream has neither
+        if hook["name"] in (*ONLY_WARNS, "enforcementvalidator.antrea.io"):  # upstream has none
             continue
         [rule] = hook.pop("rules")
         [group], [version], [resource] = rule["apiGroups"], rule["apiVersions"], rule["resources"]

@@ -1,0 +1,120 @@
+"""Leads the packets of an interface through the bridge, and back to where they were taken.
+
+    wire ─▶ eth0 ingress ─▶ antrea-uplink ─▶ br-int ─▶ antrea-host ───▶ eth0 ingress ─▶ sockets
+    wire ◀─ eth0 egress ◀── antrea-uplink ◀─ br-int ◀─ antrea-host ◀─── eth0 egress ◀── sockets
+
+The interface keeps its name, addresses and routes. One table of nftables does it, which comes last and goes
+first, each in one transaction: wherever the agent is killed, packets have a whole way. What the machine needs
+to stay reachable is not taken, and so needs neither agent nor Open vSwitch (invariant 13).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+
+from agent.externalnode import devices
+from agent.externalnode.config import BypassRule
+from agent.externalnode.devices import HOST, PAIRS, UPLINK, Device
+from agent.nodes.hostwatch import Concern
+from agent.nodes.netlink import Netlink
+from agent.nodes.nft import NftError, Table
+from agent.ovs import commands
+from agent.ovs.bridge import OVSBridge
+from agent.ovs.ports import TYPE
+from agent.pipeline import unixctl
+
+TABLE = "netdev antrea-external"
+PASSED = 0xA7E0_0001  # the mark of a packet on its way back from the bridge
+
+_UPKEEP = (
+    "meta protocol != { ip, ip6, 8021q, 8021ad }",
+    "icmpv6 type { nd-router-solicit, nd-router-advert, nd-neighbor-solicit, nd-neighbor-advert, "
+    "mld-listener-query, mld-listener-report, mld-listener-done, mld2-listener-report, packet-too-big }",
+    "icmp type destination-unreachable icmp code frag-needed",
+)
+_DHCP = {
+    "ingress": "udp sport . udp dport { 67 . 68, 547 . 546 }",
+    "egress": "udp sport . udp dport { 68 . 67, 546 . 547 }",
+}
+
+
+class Redirect:
+    """Both methods raise DatabaseError, NftError, OSError and TimeoutError."""
+
+    def __init__(self, host: Netlink, bridge: OVSBridge) -> None:
+        self._host, self._bridge = host, bridge
+        self._table = Table(TABLE)
+        self.concern = Concern(addresses=True, tables=(self._table,))
+
+    async def attach(self, device: Device, bypass: Iterable[BypassRule]) -> None:
+        """The bridge has to have its flows."""
+        bridge = self._bridge
+        for pair in await self._host.run(devices.missing):
+            if bridge.port(pair.port) is not None:
+                await self._close(pair.port)
+        links = await self._host.run(lambda ipr: devices.connect(ipr, device, bridge.userspace))
+        self.concern.links = links | {device.number}
+        for pair in PAIRS:
+            port = bridge.port(pair.port)
+            if port is None or port.ofport != pair.ofport:
+                columns = {"type": "", "ofport_request": [pair.ofport]}
+                await bridge.database.transact(
+                    commands.ensure_port(bridge.name, pair.port, columns, {TYPE: pair.kind})
+                )
+                await bridge.wait_ofport(pair.port)
+        await self._table.replace(chains(device, list(bypass), bridge.userspace))
+
+    async def _close(self, port: str) -> None:
+        """Its link is gone. A vswitchd that hears of the port's end and return at once would go on listening
+        to that link."""
+        await self._bridge.delete_port(port)
+        control = unixctl.socket_of_vswitchd(self._bridge.database.run_dir)
+        with suppress(unixctl.UnixctlError):  # the next vswitchd opens all ports anew
+            async with asyncio.timeout(10):
+                while control and f" {port} " in await unixctl.call(control, "dpif/show"):
+                    await asyncio.sleep(0.05)
+
+    async def detach(self) -> None:
+        await self._table.remove()
+        for pair in PAIRS:
+            await self._bridge.delete_port(pair.port)
+        await self._host.run(devices.disconnect)
+
+
+def chains(device: Device, bypass: list[BypassRule], userspace: bool) -> str:
+    """Raises NftError for a name that nft would not read as one."""
+    if re.search(r'["\\*]', device.name):
+        raise NftError(f"nftables cannot name the interface {device.name!r}: rename it")
+    # To the veth that it has crossed, the packet was for another MAC address.
+    ours = f"meta mark {PASSED:#x} ether daddr {device.mac} meta pkttype set host"
+    text = _chain("arriving", "ingress", device.name, ours, *_taking("ingress", UPLINK.end, bypass))
+    text += _chain("leaving", "egress", device.name, *_taking("egress", HOST.end, bypass))
+    text += _chain("to-wire", "ingress", UPLINK.end, f'meta mark set {PASSED:#x} fwd to "{device.name}"')
+    text += _chain("to-sockets", "egress", HOST.port, f"meta mark set {PASSED:#x}")
+    if userspace:  # it reads copies, and the kernel would go on with the packets themselves
+        text += "".join(_chain(f"copied-{pair.kind}", "ingress", pair.port, "drop") for pair in PAIRS)
+    return text
+
+
+def _taking(hook: str, end: str, bypass: Iterable[BypassRule]) -> Iterator[str]:
+    yield f"meta mark {PASSED:#x} meta mark set 0 accept"
+    for match in (*_UPKEEP, _DHCP[hook]):
+        yield f"{match} accept"
+    # There is no connection tracking at these hooks, and only TCP shows without it who has begun.
+    for rule in bypass:
+        if rule.protocol == "tcp":
+            family = "ip" if rule.network.version == 4 else "ip6"
+            peer = f"{family} {'saddr' if hook == 'ingress' else 'daddr'} {rule.network}"
+            if rule.direction == hook:
+                yield f"{peer} tcp dport {rule.port} accept"
+            else:
+                yield f"{peer} tcp sport {rule.port} tcp flags & (syn | ack) != syn accept"
+    yield f'fwd to "{end}"'
+
+
+def _chain(name: str, hook: str, device: str, *rules: str) -> str:
+    head = f'type filter hook {hook} device "{device}" priority 0; policy accept;'
+    return f"  chain {name} {{\n" + "".join(f"    {line}\n" for line in (head, *rules)) + "  }\n"

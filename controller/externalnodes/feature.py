@@ -1,0 +1,47 @@
+"""ExternalNodes get their ExternalEntities. With the gate off they are stored, and who writes one is told."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from apiserver.admission import ALLOWED, Handler
+from client.resources import PODS
+from controller.config import Settings
+from controller.externalnodes.entities import Entities, EntityWriter, Nodes
+from controller.feature import Feature
+from controller.informers.watches import Watches
+from controller.replicas.duties import Work
+
+SWITCHED_OFF = (
+    "no policy applies to this machine until the feature gate ExternalNode is true in antrea-controller.conf"
+)
+
+
+class ExternalNodes(Feature):
+    gates = ("ExternalNode",)
+    webhooks = ("/validate/externalnode",)
+
+    @classmethod
+    def wanted(cls, settings: Settings) -> bool:
+        return True
+
+    @property
+    def _enabled(self) -> bool:
+        return self.controller.settings.gates.enabled("ExternalNode")
+
+    def follow(self, watches: Watches) -> None:
+        if self._enabled:
+            self._nodes, self._entities = watches.add(Nodes()), watches.add(Entities())
+            watches.also(PODS, self._nodes.addresses.pod_seen)
+
+    def admit(self, path: str) -> Handler:
+        verdict = ALLOWED if self._enabled else replace(ALLOWED, warnings=[SWITCHED_OFF])
+        return lambda request: verdict
+
+    def duties(self) -> Mapping[str, Work]:
+        return {"external-nodes": self._write} if self._enabled else {}
+
+    async def _write(self) -> None:
+        await self.controller.pump.synced.wait()  # the addresses of pods are known
+        await EntityWriter(self.controller.leader, self._nodes, self._entities).run()

@@ -1,0 +1,238 @@
+"""Machines outside of the cluster: policies hold there, and nothing cuts them off."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+import os
+import socket
+import subprocess
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import pytest
+import pytest_asyncio
+
+from antctl.commands.explain import TRANSLATED
+from lab.handle import Lab
+from lab.probing import Probe
+from tests.controller.control_plane import eventually
+from tests.e2e import externalsets as sets
+from tests.e2e.externallab import PATIENCE, VM_1, Site, external_lab, probe, site_of, socket_at
+from tests.e2e.test_policy_sets import seeds
+from tests.support.lab import command
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+
+AGENT, SWITCH, DATABASE = "vm-1/antrea-agent", "vm-1/ovs-vswitchd", "vm-1/ovsdb-server"
+REVIEWS = "/apis/reachability.antrea.io/v1alpha1/connectionreviews"
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    with external_lab(tmp_path_factory.mktemp("external"), 2, "userspace") as made:
+        yield made
+
+
+@pytest_asyncio.fixture
+async def site(lab: Lab) -> AsyncIterator[Site]:
+    async with site_of(lab) as made:
+        yield made
+
+
+def by_the_manual(site: Site) -> dict[Probe, str]:
+    """What its policies do to who asks vm-1, with the bypass rules of this lab."""
+    return {
+        probe(site.outside, site.vm, 5432): "Allow",
+        probe(site.node, site.vm, 5432): "Drop",
+        probe(site.outside, site.vm, 80): "Drop",
+        probe(site.outside, site.vm, 80, family=1): "Drop",
+        probe(site.outside, site.vm, 22): "Allow",
+        probe(site.node, site.vm, 22): "Drop",
+        probe(site.node, site.vm, 80, "UDP"): "Allow",
+        probe(site.outside, site.vm, 80, "UDP"): "Drop",
+    }
+
+
+def connected(site: Site, port: int) -> socket.socket:
+    connection = socket_at(site.outside)
+    connection.connect((site.vm.addresses[0], port))
+    return connection
+
+
+def answers(connection: socket.socket) -> bool:
+    connection.sendall(b"?\n")
+    return connection.recv(100) == b"vm-1\n"
+
+
+def explained(lab: Lab, *ends: str) -> Any:
+    words = [command("antctl"), "explain", *ends, "-o", "json"]
+    return json.loads(subprocess.check_output(words, env={**os.environ, "KUBECONFIG": str(lab.kubeconfig)}))
+
+
+@contextmanager
+def hanging(lab: Lab, process: str) -> Iterator[None]:
+    lab.kill(process, "SIGSTOP")
+    try:
+        yield
+    finally:
+        lab.kill(process, "SIGCONT")
+
+
+async def test_the_policies_of_the_manual_hold_are_logged_and_are_explained(site: Site) -> None:
+    await site.follow_the_manual()
+    leaving = {probe(site.vm, site.outside, 80, family=family): "Reject" for family in (0, 1)}
+    await site.packets(by_the_manual(site) | leaving)
+    ingress = explained(site.lab, "172.31.0.254", "externalnode/vm-ns/vm-1:80")["status"]["ingress"]
+    assert ingress["decisive"]["rule"] == "others"
+    assert ingress["enforcement"] == {"node": "vm-ns/vm-1", "state": "InForce"}
+    log = site.lab.directory.node("vm-1").log / "networkpolicy" / "np.log"
+    await eventually(lambda: log.exists() and "vm-ns/db others" in log.read_text(), "it is logged", PATIENCE)
+
+
+async def test_the_machine_gets_its_packets_at_its_own_interface_whatever_their_size(site: Site) -> None:
+    data = os.urandom(2_000_000)
+    with socket_at(site.vm) as server:
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"eth0")
+        server.listen()
+        with connected(site, server.getsockname()[1]) as client, server.accept()[0] as served:
+            served.settimeout(PATIENCE)
+            for sender, receiver in ((client, served), (served, client)):
+                with receiver.makefile("rb") as stream:
+                    both = asyncio.to_thread(stream.read, len(data)), asyncio.to_thread(sender.sendall, data)
+                    assert (await asyncio.gather(*both))[0] == data
+    with socket_at(site.outside, socket.SOCK_DGRAM) as client:
+        client.sendto(data[:4000], (site.vm.addresses[0], 80))
+        assert client.recv(100) == b"vm-1\n"
+
+
+async def test_pods_select_machines_and_machines_know_pods_by_their_nodes(site: Site) -> None:
+    metadata = {"name": "client", "namespace": sets.NAMESPACE}
+    running = {"containers": [{"name": "client", "image": "client"}]}
+    await site.enforce({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": running})
+    [found] = await site.lab.wait_pods_ready(site.client)
+    pod = sets.Host(found.key, str(found.netns), found.ips)
+    leaving = {"action": "Drop", "to": [sets.selecting("vm-2")]}
+    arriving = {"action": "Reject", "from": [{"ipBlock": {"cidr": "172.31.0.1/32"}}], "ports": [{"port": 80}]}
+    for name, spec in (
+        ("pods", {"appliedTo": [{"podSelector": {}}], "egress": [leaving]}),
+        ("machine", {"appliedTo": [sets.selecting("vm-1")], "ingress": [arriving]}),
+    ):
+        await site.enforce(sets.manifest("NetworkPolicy", name, {"priority": 1, **spec}))
+    to_vm = {probe(pod, site.vm, 5432): "Allow", probe(pod, site.vm, 80): "Reject"}
+    await site.packets(to_vm | {probe(pod, site.other, 5432): "Drop"})
+    assert TRANSLATED in explained(site.lab, pod.name, "172.31.0.201:80")["notes"]
+
+
+async def test_oracle_explanations_and_packets_agree(site: Site) -> None:
+    hosts, met = (site.vm, site.other, site.outside), set()
+    cells = [
+        (source, target, family, protocol, port)
+        for source, target in itertools.permutations(hosts, 2)
+        for family in (0, 1)
+        for protocol, port in sets.PORTS
+        if target is not site.outside or port == 80
+    ]
+    for seed in seeds(5000, 5):
+        policies = list(sets.generate(seed, hosts))
+        groups = [sets.manifest("ClusterGroup", name, sets.selecting(name)) for name in sets.GROUPS]
+        await site.enforce(*groups, *policies)
+        expected = {}
+        for source, target, family, protocol, port in cells:
+            action = sets.action(policies, source, target, family, protocol, port)
+            expected[probe(source, target, port, protocol, family)] = action
+            spec = {
+                "source": {"ip": source.addresses[family]},
+                "destination": {"ip": target.addresses[family]},
+                "protocol": protocol,
+                "port": port,
+            }
+            verdict = json.loads(await site.client.create(REVIEWS, {"spec": spec}))["status"]["verdict"]
+            assert verdict == ("Allowed" if action == "Allow" else "Denied"), (seed, spec)
+        await site.packets(expected)
+        met |= set(expected.values())
+        await site.clear()
+    assert met == {"Allow", "Drop", "Reject"}
+
+
+async def test_policies_outlast_the_agent_and_the_next_one_gets_past_them(site: Site) -> None:
+    """They reject all that the machine begins."""
+    await site.follow_the_manual()
+    await site.packets(by_the_manual(site))
+    with connected(site, 5432) as client:
+        site.lab.stop_process(AGENT)
+        await site.packets(by_the_manual(site))
+        assert answers(client)
+        site.on_vm(sets.documented("Remove a machine", "sh")[0])
+        await site.packets({probe(site.outside, site.vm, 80): "Allow"})
+        for link in ("antrea-uplink", "antrea-host"):  # as after a reboot
+            site.on_vm(f"ip link del {link}")
+        site.on_vm("ip route add unreachable 172.30.0.1")
+        site.lab.start_process(AGENT)
+        await eventually(lambda: site.on_vm("nft list tables"), "it attaches without the cluster", PATIENCE)
+        await site.packets(by_the_manual(site))
+        site.on_vm("ip route del unreachable 172.30.0.1")
+        assert answers(client)
+    await site.clear()
+    await site.packets({probe(site.vm, site.outside, 80): "Allow"})
+
+
+async def test_without_vswitchd_administrator_and_cluster_get_through_and_nobody_denied(site: Site) -> None:
+    await site.follow_the_manual()
+    await site.packets(by_the_manual(site))
+    with connected(site, 22) as session:
+        site.lab.stop_process(SWITCH, grace=0)
+        denied = {each: action for each, action in by_the_manual(site).items() if action == "Drop"}
+        await site.packets(denied | {probe(site.outside, site.vm, 22): "Allow"})
+        assert answers(session)
+        wrong = {"name": "eth7", "ips": ["172.31.0.201"]}
+        await site.client.patch(VM_1, {"spec": {"interfaces": [wrong]}})
+        assert "no Ethernet interface named 'eth7'" in await site.says("InterfaceMismatch")
+        site.lab.start_process(SWITCH)
+        await site.packets(by_the_manual(site))
+        site.on_vm("nft flush ruleset")  # a firewall starts again
+        await site.packets(by_the_manual(site))
+        assert answers(session)
+
+
+async def test_an_agent_that_is_killed_half_way_leaves_the_machine_connected(site: Site) -> None:
+    """A daemon that hangs holds it between two steps: on its way out of the bridge, then on its way in."""
+    lab, before = site.lab, site.on_vm("ip address show eth0") + site.on_vm("ip route")
+    both_ways = {probe(site.outside, site.vm, 80): "Allow", probe(site.vm, site.outside, 80): "Allow"}
+    await site.packets(both_ways)
+    with connected(site, 80) as session:
+        with hanging(lab, DATABASE):
+            await site.client.delete(VM_1)
+            await eventually(lambda: not site.on_vm("nft list tables"), "it begins to detach", PATIENCE)
+            lab.kill(AGENT)
+            assert "antrea-host" in site.on_vm("ip link")
+            await site.packets(both_ways)
+            assert answers(session)
+        await eventually(lambda: "antrea-" not in site.on_vm("ip link"), "the next one finishes", PATIENCE)
+        with hanging(lab, SWITCH):
+            await site.applier.apply(site.registration)
+            await eventually(lambda: site.on_vm("ovs-vsctl list-ports br-int"), "it attaches", PATIENCE)
+            lab.kill(AGENT)
+            await site.packets(both_ways)
+            assert answers(session)
+        await site.says("Attached")
+        assert answers(session)
+    assert site.on_vm("ip address show eth0") + site.on_vm("ip route") == before
+
+
+async def test_a_missing_interface_is_said_and_fails_its_policies_until_it_is_there(site: Site) -> None:
+    await site.client.delete(VM_1)
+    await eventually(lambda: "antrea-" not in site.on_vm("ip link"), "it has detached", PATIENCE)
+    await site.applier.apply({**site.registration, "spec": {"interfaces": [{"ips": ["172.31.0.230"]}]}})
+    assert "no Ethernet interface with the address 172.31.0.230" in await site.says("InterfaceNotFound")
+    spec = {"priority": 1, "appliedTo": [sets.selecting("vm-1")], "ingress": [{"action": "Reject"}]}
+    policy = sets.manifest("NetworkPolicy", "closed", spec)
+    await site.applier.apply(policy)
+    await site.phase("Failed", **policy["metadata"])
+    site.on_vm("ip address add 172.31.0.230/16 dev eth0")
+    await site.says("Attached")
+    await site.enforce(policy)
+    await site.packets({probe(site.outside, site.vm, 80): "Reject"})
+    site.on_vm("ip address del 172.31.0.230/16 dev eth0")
