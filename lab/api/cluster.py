@@ -136,6 +136,8 @@ class Cluster:
             namespaces = DocumentEndpoint(kind, registry, extra=subresources.NAMESPACE)
             namespaces.subresources["finalize"] = subresources.finalize_handler(registry)
             return namespaces
+        if kind.resource == "certificatesigningrequests.certificates.k8s.io":
+            return subresources.SigningRequestEndpoint(kind, registry, extra=subresources.SIGNING_REQUEST)
         return DocumentEndpoint(kind, registry)
 
     def _serve_custom(self, kind: CustomKind) -> None:

@@ -62,9 +62,17 @@ def write_user(
 
 
 def write_service_account(
-    state_dir: pathlib.Path, server: str, path: pathlib.Path, namespace: str, name: str, uid: str
+    state_dir: pathlib.Path,
+    server: str,
+    path: pathlib.Path,
+    namespace: str,
+    name: str,
+    uid: str,
+    node: str = "",
 ) -> None:
-    """A kubeconfig with a token for a ServiceAccount that exists (``uid`` is that of the object)."""
+    """A kubeconfig with a token for a ServiceAccount that exists (``uid`` is that of the object).
+    ``node``: where the token says that its holder runs."""
     keys = _keys(state_dir)
-    token = TokenSigner(keys.service_accounts).issue(namespace, name, uid, seconds=LONG)
+    bound = {"kind": "Node", "name": node, "uid": ""} if node else None
+    token = TokenSigner(keys.service_accounts).issue(namespace, name, uid, seconds=LONG, bound=bound)
     write_private(path, kubeconfig(server, keys.authority.pem, name, {"token": token}))

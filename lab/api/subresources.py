@@ -12,6 +12,7 @@ from aiohttp import web
 from apiserver import errors
 from apiserver.documents import clock
 from apiserver.documents.endpoint import DocumentEndpoint, SubHandler
+from apiserver.documents.operation import Operation
 from apiserver.documents.refusals import info_for
 from apiserver.documents.registry import Registry
 from apiserver.errors import StatusError
@@ -34,12 +35,30 @@ POD = (
 )
 SERVICE_ACCOUNT = (Subresource("token", "TokenRequest", ("create",), "authentication.k8s.io", "v1"),)
 NAMESPACE = (Subresource("finalize", "Namespace", ("update",)),)
+SIGNING_REQUEST = (Subresource("approval", "CertificateSigningRequest", ("update",)),)
 
 
 class PodEndpoint(DocumentEndpoint):
     async def serve_subresource(self, ctx: Context) -> web.StreamResponse:
         if ctx.info.subresource in STREAMS:
             raise _not_here(self.registry, ctx)
+        return await super().serve_subresource(ctx)
+
+
+class SigningRequestEndpoint(DocumentEndpoint):
+    async def _create(self, ctx: Context, obj: Object, operation: Operation) -> web.StreamResponse:
+        """Who asks is the API's to say."""
+        user, spec = ctx.user, obj.setdefault("spec", {})
+        extra = {key: list(values) for key, values in user.extra.items()}
+        spec.update(username=user.name, uid=user.uid, groups=list(user.groups), extra=extra)
+        return await super()._create(ctx, obj, operation)
+
+    async def _apply(self, ctx: Context, raw: bytes, subresource: str) -> web.StreamResponse:
+        raise errors.bad_request("a lab takes no CertificateSigningRequest by server-side apply: create it")
+
+    async def serve_subresource(self, ctx: Context) -> web.StreamResponse:
+        if (ctx.info.subresource, ctx.info.verb) == ("approval", "update"):
+            return await self._put(ctx, "status")
         return await super().serve_subresource(ctx)
 
 

@@ -46,6 +46,8 @@ class Reviewer:
                     raise TokenError(f"the {kind} that the token is bound to is gone")
                 extra[f"authentication.kubernetes.io/{kind}-name"] = [bound["name"]]
                 extra[f"authentication.kubernetes.io/{kind}-uid"] = [bound["uid"]]
+        if "node" in private:
+            extra["authentication.kubernetes.io/node-name"] = [private["node"]["name"]]
         groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
         return User(f"{SERVICE_ACCOUNT}{namespace}:{name}", groups, account.get("uid", ""), extra)
 

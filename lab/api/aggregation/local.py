@@ -13,6 +13,7 @@ _GROUP_PRIORITY = {
     "events.k8s.io": 17750,
     "authentication.k8s.io": 17700,
     "authorization.k8s.io": 17600,
+    "certificates.k8s.io": 17300,
     "networking.k8s.io": 17200,
     "rbac.authorization.k8s.io": 17000,
     "admissionregistration.k8s.io": 16700,

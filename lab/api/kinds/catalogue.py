@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from apiserver.documents.kind import Kind
 from lab.api.kinds.access import ClusterRoleBindings, ClusterRoles, RoleBindings, Roles
+from lab.api.kinds.certificates import SigningRequests
 from lab.api.kinds.configuration import ConfigMaps, Secrets, ServiceAccounts
 from lab.api.kinds.definitions import Definitions
 from lab.api.kinds.events import Events
@@ -27,6 +28,7 @@ def kinds() -> list[Kind]:
         ServiceAccounts(),
         Services(),
         APIServices(),
+        SigningRequests(),
         NetworkPolicies(),
         ClusterRoleBindings(),
         ClusterRoles(),
