@@ -55,6 +55,7 @@ BASELINE_ADMIN_NETWORK_POLICIES = Resource(
     "policy.networking.k8s.io", "v1alpha1", "baselineadminnetworkpolicies"
 )
 LEASES = Resource("coordination.k8s.io", "v1", "leases")
+SIGNING_REQUESTS = Resource("certificates.k8s.io", "v1", "certificatesigningrequests")
 DAEMON_SETS = Resource("apps", "v1", "daemonsets")
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 TOKEN_REVIEWS = Resource("authentication.k8s.io", "v1", "tokenreviews")

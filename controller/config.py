@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from apiserver.listener import Limits
+from controller.ipsec.config import IPsecCSRSigner
 from runtime import config, tls
 from runtime.config import Inert, Section
 from runtime.features import GATES, FeatureGates
@@ -42,11 +43,6 @@ class NodeIPAM(Section):
     node_cidr_mask_size_ipv6: int = msgspec.field(name="nodeCIDRMaskSizeIPv6", default=64)
 
 
-class IPsecCSRSigner(Section):
-    auto_approve: bool | None = None
-    self_signed_ca: bool | None = msgspec.field(name="selfSignedCA", default=None)
-
-
 class Multicluster(Section):
     enable_stretched_network_policy: bool = False
     namespace: str = ""
@@ -62,9 +58,7 @@ class ControllerConfig(DaemonConfig):
     tls_min_version: str = ""
     client_ca_file: str = msgspec.field(name="clientCAFile", default="")
     node_ipam: Inert[NodeIPAM] = msgspec.field(name="nodeIPAM", default_factory=NodeIPAM)
-    ipsec_csr_signer: Inert[IPsecCSRSigner] = msgspec.field(
-        name="ipsecCSRSigner", default_factory=IPsecCSRSigner
-    )
+    ipsec_csr_signer: IPsecCSRSigner = msgspec.field(name="ipsecCSRSigner", default_factory=IPsecCSRSigner)
     multicluster: Inert[Multicluster] = msgspec.field(default_factory=Multicluster)
     # Of Antrea 1.x.
     legacy_crd_mirroring: Inert[bool] = msgspec.field(name="legacyCRDMirroring", default=False)

@@ -12,6 +12,7 @@ from controller.externalips.feature import ExternalIPs
 from controller.externalnodes.feature import ExternalNodes
 from controller.feature import Feature
 from controller.infos.feature import Infos
+from controller.ipsec.feature import IPsecCertAuth
 from controller.networkpolicy.feature import NetworkPolicy
 from controller.nodeconfig.feature import AntreaNodeConfig
 from controller.packetcapture.feature import PacketCapture
@@ -34,6 +35,7 @@ FEATURES: Final[tuple[type[Feature], ...]] = (
     ExternalIPs,
     Egress,
     Traceflow,
+    IPsecCertAuth,
     AntreaIPAM,
     AntreaNodeConfig,
     PacketCapture,

@@ -52,7 +52,7 @@ def test_every_key_of_upstream_is_known_and_idle_ones_are_named_once(tmp_path: P
     assert settings.config.client_connection.kubeconfig == "/k"
     [keys, gates] = settings.notes
     assert [word.strip(" .") for word in keys.rpartition(":")[2].split(",")] == [
-        "clientConnection.qps", "clientConnection.burst", "nodeIPAM", "ipsecCSRSigner", "multicluster",
+        "clientConnection.qps", "clientConnection.burst", "nodeIPAM", "multicluster",
         "legacyCRDMirroring",
     ]  # fmt: skip
     assert "Multicast" in gates

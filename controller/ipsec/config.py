@@ -1,0 +1,12 @@
+"""Section ``ipsecCSRSigner`` of antrea-controller.conf. What is left out is true."""
+
+from __future__ import annotations
+
+import msgspec
+
+from runtime.config import Section
+
+
+class IPsecCSRSigner(Section):
+    auto_approve: bool | None = None
+    self_signed_ca: bool | None = msgspec.field(name="selfSignedCA", default=None)
