@@ -26,6 +26,13 @@ def start_ovs() -> None:
     main()
 
 
+def start_ovs_ipsec() -> None:
+    sigterm.heed()
+    from agent.ipsec.daemons import main
+
+    main()
+
+
 def install_cni_chaining() -> None:
     sigterm.heed()
     from agent.container.install_cni_chaining import main

@@ -17,7 +17,9 @@ from typing import Any
 from msgspec import field
 
 from agent.egress.config import Egress, Memberlist
+from agent.encryption.guard import PORTS
 from agent.externalnode.config import ExternalNode
+from agent.ipsec.config import IPsec
 from agent.model import IPNetwork, TrafficMode
 from agent.nodeportlocal.config import NodePortLocal
 from agent.packets.config import AuditLogging
@@ -59,10 +61,6 @@ class Multicast(Section):
     multicast_interfaces: list[str] = []
     igmp_query_versions: list[int] = []
     igmp_query_interval: str = ""
-
-
-class IPsec(Section):
-    authentication_mode: str = "psk"
 
 
 class Multicluster(Section):
@@ -130,7 +128,7 @@ class AgentConfig(DaemonConfig):
     multicast: Inert[Multicast] = field(default_factory=Multicast)
     multicast_interfaces: Inert[list[str]] = []
     antrea_proxy: AntreaProxy = field(default_factory=AntreaProxy)
-    ipsec: Inert[IPsec] = field(default_factory=IPsec)
+    ipsec: IPsec = field(default_factory=IPsec)
     multicluster: Inert[Multicluster] = field(default_factory=Multicluster)
     node_type: str = "k8sNode"
     external_node: ExternalNode = field(default_factory=ExternalNode)
@@ -155,6 +153,10 @@ class AgentConfig(DaemonConfig):
     antrea_namespace: str = ""  # where antrea-controller lives; default: POD_NAMESPACE, then kube-system
     tunnel_name: str = "antrea-tun0"
     policy_wait_timeout: float = 5.0  # seconds that CNI ADD waits for a pod's policies
+
+    @property
+    def encryption(self) -> str:
+        return "ipsec" if self.enable_ipsec_tunnel else self.traffic_encryption_mode.lower()
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,8 +188,8 @@ class Settings:
 
     @property
     def encryption(self) -> str:
-        """Of what goes from node to node: none, wireguard."""
-        return self.config.traffic_encryption_mode.lower()
+        """Of what goes from node to node: none, ipsec, wireguard."""
+        return self.config.encryption
 
     @property
     def transport_subnets(self) -> tuple[IPNetwork, ...]:
@@ -202,7 +204,7 @@ class Settings:
 
     @property
     def pod_cidrs(self) -> list[IPNetwork]:
-        """Of the cluster, for Traceflow: where another CNI plugin gives addresses, Nodes do not say it."""
+        """Of the cluster, for Traceflow and encryption: Nodes name only their own, or none."""
         return [
             ip_network(text.strip(), strict=False)
             for text in self.config.pod_cidrs.split(",")
@@ -283,26 +285,6 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
         value.no_snat,
         "only with trafficEncapMode noEncap do routers know the pods' addresses; write false",
     )
-    encryption, key = value.traffic_encryption_mode, "trafficEncryptionMode"
-    known = encryption.lower() in ("none", "wireguard")
-    check(known, key, source, encryption, "write wireGuard or none (there is no ipsec yet)")
-    readable = f"with trafficEncapMode {value.traffic_encap_mode} no tunnel could be encrypted; write none"
-    encap = value.traffic_encap_mode.lower() == "encap"
-    check(encryption.lower() == "none" or encap, key, source, encryption, readable)
-    check(
-        encryption.lower() == "none" or value.ovs_datapath_type == "system",
-        key,
-        source,
-        encryption,
-        "only tunnels of the kernel can be encrypted; write ovsDatapathType: system, or none here",
-    )
-    check(
-        not value.enable_ipsec_tunnel,
-        "enableIPSecTunnel",
-        source,
-        value.enable_ipsec_tunnel,
-        "there is no IPsec yet; leave it out, and write trafficEncryptionMode: wireGuard",
-    )
     check(value.node_type in NODE_TYPES, "nodeType", source, value.node_type, "write k8sNode or externalNode")
     check(
         value.policy_wait_timeout > 0,
@@ -333,6 +315,7 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
     gates = FeatureGates("A", value.feature_gates, source)
     if value.node_type == "externalNode":
         value.external_node.check(source, gates)
+    _check_encryption(value, source, gates)
     for name in value.__struct_fields__:
         if isinstance(section := getattr(value, name), FeatureSection):
             section.check(source, gates, TrafficMode.parse(value.traffic_encap_mode))
@@ -347,3 +330,24 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
         minimum_tls=tls.minimum_version(value.tls_min_version, source),
         cipher_suites=tuple(tls.cipher_suites(value.tls_cipher_suites, source)),
     )
+
+
+def _check_encryption(value: AgentConfig, source: str, gates: FeatureGates) -> None:
+    key, mode = "trafficEncryptionMode", value.traffic_encryption_mode
+    check(mode.lower() in ("none", "ipsec", "wireguard"), key, source, mode, "write ipsec, wireGuard or none")
+    if value.encryption == "none":
+        return
+    given, off = (key, source, mode), "none"
+    if value.enable_ipsec_tunnel:
+        given, off = ("enableIPSecTunnel", source, "true"), "false"
+        check(mode.lower() != "wireguard", *given, f"{key} says {mode}; leave one of them out")
+    readable = f"with trafficEncapMode {value.traffic_encap_mode} no tunnel could be encrypted; write {off}"
+    check(value.traffic_encap_mode.lower() == "encap", *given, readable)
+    userspace = f"only tunnels of the kernel can be encrypted; write ovsDatapathType: system, or {off} here"
+    check(value.ovs_datapath_type == "system", *given, userspace)
+    kind, port = value.tunnel_type, value.tunnel_port
+    check(kind != "stt", "tunnelType", source, kind, "it cannot be encrypted; write geneve, vxlan or gre")
+    if value.encryption == "ipsec":
+        usual = port in (0, PORTS.get(kind, port))
+        check(usual, "tunnelPort", source, port, "Open vSwitch's IPsec knows only the usual port; write 0")
+        value.ipsec.check(source, gates)

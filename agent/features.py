@@ -12,6 +12,7 @@ from agent.config import Settings
 from agent.egress.feature import Egress
 from agent.externalnode.feature import ExternalNode
 from agent.feature import Feature
+from agent.ipsec.feature import IPsec
 from agent.layer7.feature import Layer7
 from agent.localapi.feature import LocalAPI
 from agent.nodeportlocal.feature import NodePortLocal
@@ -31,6 +32,7 @@ FEATURES: tuple[type[Feature], ...] = (
     Layer7,
     Peers,
     WireGuard,
+    IPsec,
     AntreaProxy,
     Egress,
     Traceflow,

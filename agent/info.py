@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -40,6 +40,7 @@ class Sources:
     flow_counts: Callable[[], dict[str, int]]
     openflow_connected: Callable[[], bool]
     node_ports: range = range(0)  # of NodePortLocal; none where it is off
+    conditions: Sequence[Callable[[], dict[str, str]]] = ()  # of features, without the time
 
 
 class AgentInfo:
@@ -95,12 +96,12 @@ class AgentInfo:
         return [
             {"type": name, "status": "True" if up else "False", "lastHeartbeatTime": now}
             for name, up in states.items()
-        ]
+        ] + [{**condition(), "lastHeartbeatTime": now} for condition in s.conditions]
 
     def fingerprint(self) -> str:
         """What changes only when something besides the heartbeat and flow counts does."""
         document = self.document()
-        document["agentConditions"] = [(c["type"], c["status"]) for c in document["agentConditions"]]
+        document["agentConditions"] = [{**c, "lastHeartbeatTime": ""} for c in document["agentConditions"]]
         document["ovsInfo"].pop("flowTable", None)
         return repr(document)
 

@@ -105,6 +105,7 @@ class NodeConfig:
     transport_subnets: tuple[IPNetwork, ...] = ()  # those of transport_ips: who is in them is a neighbour
     no_snat: bool = False  # pods' packets leave the cluster with the pods' own addresses
     random_ports: bool = False  # where not, each connection has a port of its own that nobody can guess
+    ipsec: bool = False  # tunnels lead to one address of each node only: ``agent.traffic.ipsec_end``
 
     @property
     def ipv4(self) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
@@ -10,6 +10,7 @@ from prometheus_client.registry import Collector
 
 from agent.config import Settings
 from agent.connection import ControllerConnection, FixedController, Locator
+from agent.encryption.guard import Tunnels, guard_new_tunnels
 from agent.facts import OVSVersion
 from agent.interfaces import InterfaceStore
 from agent.knowncontroller import KnownController
@@ -58,6 +59,7 @@ class Agent:
     policies: PolicyController
     rules: NodePolicies  # where the rules of policies go
     features: list[object] = field(default_factory=list)  # as far as they are made
+    conditions: list[Callable[[], dict[str, str]]] = field(default_factory=list)  # theirs, in AntreaAgentInfo
 
     def every(self, kind: type[Kind]) -> Iterator[Kind]:
         return (feature for feature in self.features if isinstance(feature, kind))
@@ -85,6 +87,9 @@ async def share(supervisor: Supervisor, settings: Settings) -> Agent:
     if not settings.external:
         facts = await preparation.own_node()
         await check_packet_filter(egress=settings.traffic_mode.tunnels and settings.gates.enabled("Egress"))
+        if settings.encryption != "none":
+            tunnels = Tunnels(value.tunnel_type, value.tunnel_port)
+            await guard_new_tunnels(settings.encryption, tunnels, value.host_gateway)
     database, host = Database(value.ovs_run_dir), Netlink()
     supervisor.on_close("the connection to OVSDB", database.close)
     await database.connect()

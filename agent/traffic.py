@@ -4,6 +4,7 @@ follow (Antrea v2.7, traffic modes)."""
 from __future__ import annotations
 
 import enum
+from collections.abc import Iterable
 
 from agent.model import IPAddress, IPNetwork, NodeConfig, RemoteNode, TrafficMode
 
@@ -31,3 +32,9 @@ def next_hop(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> IPAddress |
         ):
             return ip
     return None
+
+
+def ipsec_end(node: NodeConfig, addresses: Iterable[IPAddress]) -> IPAddress | None:
+    """Of a peer's addresses the one that IPsec protects, for pods of both families: IPv4 if possible."""
+    families = {ip.version for ip in node.transport_ips}
+    return min((ip for ip in addresses if ip.version in families), key=lambda ip: ip.version, default=None)

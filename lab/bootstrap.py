@@ -25,6 +25,7 @@ MANIFESTS = (
         for name in ("access-agent", "access-antctl", "access-controller", "apiservices", "webhooks")
     ),
 )
+IPSEC_ACCESS = _ROOT / "deploy" / "overlays" / "ipsec-certificates" / "access.yaml"
 COMPONENTS = ("antrea-controller", "antrea-agent")
 CRD_TIMEOUT = 15.0
 
@@ -98,6 +99,8 @@ def direct_to(port: int, documents: list[apply.Document]) -> None:
 async def apply_all(client: RestClient, facts: LabFacts) -> None:
     """All bootstrap objects. CustomResourceDefinitions are waited for: their kinds are used next."""
     documents = apply.read(MANIFESTS) + controller_service(facts)
+    if facts.feature_gates.get("IPsecCertAuth", facts.feature_gates.get("AllAlpha")):
+        documents += apply.read([IPSEC_ACCESS])
     if not facts.with_nodes:
         direct_to(facts.controller_port, documents)
     await apply.apply_all(client, documents)

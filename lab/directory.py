@@ -23,7 +23,7 @@ from lab.errors import LabError
 
 FAMILIES = ("ipv4", "ipv6", "dual")
 DATAPATHS = ("userspace", "kernel")
-ENCRYPTIONS = ("none", "wireGuard")
+ENCRYPTIONS = ("none", "ipsec", "wireGuard")
 TRAFFIC_MODES = ("encap", "noEncap", "hybrid", "networkPolicyOnly")
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,18}[a-z0-9])?")
 

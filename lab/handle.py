@@ -23,7 +23,7 @@ from lab.inventory import LabPod
 from lab.nodes import ovs
 from lab.nodes.kubelet.config import CNI_PATH
 from lab.processes import TOKEN_VARIABLE
-from lab.supervisor import control, plan
+from lab.supervisor import control, ipsec, plan
 from runtime.errors import ConfigurationError
 from runtime.features import FeatureGates
 
@@ -68,8 +68,8 @@ class Lab:
         ``load``: manifests that the API reads before it serves, statuses included; as many as one likes.
         ``datapath``: userspace, or kernel where the kernel has the module openvswitch. ``traffic_mode``:
         encap; with the others the nodes are in two subnets by turns, and with networkPolicyOnly the CNI
-        project's plugin ptp gives pods their network. ``encryption``: wireGuard encrypts what goes from node
-        to node; only on the kernel datapath, with encap. ``proxy_all``: Services are reached from the nodes
+        project's plugin ptp gives pods their network. ``encryption``: ipsec or wireGuard, between the
+        nodes; only on the kernel datapath, with encap. ``proxy_all``: Services are reached from the nodes
         and from outside as well. ``feature_gates``: those of Antrea that differ from their defaults.
         ``agent_config``: an antrea-agent.conf, of which every agent takes what the lab does not decide.
         ``external_nodes``: how many machines outside of the cluster have an agent, too."""
@@ -111,6 +111,8 @@ class Lab:
                 )
             if datapath == "kernel":
                 ovs.require_kernel_datapath()
+            if encryption == "ipsec":
+                ipsec.require()
         settings = agentsettings.read(agent_config) if agent_config else {}
         if self.directory.exists:
             self._clear_a_crashed_one(say)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable, Mapping
+
 from agent.config import Settings
 from agent.egress.crossing import Crossing
 from agent.egress.externalips import ExternalIPs
@@ -10,7 +12,9 @@ from agent.egress.snat import SourceNAT
 from agent.feature import Feature
 from agent.hostips import EgressRoutes, HostAddresses
 from agent.hostips.routes import TABLES
+from agent.ipsec.feature import IPsec
 from agent.memberlist.client import Memberlist
+from agent.model import IPAddress
 from agent.nodes.hostwatch import Concern
 from agent.pipeline.egress_flows import EgressFlows
 from agent.shared import Agent
@@ -90,6 +94,17 @@ def _datapath(agent: Agent, host: HostAddresses, concern: Concern) -> Datapath:
     source_nat = SourceNAT(node, crossing, netlink, fully_random=random)
     concern.tables = (source_nat.table, crossing.table)
     routes = EgressRoutes(netlink, node, crossing.rule_match, concern)
-    encryption = agent.find(WireGuard)
-    carry = encryption.carry if encryption is not None else None
-    return Datapath(host, routes, source_nat, flows, crossing, programmer, ends, carry)
+    return Datapath(host, routes, source_nat, flows, crossing, programmer, ends, _carry(agent, flows))
+
+
+def _carry(agent: Agent, flows: EgressFlows) -> Callable[[Mapping[IPAddress, str]], Awaitable[None]] | None:
+    """Who has to know the nodes of Egress IPs, so that what goes there is encrypted."""
+    if (wireguard := agent.find(WireGuard)) is not None:
+        return wireguard.carry
+    if (ipsec := agent.find(IPsec)) is None:
+        return None
+
+    async def to_their_nodes(owners: Mapping[IPAddress, str]) -> None:
+        flows.ends = {ip: ipsec.end_of(node) for ip, node in owners.items()}
+
+    return to_their_nodes

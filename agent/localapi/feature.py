@@ -44,6 +44,7 @@ class LocalAPI(Feature):
                 flow_counts=programmer.table_counts,
                 openflow_connected=lambda: programmer.connected,
                 node_ports=value.node_port_local.ports(settings.gates),
+                conditions=agent.conditions,
             )
         )
         paths = LocalPaths(

@@ -12,6 +12,7 @@ from agent.model import TrafficMode
 
 CONTROLLER_PORT = 10349
 HEALTH_PORT = 10256  # where load balancers ask for AntreaProxy; as kube-proxy's
+IKE_PORTS = (500, 4500)
 _TUNNEL_PORTS = {"geneve": ("udp", 6081), "vxlan": ("udp", 4789), "stt": ("tcp", 7471)}
 
 
@@ -26,9 +27,12 @@ def exceptions(config: AgentConfig, mode: TrafficMode) -> tuple[str, ...]:
     if proxy.proxy_all and not proxy.disable_service_health_check_server:
         health = proxy.service_health_check_server_bind_address.rpartition(":")[2]
         ports["tcp"].add(int(health or HEALTH_PORT))
-    if config.traffic_encryption_mode.lower() == "wireguard":
+    if config.encryption == "wireguard":
         ports["udp"].add(config.wire_guard.port)
     found: list[str] = []
+    if config.encryption == "ipsec":
+        ports["udp"].update(IKE_PORTS)
+        found.append("meta l4proto esp")
     if mode.tunnels:
         if config.tunnel_type in _TUNNEL_PORTS:
             protocol, usual = _TUNNEL_PORTS[config.tunnel_type]

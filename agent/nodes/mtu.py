@@ -10,6 +10,7 @@ from agent.model import IPAddress, TrafficMode
 TUNNEL_OVERHEAD = {"geneve": (50, 70), "vxlan": (50, 70), "gre": (42, 42), "stt": (0, 0)}
 WIREGUARD_OVERHEAD = (60, 80)
 IPSEC_OVERHEAD = 38
+UDP_HEADER = 8
 ENCAP_LIMIT = 65000  # a tunnel over loopback-like devices must not produce larger packets than IP can carry
 
 
@@ -20,6 +21,7 @@ def pod_mtu(
     traffic_mode: TrafficMode = TrafficMode.ENCAP,
     tunnel_type: str = "geneve",
     encryption: str = "none",
+    esp_in_udp: bool = False,
     ipv6: bool = False,
 ) -> int:
     """The MTU of pod interfaces and the gateway; a configured ``default_mtu`` is taken as it is."""
@@ -29,7 +31,7 @@ def pod_mtu(
     if encryption == "wireguard":
         overhead += WIREGUARD_OVERHEAD[ipv6]
     elif encryption == "ipsec":
-        overhead += IPSEC_OVERHEAD
+        overhead += IPSEC_OVERHEAD + (UDP_HEADER if esp_in_udp else 0)
     mtu = transport_mtu - overhead
     return min(mtu, ENCAP_LIMIT) if traffic_mode.tunnels else mtu
 

@@ -66,6 +66,14 @@ class Table:
         listing = await _run("", "--terse", "list", "table", *self.name.split())
         return [(int(packets), int(size)) for packets, size in _COUNTER.findall(listing)]
 
+    async def packets_by_comment(self) -> dict[str, int]:
+        """The packets that its rules have counted, by their comments. Raises as ``replace`` does."""
+        listed = (await _run("", "list", "table", *self.name.split())).decode()
+        found: dict[str, int] = {}
+        for packets, comment in re.findall(r'counter packets (\d+) .*comment "(.*)"', listed):
+            found[comment] = found.get(comment, 0) + int(packets)
+        return found
+
     async def change(self, commands: str) -> None:
         """Any of nft's commands that concern the table, all or none. Raises as ``replace`` does."""
         if not self._changing:

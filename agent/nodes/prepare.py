@@ -42,6 +42,7 @@ class NodeSettings:
     tunnel_csum: bool = False  # tunnelCsum
     default_mtu: int = 0  # defaultMTU
     encryption: str = "none"  # trafficEncryptionMode, in lower case
+    esp_in_udp: bool = False  # ipsec.udpEncapsulation
     traffic_mode: TrafficMode = TrafficMode.ENCAP  # trafficEncapMode
     no_snat: bool = False  # noSNAT
     random_ports: bool = False  # snatFullyRandomPorts
@@ -92,6 +93,7 @@ async def prepare_node(
         traffic_mode=settings.traffic_mode,
         tunnel_type=settings.tunnel_type,
         encryption=settings.encryption,
+        esp_in_udp=settings.esp_in_udp,
         ipv6=ipv6,
     )
     await bridge.ensure()
@@ -137,6 +139,7 @@ async def prepare_node(
         traffic_mode=settings.traffic_mode,
         transport_subnets=transport.subnets,
         no_snat=settings.no_snat or chained,
+        ipsec=settings.encryption == "ipsec",
         random_ports=settings.random_ports,
         antrea_policy=settings.antrea_policy,
         proxy=settings.proxy,

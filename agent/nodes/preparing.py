@@ -63,6 +63,7 @@ def node_settings(settings: Settings, bridge: OVSBridge) -> NodeSettings:
         tunnel_csum=value.tunnel_csum,
         default_mtu=value.default_mtu,
         encryption=settings.encryption,
+        esp_in_udp=settings.config.ipsec.udp_encapsulation,
         traffic_mode=settings.traffic_mode,
         no_snat=value.no_snat,
         random_ports=value.snat_fully_random_ports,

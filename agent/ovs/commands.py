@@ -96,7 +96,11 @@ def set_other_config(wanted: Mapping[str, str | None]) -> Callable[[Any], BaseCo
 
 
 def ensure_port(
-    bridge_name: str, name: str, interface_columns: Mapping[str, Any], external_ids: Mapping[str, str]
+    bridge_name: str,
+    name: str,
+    interface_columns: Mapping[str, Any],
+    external_ids: Mapping[str, str],
+    port_columns: Mapping[str, Any] = {},
 ) -> Callable[[Any], BaseCommand]:
     """A port with one interface of the same name hangs on the bridge, with these columns and external_ids.
 
@@ -120,6 +124,7 @@ def ensure_port(
         else:
             interface = port.interfaces[0]
         _set(interface, interface_columns)
+        _set(port, port_columns)
         if getattr(port, "external_ids", _UNSET) != dict(external_ids):
             port.external_ids = dict(external_ids)
 

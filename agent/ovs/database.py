@@ -47,7 +47,7 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
         "external_ids",
         "other_config",
     ),
-    "Port": ("name", "interfaces", "external_ids"),
+    "Port": ("name", "interfaces", "external_ids", "tag"),
     "Interface": (
         "name",
         "type",

@@ -11,7 +11,9 @@ address moves. Replies come back over the host and go to the pods as any other p
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+import zlib
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from agent.egress.crossing import CARRIERS, CARRIERS_MASK, carrier
 from agent.egress.model import LocalIP, PodEgress
@@ -28,6 +30,9 @@ from agent.pipeline.cookies import Category
 from agent.pipeline.entry import families
 from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.tables import Stage
+from runtime import log
+
+logger = log.get(__name__)
 
 STATIC = "egress"
 HELD = f"{STATIC}/held"
@@ -52,6 +57,11 @@ class EgressFlows:
         self._tunnelled = tunnelled
         self._owners: set[str] = set()
         self._limited: set[int] = set()
+        self._keyed = node.ipsec
+        self._ambiguous: set[IPAddress] = set()
+        self.ends: Mapping[
+            IPAddress, IPAddress | None
+        ] = {}  # with IPsec: the address of each Egress IP's node
 
     def install_static(self, excepted: Collection[IPNetwork]) -> None:
         """What holds without any Egress. Where packets of selected pods go with the node's address all the
@@ -66,8 +76,13 @@ class EgressFlows:
     def apply(self, ips: Collection[LocalIP], pods: Collection[PodEgress]) -> None:
         """From now on these addresses leave from here, and these pods use an address; no others."""
         wanted = {f"{STATIC}/ip/{local.ip}": list(self._flows.ip(local)) for local in ips}
+        if self._keyed:
+            wanted[f"{STATIC}/keys"] = [
+                flow for one in self._distinct(ips) for flow in self._flows.keyed(one)
+            ]
         for pod in pods:
-            wanted[f"{STATIC}/pod/{pod.pod.name}/{pod.ip.version}"] = list(self._flows.pod(pod))
+            flows = list(self._flows.pod(pod, self.ends.get(pod.ip)))
+            wanted[f"{STATIC}/pod/{pod.pod.name}/{pod.ip.version}"] = flows
         for owner in self._owners - wanted.keys():
             self._programmer.drop(owner)
         for owner, flows in wanted.items():
@@ -80,6 +95,19 @@ class EgressFlows:
             self._programmer.want_meter(f"{STATIC}/ip/{local.ip}", limit(local))
         self._limited = {local.mark for local in limited}
         self._tunnelled({pod.ip for pod in pods if not pod.mark})
+
+    def _distinct(self, ips: Collection[LocalIP]) -> list[LocalIP]:
+        """Those whose key no other has: no pod may leave with the address of another Egress."""
+        keys = Counter((local.ip.version, tunnel_key(local.ip)) for local in ips)
+        ambiguous = {local.ip for local in ips if keys[local.ip.version, tunnel_key(local.ip)] > 1}
+        if ambiguous - self._ambiguous:
+            logger.error(
+                "With IPsec the Egress IPs %s cannot be told apart on one Node, and packets of other Nodes' "
+                "pods to them are dropped: give one of the Egresses another address",
+                ", ".join(sorted(map(str, ambiguous))),
+            )
+        self._ambiguous = ambiguous
+        return [local for local in ips if local.ip not in ambiguous]
 
 
 class EgressMarkFlows:
@@ -132,13 +160,21 @@ class EgressMarkFlows:
                 do=(a.meter(local.mark),), goto=Stage.SWITCHING,
             )  # fmt: skip
 
+    def keyed(self, local: LocalIP) -> Iterator[Flow]:
+        """What other nodes tunnel to this node's own address, with the key of an Egress IP."""
+        if local.ip.version in self._families:
+            for tracked in self._tracked(local.ip.version, "+trk"):
+                key = m.exact(f.TUN_ID, tunnel_key(local.ip))
+                yield self._marked(local.mark, *tracked, key, priority=NORMAL + 1)
+
     def held(self, pod: PodInterface) -> Iterator[Flow]:
         for version in self._families:
             for tracked in self._tracked(version, "+trk"):
                 yield self._build.flow(t.EGRESS_MARK, LOW, *tracked, m.in_port(pod.ofport))
 
-    def pod(self, egress: PodEgress) -> Iterator[Flow]:
-        """A pod that leaves with an address of this node, or with one of another."""
+    def pod(self, egress: PodEgress, end: IPAddress | None = None) -> Iterator[Flow]:
+        """A pod that leaves with an address of this node, or with one of another. The tunnel leads to that
+        address, or with its key to ``end``."""
         version, port = egress.ip.version, m.in_port(egress.pod.ofport)
         if version not in self._families:
             return
@@ -151,7 +187,8 @@ class EgressMarkFlows:
             do=(
                 a.set_mac(f.ETH_SRC, self._node.gateway_mac),
                 a.set_mac(f.ETH_DST, r.VIRTUAL_MAC),
-                a.set_address(_tunnel_field(egress.ip), egress.ip),
+                a.set_address(_tunnel_field(end or egress.ip), end or egress.ip),
+                *((a.set_field(f.TUN_ID, tunnel_key(egress.ip)),) if end else ()),
                 r.PKT_DESTINATION.load(r.TO_TUNNEL),
                 r.REMOTE_EGRESS.load(1),
             ),
@@ -162,7 +199,7 @@ class EgressMarkFlows:
         to_gateway = r.PKT_DESTINATION.load(r.TO_GATEWAY)
         return self._build.flow(t.EGRESS_MARK, priority, *match, do=(to_gateway,), goto=Stage.SWITCHING)
 
-    def _marked(self, mark: int, *match: bytes) -> Flow:
+    def _marked(self, mark: int, *match: bytes, priority: int = NORMAL) -> Flow:
         """To the host, which learns from the mark which address the packet gets."""
         actions = (
             r.EGRESS_MARK.load(mark),
@@ -170,7 +207,7 @@ class EgressMarkFlows:
             a.set_mac(f.ETH_DST, carrier(mark)),
         )
         goto = t.EGRESS_QOS if self.limits else Stage.SWITCHING
-        return self._build.flow(t.EGRESS_MARK, NORMAL, *match, do=actions, goto=goto)
+        return self._build.flow(t.EGRESS_MARK, priority, *match, do=actions, goto=goto)
 
     def _tracked(self, version: int, state: str) -> Iterator[tuple[bytes, ...]]:
         """IP packets with this connection state. SCTP has none on the userspace datapath (see sctp)."""
@@ -189,6 +226,12 @@ def limit(local: LocalIP) -> Meter:
     """The meter of an address has the number of its mark."""
     assert local.bandwidth is not None
     return Meter(local.mark, local.bandwidth.rate, local.bandwidth.burst, METER_KBPS | METER_BURST)
+
+
+def tunnel_key(ip: IPAddress) -> int:
+    """IPsec protects tunnels between the nodes' own addresses only, so the tunnel's key names the Egress
+    IP: 24 bits, never 0, and another for each address of a subnet."""
+    return (zlib.crc32(ip.packed[:-3]) + int.from_bytes(ip.packed[-3:])) % 0xFFFFFF + 1
 
 
 def _tunnel_field(ip: IPAddress) -> f.Field:

@@ -13,7 +13,7 @@ addresses, all others to the host. Requests by ARP get one and the same answer.
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from agent.model import IPAddress, IPNetwork, NodeConfig, PodInterface, RemoteNode
 from agent.openflow.codec import actions as a
@@ -29,7 +29,7 @@ from agent.pipeline.fragments import fragment_flows
 from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.sctp import sctp_flows
 from agent.pipeline.tables import Stage
-from agent.traffic import Path, path_to
+from agent.traffic import Path, ipsec_end, path_to
 
 ND_SOLICITATION, ND_ADVERTISEMENT = 135, 136
 LINK_LOCAL = ipaddress.ip_network("fe80::/10")
@@ -54,6 +54,10 @@ class PodConnectivity:
     def install_static(self) -> None:
         """What holds for the node as a whole."""
         self._programmer.want("node", list(self._flows.static()))
+
+    def install_tunnels(self, ofports: Iterable[int]) -> None:
+        """Packets of other nodes arrive at these ports, too: IPsec has one for each."""
+        self._programmer.want("tunnels", [self._flows.from_tunnel(port) for port in ofports])
 
     def install_pod(self, pod: PodInterface) -> None:
         """Connects a pod, or follows a change of its addresses or its port."""
@@ -129,15 +133,18 @@ class ConnectivityFlows:
             )
         yield flow(t.L2_FORWARDING_CALC, NORMAL, m.dl_dst(mac), do=self._to_port(port), goto=self._after_l2())
 
-    def _tunnel(self) -> Iterator[Flow]:
-        """What comes through the tunnel was checked where it came from."""
-        flow, port = self._build.flow, self._node.tunnel_ofport
-        if not port:
-            return
-        yield flow(
+    def from_tunnel(self, port: int) -> Flow:
+        """What comes through a tunnel was checked where it came from."""
+        return self._build.flow(
             t.CLASSIFIER, NORMAL, m.in_port(port),
             do=(r.PKT_SOURCE.load(r.FROM_TUNNEL), r.REWRITE_MAC.load(1)), goto=Stage.CONNTRACK_STATE,
         )  # fmt: skip
+
+    def _tunnel(self) -> Iterator[Flow]:
+        flow, port = self._build.flow, self._node.tunnel_ofport
+        if not port:
+            return
+        yield self.from_tunnel(port)
         yield flow(
             t.L2_FORWARDING_CALC,
             NORMAL,
@@ -272,7 +279,7 @@ class ConnectivityFlows:
                 yield self._build.flow(
                     t.L3_FORWARDING, NORMAL, m.nw_dst(cidr), do=self._to_gateway(), goto=t.L3_DEC_TTL
                 )
-            elif (transport := _transport(node, cidr)) is not None and self._node.tunnel_ofport:
+            elif (transport := _transport(self._node, node, cidr)) is not None and self._node.tunnel_ofport:
                 yield self._through_tunnel(transport, m.nw_dst(cidr))
                 if self._node.dsr and isinstance(cidr, ipaddress.IPv4Network):
                     # The endpoint's node is to see the Service's address: only a register says where it is.
@@ -327,7 +334,9 @@ class ConnectivityFlows:
         return self._build.next(t.L2_FORWARDING_CALC)
 
 
-def _transport(node: RemoteNode, cidr: IPNetwork) -> IPAddress | None:
+def _transport(own: NodeConfig, node: RemoteNode, cidr: IPNetwork) -> IPAddress | None:
     """The far end of the tunnel: of the CIDR's own family if there is one, else of the other."""
+    if own.ipsec:
+        return ipsec_end(own, node.transport_ips)
     same = [address for address in node.transport_ips if address.version == cidr.version]
     return next(iter(same or node.transport_ips), None)

@@ -18,6 +18,7 @@ from agent.model import IPAddress, IPNetwork
 from runtime.errors import ConfigurationError
 
 DEVICE = "antrea-wg0"
+KEEPALIVE = 25  # seconds: there are handshakes without pods' packets, so their absence means something
 
 
 class Peer(NamedTuple):
@@ -69,10 +70,17 @@ def set_peers(wanted: Mapping[str, Peer], changed: Collection[str], port: int) -
                     "public_key": key,
                     "endpoint_addr": str(peer.endpoint),
                     "endpoint_port": port,
+                    "persistent_keepalive": KEEPALIVE,
                     "replace_allowed_ips": True,
                     "allowed_ips": sorted(map(str, peer.inside)),
                 },
             )
+
+
+def dropped(ipr: IPRoute) -> int:
+    """Packets for which there was no peer, or no handshake in time."""
+    counters = [ipr.link("get", index=index)[0].get("stats64") for index in ipr.link_lookup(ifname=DEVICE)]
+    return sum(each["tx_errors"] + each["tx_dropped"] for each in counters)
 
 
 def read_handshakes() -> dict[str, int]:

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Iterable, Mapping
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from agent.config import Settings
-from agent.feature import Feature
+from agent.encryption.feature import Encryption, remove_guard
+from agent.encryption.status import NEGOTIATING, Problem
 from agent.model import IPAddress
 from agent.nodes.gateway import write_settings
 from agent.nodes.hostwatch import Concern
 from agent.nodes.mtu import wireguard_mtu
-from agent.nodes.nft import NftError, Table
 from agent.nodes.objects import WIREGUARD_ANNOTATION
 from agent.shared import Agent
 from agent.wireguard import way
-from agent.wireguard.device import DEVICE, Peer, make, read_handshakes, set_peers
+from agent.wireguard.device import DEVICE, Peer, dropped, make, read_handshakes, set_peers
 from agent.wireguard.peers import peers_of
 from client.errors import ApiError, ConnectionFailed
 from client.resources import NODES
@@ -29,11 +30,15 @@ from runtime.tasks import Supervisor
 logger = log.get(__name__)
 
 RESYNC = 60.0  # seconds between looks without any event
-PATIENCE = 30.0  # seconds that a pod waits until the other nodes are known
+LOOKING = 15.0  # seconds between looks at the handshakes
+SESSION = 180  # seconds after a handshake at which WireGuard gives its keys up
+SILENCE = 6.0  # seconds after which a handshake has been tried twice
 SETTINGS = {"net/ipv4/conf/antrea-wg0/rp_filter": "2"}  # the kernel expects other nodes behind eth0
 
 
-class WireGuard(Feature):
+class WireGuard(Encryption):
+    mode = "WireGuard"
+
     @classmethod
     def wanted(cls, settings: Settings) -> bool:
         return settings.encryption == "wireguard"
@@ -41,9 +46,7 @@ class WireGuard(Feature):
     @classmethod
     async def tidy(cls, agent: Agent) -> None:
         await agent.host.run(way.remove)
-        table = Table(way.TABLE)
-        if await table.exists():
-            await table.remove()
+        await remove_guard(agent)
         await agent.nodes.synced.wait()
         await _publish(agent, "")
 
@@ -52,11 +55,10 @@ class WireGuard(Feature):
         value = agent.settings.config
         self._port = value.wire_guard.port
         self._mtu = wireguard_mtu(agent.node.mtu, value.tunnel_type, agent.node.transport_ips)
-        self._tunnels = way.Tunnels(value.tunnel_type, value.tunnel_port)
-        self._table = Table(way.TABLE)
-        self._concern = agent.host.watch.follow(
-            Concern(tables=(self._table,), routing_tables=(way.ROUTING_TABLE,))
-        )
+        self._concern = agent.host.watch.follow(Concern(routing_tables=(way.ROUTING_TABLE,)))
+        self._looking = Concern()
+        self._pace = Backoff(initial=0.2, maximum=LOOKING)
+        self._silent: dict[str, float] = {}  # by Node without a handshake: since when
         agent.nodes.on_change(self._concern.notify)
         self._owners: Mapping[IPAddress, str] = {}  # of Egress IPs
         self._carried: Mapping[IPAddress, str] = {}  # those that the peers have been given
@@ -65,24 +67,19 @@ class WireGuard(Feature):
         self._one_at_a_time = asyncio.Lock()
         self.problems: Mapping[str, str] = {}  # by Node: why nothing can be sent there
         self.handshakes: Mapping[str, int] = {}  # by Node, as of the last look
-        self.figures = [_Figures(self)]
+        self.figures = [*self.figures, _Figures(self)]
 
     async def restore(self) -> None:
-        """Before the first flow leads into a tunnel."""
-        await self.agent.host.watch.start()
-        await self._table.replace(self._tunnels.chains)
+        await super().restore()
         await self._make()
 
     def start(self, supervisor: Supervisor) -> None:
+        super().start(supervisor)
         supervisor.start("wireguard", self._run)
+        supervisor.start("wireguard-status", self._follow_handshakes)
 
-    async def before_traffic(self, pod_uid: str) -> bool:
-        """What is for a node that is not known leaves by the way for everybody outside, and readable."""
-        try:
-            await asyncio.wait_for(self.agent.nodes.synced.wait(), PATIENCE)
-        except TimeoutError:
-            return False
-        return True
+    async def dropped_without_key(self) -> int:
+        return await self.agent.host.run(dropped)
 
     async def carry(self, owners: Mapping[IPAddress, str]) -> None:
         """Pods' packets go to these Egress IPs, which the named nodes have."""
@@ -98,7 +95,7 @@ class WireGuard(Feature):
         )
         for problem in (await asyncio.to_thread(write_settings, SETTINGS)).values():
             logger.warning("%s", problem)
-        await agent.host.run(lambda ipr: way.lead(ipr, self._tunnels, index, agent.node.transport_ips))
+        await agent.host.run(lambda ipr: way.lead(ipr, self.tunnels, index, agent.node.transport_ips))
         if frozenset((index,)) != self._concern.links:
             self._concern.links = frozenset((index,))
             self._done = {}
@@ -107,12 +104,10 @@ class WireGuard(Feature):
         backoff = Backoff(initial=0.2, maximum=30.0)
         while True:
             try:
-                await self._table.replace(self._tunnels.chains)
                 await self._make()
                 await self._reconcile()
                 await _publish(self.agent, self._key)
-                await self._look()
-            except (ApiError, ConnectionFailed, NftError, OSError, TimeoutError) as error:
+            except (ApiError, ConnectionFailed, OSError, TimeoutError) as error:
                 delay = backoff.next()
                 logger.warning("WireGuard could not be brought about, next try in %.1f s: %s", delay, error)
                 await asyncio.sleep(delay)
@@ -129,15 +124,45 @@ class WireGuard(Feature):
             changed = [key for key, peer in peers.items() if self._done.get(key) != peer]
             await self.agent.host.run(lambda ipr: set_peers(peers, changed, self._port))
             self._done = peers
-        for name, reason in problems.items():
-            if self.problems.get(name) != reason:
-                logger.warning("Packets to pods of Node %s are dropped: %s", name, reason)
         self.problems = problems
+        if changed:
+            self._pace.reset()
+        self._looking.notify()
 
-    async def _look(self) -> None:
-        names = {node.wireguard_key: name for name, node in (self.agent.nodes.known or {}).items()}
-        found = await self.agent.host.run(lambda ipr: read_handshakes())
-        self.handshakes = {names.get(key, ""): seconds for key, seconds in found.items()}
+    async def _follow_handshakes(self) -> None:
+        while True:
+            await self._looking.wait(self._pace.next() if self._silent else LOOKING)
+            if self.agent.nodes.known is None:
+                continue
+            try:
+                found = await self.agent.host.run(lambda ipr: read_handshakes())
+            except OSError:  # the device has gone, and is being made anew
+                found = {}
+            self.handshakes = {
+                name: found.get(node.wireguard_key, 0)
+                for name, node in self.agent.nodes.known.items()
+                if name != self.agent.node.name and name not in self.problems
+            }
+            self._judge()
+
+    def _judge(self) -> None:
+        now, oldest = time.monotonic(), time.time() - SESSION
+        self._silent = {
+            name: self._silent.get(name, now) for name, last in self.handshakes.items() if last < oldest
+        }
+        unanswered = Problem(
+            "NoAnswer",
+            f"it answers no handshake: it needs WireGuard running, UDP port {self._port} open, and clocks "
+            "that were not set back",
+        )
+        self.status.update(
+            dict.fromkeys(self.handshakes)
+            | {
+                name: unanswered if now - since > SILENCE else NEGOTIATING
+                for name, since in self._silent.items()
+            }
+            | {name: Problem("NoPublicKey", message) for name, message in self.problems.items()}
+        )
 
 
 async def _publish(agent: Agent, key: str) -> None:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import ipaddress
+import re
 from collections.abc import Iterable, Mapping
 
 from agent.model import IPAddress
-from agent.nodes.objects import NodeFacts
+from agent.nodes.objects import WIREGUARD_ANNOTATION, NodeFacts
 from agent.wireguard.device import Peer
+
+_KEY = re.compile(r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")  # 32 bytes in base64
 
 
 def peers_of(
@@ -18,17 +21,20 @@ def peers_of(
     peers: dict[str, Peer] = {}
     names: dict[str, str] = {}
     problems: dict[str, str] = {}
-    for node in sorted(nodes, key=lambda node: node.name):
+    nodes = sorted(nodes, key=lambda node: node.name)
+    families = {ip.version for node in nodes if node.name == own for ip in node.transport_ips}
+    for node in nodes:
         if node.name == own or not node.transport_ips:
             continue
         if not node.wireguard_key:
-            problems[node.name] = "it has published no key yet: its agent may not run, or not encrypt"
+            problems[node.name] = "it has published no key yet: its agent may not run, or not with WireGuard"
+        elif not _KEY.fullmatch(node.wireguard_key):
+            problems[node.name] = f"its annotation {WIREGUARD_ANNOTATION} is no key: restart its agent"
         elif node.wireguard_key in names:
             problems[node.name] = f"it has the same key as Node {names[node.wireguard_key]}"
         else:
             names[node.wireguard_key] = node.name
             inside = (*node.transport_ips, *(ip for ip, owner in owners.items() if owner == node.name))
-            peers[node.wireguard_key] = Peer(
-                node.transport_ips[0], frozenset(ipaddress.ip_network(ip) for ip in inside)
-            )
+            endpoint = min(node.transport_ips, key=lambda ip: ip.version not in families)
+            peers[node.wireguard_key] = Peer(endpoint, frozenset(ipaddress.ip_network(ip) for ip in inside))
     return peers, problems

@@ -36,10 +36,6 @@ while left and time.monotonic() < end:
 wrong = [f"{{host}}: {{why[host]}}" for host in left] if wanted else sorted(set(sys.argv[3:]) - set(left))
 sys.exit(", ".join(wrong) or None)
 """
-LATER = {
-    "ipsec": "traffic between Nodes is not encrypted in this version of antrea-py yet",
-    "wireguard": "traffic between Nodes is not encrypted in this version of antrea-py yet",
-}
 LAB_IMAGE = "antrea-lab/command"  # for which a lab runs the commands of Pods
 
 
@@ -81,7 +77,7 @@ class Installation:
 
     def checks(self) -> dict[str, Check]:
         same = self._addresses(self.same)
-        found: dict[str, Check] = {
+        return {
             "pod-to-internet-connectivity": lambda: self._reaches([INTERNET]),
             "pod-to-pod-intranode-connectivity": lambda: self._reaches(same),
             "pod-to-pod-internode-connectivity": lambda: self._reaches(self._addresses(self._other())),
@@ -90,7 +86,6 @@ class Installation:
             "egress-deny-all-connectivity": lambda: self._denies(CLIENT, "Egress"),
             "ingress-deny-all-connectivity": lambda: self._denies(SAME, "Ingress"),
         }
-        return found | {name: _unclear(reason) for name, reason in LATER.items()}
 
     def _other(self) -> Object:
         if self.other is None:

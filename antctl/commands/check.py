@@ -50,7 +50,7 @@ def _cluster(session: Session, flags: dict[str, str], names: list[str], form: st
 
 
 def _installation(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
-    from antctl.checks import gossip, installation
+    from antctl.checks import encryption, gossip, installation
     from antctl.checks.playground import Playground, ending_in_order
     from antctl.checks.results import Results
     from antctl.lookup import in_lab
@@ -72,6 +72,8 @@ def _installation(session: Session, flags: dict[str, str], names: list[str], for
         installation.wait_for_antrea(session, flags["namespace"])
     with ending_in_order(), Playground(session, image, results.say) as place:
         checks = installation.prepare(session, place, delay).checks()
+        checks["ipsec"] = lambda: encryption.check(session, "IPsec")
+        checks["wireguard"] = lambda: encryption.check(session, "WireGuard")
         checks["memberlist"] = lambda: gossip.check(session, flags["namespace"])
         if lab:
             checks |= installation.NOT_IN_A_LAB

@@ -183,6 +183,8 @@ def unpack(wheels: list[Path], root: Path) -> None:
                 if (data / kind).is_dir():
                     shutil.copytree(data / kind, place, dirs_exist_ok=True)
             shutil.rmtree(data)
+    for script in site.rglob("*.sh"):  # zipfile forgets modes
+        script.chmod(0o755)
     for script in scripts.iterdir():
         text = script.read_bytes()
         if text.startswith(b"#!python"):

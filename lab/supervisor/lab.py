@@ -27,7 +27,7 @@ from lab.journal import Journal
 from lab.nodes import netns, ovs, topology
 from lab.nodes.external import ExternalMachine
 from lab.processes import TOKEN_VARIABLE, resident_megabytes
-from lab.supervisor import plan
+from lab.supervisor import ipsec, plan
 from lab.supervisor.control import Progress, number, text
 from lab.supervisor.outside import Outside
 from lab.supervisor.power import Power
@@ -267,6 +267,9 @@ class RunningLab:
     async def _start_node_processes(self, name: str) -> None:
         node = self.directory.node(name)
         addresses = self._addresses(name)
+        if self.facts.encryption == "ipsec":
+            await ipsec.write_agent_kubeconfig(self.client, self.directory, self.facts, node)
+            self.supervise(ipsec.daemons(self.directory, node))
         self.supervise(plan.kubelet(self.directory, self.facts, node, addresses))
         self.supervise(plan.agent(self.directory, self.facts, node, addresses))
         if self.outside:

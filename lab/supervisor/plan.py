@@ -24,6 +24,7 @@ from lab.directory import LabDirectory, LabFacts, NodeDirectory, write_atomicall
 from lab.errors import LabError
 from lab.nodes import netns, ovs
 from lab.nodes.kubelet.config import KubeletConfig
+from lab.supervisor import ipsec
 from runtime import yamlwriting
 from runtime.child import ProcessSpec
 
@@ -230,7 +231,8 @@ def agent(
         # Its own lines go to stderr; the log of policies goes to a file there.
         (script("antrea-agent"), "--config", str(node.agent_config), "--log_dir", str(node.log)),
         node.log / "antrea-agent.log",
-        env={"NODE_NAME": node.name, "POD_NAME": f"antrea-agent-{node.name}", "POD_NAMESPACE": "kube-system"},
+        env={"NODE_NAME": node.name, "POD_NAME": f"antrea-agent-{node.name}", "POD_NAMESPACE": "kube-system"}
+        | (ipsec.agent_environment(directory) if facts.encryption == "ipsec" else {}),
         netns=netns.path_of(directory.node_netns(node.name)),
     )
 
@@ -238,13 +240,19 @@ def agent(
 def agent_configuration(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) -> dict[str, Any]:
     own = own_settings(directory, facts, node)
     # Without kube-proxy nothing else leads from outside to a pod.
-    preferred = {"nodePortLocal": {"enable": True}}
+    preferred: dict[str, Any] = {"nodePortLocal": {"enable": True}}
+    if facts.encryption != "none":
+        preferred["podCIDRs"] = ",".join(cluster_cidrs(facts.family))
+    if facts.encryption == "ipsec" and facts.feature_gates.get("IPsecCertAuth"):
+        preferred["ipsec"] = {"authenticationMode": "cert"}
     return agentsettings.merged(own, agentsettings.merged(facts.agent_settings, preferred))
 
 
 def own_settings(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) -> dict[str, Any]:
     """What is the lab's to decide: its options, and where things are."""
     kubeconfig = str(component_kubeconfig(directory, "antrea-agent"))
+    if facts.encryption == "ipsec":
+        kubeconfig = str(ipsec.agent_kubeconfig(node))
     userspace = facts.datapath == "userspace"
     return {
         "clientConnection": {"kubeconfig": kubeconfig},

@@ -136,6 +136,7 @@ spec:
                   - ControllerConnectionUp
                   - OVSDBConnectionUp
                   - OpenflowConnectionUp
+                  - TrafficEncrypted
                 status:
                   description: Whether it is so.
                   type: string
@@ -211,3 +212,10 @@ spec:
       type: string
       priority: 2
       jsonPath: .nodeSubnets
+    - name: Encrypted
+      type: string
+      jsonPath: .agentConditions[?(@.type=='TrafficEncrypted')].status
+    - name: Encryption
+      type: string
+      priority: 1
+      jsonPath: .agentConditions[?(@.type=='TrafficEncrypted')].message

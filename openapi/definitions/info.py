@@ -35,7 +35,12 @@ def _agent() -> Schema:
             "networkPolicyControllerInfo": policy_counts(),
             "localPodNum": int32("Pods on the Node."),
             "agentConditions": heartbeats(
-                "agent", "AgentHealthy", "ControllerConnectionUp", "OVSDBConnectionUp", "OpenflowConnectionUp"
+                "agent",
+                "AgentHealthy",
+                "ControllerConnectionUp",
+                "OVSDBConnectionUp",
+                "OpenflowConnectionUp",
+                "TrafficEncrypted",
             ),
             "apiPort": port_number("Port of the agent's API."),
             "apiCABundle": string("CA certificates of the agent's API.", format="byte"),
@@ -83,6 +88,8 @@ ANTREA_AGENT_INFO = Definition(
                 Column("Node", ".nodeRef.name", priority=1),
                 Column("Num Pods", ".localPodNum", "integer", priority=2),
                 Column("Subnets", ".nodeSubnets", priority=2),
+                Column("Encrypted", ".agentConditions[?(@.type=='TrafficEncrypted')].status"),
+                Column("Encryption", ".agentConditions[?(@.type=='TrafficEncrypted')].message", priority=1),
             ],
         )
     ],

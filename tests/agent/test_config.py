@@ -172,8 +172,6 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
         ("trafficEncapMode: tunnel", "write one of encap, noEncap, hybrid, networkPolicyOnly"),
         ("noSNAT: true", "only with trafficEncapMode noEncap"),
         ("noSNAT: true\ntrafficEncapMode: hybrid", "only with trafficEncapMode noEncap"),
-        ("trafficEncryptionMode: ipsec", "there is no ipsec yet"),
-        ("enableIPSecTunnel: true", "there is no IPsec yet"),
         ("nodeType: externalNode", "featureGates.ExternalNode"),
         ("apiAddress: localhost", "write an IP address"),
         ("policyWaitTimeout: 0", "above 0"),
@@ -229,7 +227,17 @@ def test_the_environment_names_node_and_namespace(tmp_path: Path, monkeypatch: p
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
-        ("trafficEncryptionMode: ipsec", "write wireGuard or none"),
+        ("trafficEncryptionMode: tls", "write ipsec, wireGuard or none"),
+        (
+            "{trafficEncryptionMode: ipsec, trafficEncapMode: noEncap}",
+            "with trafficEncapMode noEncap no tunnel",
+        ),
+        ("{enableIPSecTunnel: true, trafficEncapMode: networkPolicyOnly}", "be encrypted; write false"),
+        ("{enableIPSecTunnel: true, trafficEncryptionMode: wireGuard}", "leave one of them out"),
+        ("{trafficEncryptionMode: ipsec, tunnelPort: 7000}", "only the usual port"),
+        ("{trafficEncryptionMode: ipsec, ipsec: {authenticationMode: cert}}", "gate IPsecCertAuth on"),
+        ("{trafficEncryptionMode: ipsec, ipsec: {authenticationMode: eap}}", "write psk or cert"),
+        ("{trafficEncryptionMode: wireGuard, tunnelType: stt}", "it cannot be encrypted"),
         (
             "{trafficEncryptionMode: wireGuard, trafficEncapMode: hybrid}",
             "with trafficEncapMode hybrid no tunnel",
@@ -241,6 +249,12 @@ def test_the_environment_names_node_and_namespace(tmp_path: Path, monkeypatch: p
 def test_what_cannot_be_encrypted_is_refused(tmp_path: Path, text: str, sentence: str) -> None:
     with pytest.raises(ConfigurationError, match=re.escape(sentence)):
         load(tmp_path, text)
+
+
+@pytest.mark.parametrize("text", ["trafficEncryptionMode: IPsec", "enableIPSecTunnel: true"])
+def test_ipsec(tmp_path: Path, text: str) -> None:
+    settings = load(tmp_path, text)
+    assert (settings.encryption, settings.notes) == ("ipsec", ())
 
 
 def test_wireguard(tmp_path: Path) -> None:

@@ -12,7 +12,6 @@ import pytest
 from agent.config import AgentConfig, load
 from controller.config import ControllerConfig
 from runtime import config
-from runtime.errors import ConfigurationError
 from runtime.features import GATES, FeatureGates
 
 DIRECTORY = Path(__file__).parents[2] / "deploy" / "base" / "config"
@@ -66,16 +65,8 @@ def test_every_key_is_shown(name: str) -> None:
 
 
 OVERLAYS = sorted((DIRECTORY.parents[1] / "overlays").glob("*/antrea-agent.conf"))
-NOT_YET = {"ipsec": "trafficEncryptionMode"}
 
 
 @pytest.mark.parametrize("path", OVERLAYS, ids=lambda path: path.parent.name)
-def test_an_overlay_is_understood_or_refused_by_name(path: Path) -> None:
-    config.load(path, AgentConfig)
-    missing = NOT_YET.get(path.parent.name)
-    if missing is None:
-        load(str(path))
-        return
-    with pytest.raises(ConfigurationError, match=rf"value of {missing} in .*(supported|no ipsec yet)"):
-        load(str(path))
-    assert "Not yet" in (path.parent / "kustomization.yaml").read_text()
+def test_an_overlay_is_understood(path: Path) -> None:
+    load(str(path))

@@ -147,6 +147,27 @@ def test_open_vswitch_runs_in_it(root: Path) -> None:
     assert run(root, "container_liveness_probe", "ovs").returncode == 1
 
 
+def test_strongswan_runs_in_it_and_learns_of_a_tunnel(root: Path) -> None:
+    inner = """
+        export OVS_RUNDIR=/run/openvswitch
+        mkdir $OVS_RUNDIR && cd $OVS_RUNDIR
+        ovsdb-tool create conf.db
+        ovsdb-server $PWD/conf.db --remote=punix:db.sock --detach
+        ovs-vsctl --no-wait init -- add-br b -- add-port b peer \\
+            -- set interface peer type=gre options:psk=key options:remote_ip=127.0.0.2
+        container_liveness_probe ovs-ipsec && exit 1
+        start_ovs_ipsec &
+        until /usr/lib/ipsec/stroke statusall | awk '/peer-1: +child:.*gre/ { n++ } END { exit !n }'
+        do sleep 0.2; done
+        container_liveness_probe ovs-ipsec
+        kill $! && wait $!
+    """
+    mounts = "mount --rbind /dev dev && mount -t proc proc proc && mount -t tmpfs tmpfs run"
+    script = f'{mounts} && exec chroot . /usr/bin/env -i PATH={PATH} sh -ec "$0"'
+    alone = ["unshare", "--mount", "--net", "--pid", "--kill-child"]
+    subprocess.run([*alone, "sh", "-ec", script, inner], cwd=root, timeout=120, check=True)
+
+
 @pytest.mark.soak
 def test_equal_parts_give_an_equal_image(archive: Path, tmp_path: Path) -> None:
     build(tmp_path / "again.tar")

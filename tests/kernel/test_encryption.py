@@ -1,130 +1,238 @@
-"""WireGuard below the tunnels: pods reach one another, and nobody in between can read a packet of theirs."""
+"""IPsec and WireGuard: pods reach one another, and nobody in between can read a packet of theirs.
+
+The tests share one dual-stack lab, and are in the order that needs the fewest restarts of its agents. Its
+pods talk all the time, and every frame between its nodes is looked at.
+"""
 
 from __future__ import annotations
 
-import asyncio
+import os
+import re
+import signal
+import socket
 import subprocess
-from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import contextmanager
-from pathlib import Path
+from collections.abc import Iterator
+from typing import Any
 
 import pytest
-import yaml
 
-from client.resources import EGRESSES, EXTERNAL_IP_POOLS
-from client.rest import RestClient
+from agent.ipsec.ports import port_name
+from agent.nodes.objects import WIREGUARD_ANNOTATION
+from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES, SECRETS
 from lab import apply
-from lab.handle import Lab
+from lab.addressing import OUTSIDE
 from lab.inventory import LabPod
-from lab.nodes import netns
-from runtime import yamlwriting
-from tests.e2e.runner import Arena
-from tests.e2e.test_egress import Outside, owner, pool_and_egress, until
+from tests.e2e.test_egress import pool_and_egress
+from tests.kernel import encrypted
+from tests.kernel.encrypted import PATIENCE, Cluster, answers, connect, reaches, until
+from tests.support.lab import command, print_logs
 
-pytestmark = [pytest.mark.kernel, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 
-TUNNELS, WIREGUARD = "udp port 6081", "udp port 51820"
-STARTED = 90.0  # seconds until restarted agents have everything in place
-
-
-def configure(lab: Lab, encryption: str) -> None:
-    """All agents are ended, and start again with this setting."""
-    for node in lab.directory.nodes():
-        path = lab.directory.node(node).agent_config
-        settings = yaml.safe_load(path.read_text())
-        path.write_text(yamlwriting.dump({**settings, "trafficEncryptionMode": encryption}))
-        lab.kill(f"{node}/antrea-agent")
+PSK_IN_GRE: dict[str, Any] = {"tunnelType": "gre", "ipsec": {"authenticationMode": "psk"}}
+WIREGUARD: dict[str, Any] = {"trafficEncryptionMode": "wireGuard"}
 
 
-@contextmanager
-def seen_between_nodes(lab: Lab, directory: Path) -> Iterator[list[bytes]]:
-    """What the network carries to and from the first node: filled at the end, a line for each packet."""
-    node, file = lab.directory.nodes()[0], directory / "packets"
-    enter = ["nsenter", f"--net={netns.path_of(lab.directory.node_netns(node))}"]
-    capture = subprocess.Popen(
-        [
-            *enter,
-            "tcpdump",
-            "-U",
-            "--immediate-mode",
-            "-i",
-            "eth0",
-            "-w",
-            str(file),
-            f"{TUNNELS} or {WIREGUARD} or icmp",
-        ],
-        stderr=subprocess.PIPE,
-    )
-    assert capture.stderr is not None
-    while b"listening" not in capture.stderr.readline():
-        assert capture.poll() is None
-    found: list[bytes] = []
-    try:
-        yield found
-    finally:
-        capture.terminate()
-        capture.wait(10)
-    read = subprocess.run(["tcpdump", "-nr", str(file)], capture_output=True, check=True)
-    found += read.stdout.splitlines()
-
-
-async def until_encrypted(arena: Arena) -> None:
-    """Every agent has started with the setting, and knows the keys of the others."""
-    deadline = asyncio.get_running_loop().time() + STARTED
-    for node in arena.lab.directory.nodes():
-        while "inet antrea-encryption" not in arena.lab.run_on_node(node, ["nft", "list", "tables"]).stdout:
-            assert asyncio.get_running_loop().time() < deadline
-            await asyncio.sleep(0.5)
-    assert await arena.disagreements([("TCP", 80)], STARTED) == []
+@pytest.fixture(scope="module")
+def shared() -> Iterator[Cluster]:
+    """At first with certificates, and Geneve."""
+    with encrypted.cluster("ipsec", "dual", feature_gates={"IPsecCertAuth": True}) as made:
+        yield made
 
 
 @pytest.fixture
-async def encrypted(lab: Lab, arena: Arena) -> AsyncIterator[Arena]:
-    await asyncio.to_thread(configure, lab, "wireGuard")
-    await until_encrypted(arena)
-    yield arena
-    await asyncio.to_thread(configure, lab, "none")
-    deadline = asyncio.get_running_loop().time() + STARTED
-    for node in lab.directory.nodes():
-        while "antrea-wg0" in lab.run_on_node(node, ["ip", "link"]).stdout:
-            assert asyncio.get_running_loop().time() < deadline
-            await asyncio.sleep(0.5)
-    assert await arena.disagreements([("TCP", 80)], STARTED) == []
+def cluster(shared: Cluster) -> Iterator[Cluster]:
+    yield shared
+    print_logs(shared.lab, 25)
+    assert "readable" not in shared.underlay.seen()
 
 
-async def test_nothing_of_a_pod_is_readable_between_nodes(lab: Lab, encrypted: Arena, tmp_path: Path) -> None:
-    with seen_between_nodes(lab, tmp_path) as packets:
-        assert await encrypted.disagreements([("TCP", 80), ("UDP", 80)], STARTED) == []
-        lab.kill(f"{lab.directory.nodes()[1]}/antrea-agent")
-        assert await encrypted.disagreements([("TCP", 80)], STARTED) == []
-    readable = [packet for packet in packets if b".6081" in packet]
-    assert len(packets) > 100
-    assert readable == []
+def carries_whole_packets(cluster: Cluster, kind: str, *pods: LabPod) -> None:
+    """Of the pods' MTU, in both families, and none in fragments."""
+    cluster.established()
+    assert "readable" not in cluster.underlay.seen()
+    for address in cluster.b.ips:
+        with connect(pods[0] if pods else cluster.a, address) as connection:
+            assert answers(connection)
+    assert cluster.underlay.seen() == {kind}
 
 
-async def test_egress_ips_of_other_nodes_are_reached_unreadably(
-    lab: Lab, encrypted: Arena, tmp_path: Path
-) -> None:
+def leaves_by_egress(cluster: Cluster) -> None:
     """One node has the address, and pods of both leave with it."""
-    pool, egress = pool_and_egress("secret", "172.31.0.140")
-    egress["spec"]["appliedTo"] = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "x"}}}
-    await apply.apply_all(encrypted.client, [pool, egress])
-    running = [pod for pod in encrypted.pods if pod.namespace == "x"]
-    assert len({pod.node for pod in running}) == 2
+
+    def seen_as(pod: LabPod) -> bytes:
+        with connect(pod, OUTSIDE[4], socket.SOCK_DGRAM) as asking:
+            asking.settimeout(1.0)
+            asking.send(b"?\n")
+            try:
+                return asking.recv(100).strip()
+            except TimeoutError:
+                return b""
+
+    cluster.api(lambda client: apply.apply_all(client, pool_and_egress("secret", "172.31.0.140")))
     try:
-        await until(lambda: is_assigned(encrypted.client), STARTED)
-        with seen_between_nodes(lab, tmp_path) as packets, Outside(running) as outside:
-            await until(lambda: is_seen(outside, running), STARTED)
-        assert [packet for packet in packets if b".6081" in packet] == []
-        assert packets != []
+        until(lambda: seen_as(cluster.a) == seen_as(cluster.b) == b"172.31.0.140")
     finally:
-        for resource, name in ((EGRESSES, "secret"), (EXTERNAL_IP_POOLS, "secret")):
-            await encrypted.client.delete(resource.path(name))
+        cluster.api(lambda client: client.delete(EGRESSES.path("secret")))
+        cluster.api(lambda client: client.delete(EXTERNAL_IP_POOLS.path("secret")))
 
 
-async def is_assigned(client: RestClient) -> bool:
-    return bool(await owner(client, "secret"))
+def keys(cluster: Cluster, node: str = "node-1") -> set[str]:
+    return set(re.findall(r"spi (0xc\w+)", cluster.run(node, "ip xfrm state list nokeys")))
 
 
-async def is_seen(outside: Outside, running: Sequence[LabPod]) -> bool:
-    return all(outside.seen(pod)[-1:] == ["172.31.0.140"] for pod in running)
+def check_installation(cluster: Cluster) -> str:
+    argv = [command("antctl"), "check", "installation", "--run", "ipsec|wireguard"]
+    environment = {**os.environ, "KUBECONFIG": str(cluster.lab.kubeconfig)}
+    done = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr
+
+
+def test_ipsec_with_certificates_in_geneve(cluster: Cluster) -> None:
+    cluster.configure()
+    carries_whole_packets(cluster, "ESP")
+    cluster.reports("node-1", "True Established IPsec: encrypted with node-2")
+    port = port_name("node-2")
+    assert "remote_name=node-2" in cluster.run("node-1", f"ovs-vsctl get interface {port} options")
+    counted = cluster.run("node-1", f"ovs-ofctl dump-ports br-int {port}")
+    assert re.search(r"rx pkts=[1-9].*tx pkts=0,", counted, re.DOTALL), "it receives, and gets no floods"
+    leaves_by_egress(cluster)
+
+
+def test_a_connection_outlives_new_certificates(cluster: Cluster) -> None:
+    cluster.configure()
+    cluster.established()
+    with connect(cluster.a, cluster.b.ips[0]) as connection:
+        before, end = keys(cluster), cluster.metric("node-1", "ipsec_certificate_expiration_seconds")
+        assert before
+        cluster.api(lambda client: client.delete(SECRETS.path("antrea-ipsec-ca", "kube-system")))
+        until(lambda: answers(connection) and not keys(cluster) & before)
+        cluster.established()
+        assert answers(connection)
+    assert cluster.metric("node-1", "ipsec_certificate_expiration_seconds") > end
+
+
+def test_a_connection_outlives_charon_vswitchd_and_the_agent(cluster: Cluster) -> None:
+    cluster.configure()
+    cluster.established()
+    with connect(cluster.a, cluster.b.ips[0]) as connection:
+        before = keys(cluster)
+        pid = (cluster.lab.directory.node("node-2").path / "ipsec-run" / "charon.pid").read_text()
+        os.kill(int(pid), signal.SIGKILL)
+        until(lambda: answers(connection) and not keys(cluster) & before)
+        cluster.established()
+        certificates = cluster.log("node-2").count("has a new certificate")
+        cluster.lab.kill("node-2/ovs-vswitchd")
+        cluster.restart_agents("node-2")
+        cluster.established()
+        assert answers(connection)
+    assert cluster.log("node-2").count("has a new certificate") == certificates > 0
+
+
+def test_without_charon_packets_have_its_keys_or_are_dropped_and_counted(cluster: Cluster) -> None:
+    cluster.configure()
+    cluster.established()
+    reasons = ("no_key", "unencrypted_out", "unencrypted_in", "unknown_node")
+    before = {reason: cluster.dropped("node-1", reason) for reason in reasons}
+    with connect(cluster.a, cluster.b.ips[0]) as connection:
+        cluster.lab.stop_process("node-1/antrea-ipsec")
+        try:
+            assert answers(connection)
+            for what in ("state", "policy"):
+                cluster.run("node-1", f"ip xfrm {what} flush")
+                assert not reaches(cluster.a, cluster.b.ips[0])
+            assert not reaches(cluster.a, "10.10.99.2"), "a pod of a node that is not known yet"
+            with connect(cluster.a, "172.31.0.1", socket.SOCK_DGRAM) as stranger:
+                stranger.sendto(b"a tunnel's packet", ("172.31.0.1", 6081))
+            cluster.reports("node-1", "False IKEDaemonDown")
+        finally:
+            cluster.lab.start_process("node-1/antrea-ipsec")
+        cluster.established()
+        assert answers(connection)
+    until(lambda: all(cluster.dropped("node-1", reason) > before[reason] for reason in reasons))
+
+
+def test_ipsec_with_a_pre_shared_key_in_gre_and_a_node_with_another_key(cluster: Cluster) -> None:
+    cluster.configure(**PSK_IN_GRE)
+    carries_whole_packets(cluster, "ESP")
+    assert not list(cluster.lab.directory.node("node-1").ovs.rglob("*.key"))
+    new = 'a "new"\nkey'
+    with connect(cluster.a, cluster.b.ips[0]) as connection, cluster.agent_with_key("node-2", new):
+        sentence = "not established with node-2 (it has another pre-shared key"
+        cluster.reports("node-1", f"False AuthenticationFailed IPsec: {sentence}")
+        assert sentence in cluster.log("node-1")
+        assert not reaches(cluster.a, cluster.b.ips[0])
+        with cluster.agent_with_key("node-1", new):
+            cluster.established()
+            assert answers(connection)
+
+
+@pytest.mark.soak
+def test_a_new_key_is_rolled_out_pod_by_pod_while_the_old_one_carries(cluster: Cluster) -> None:
+    cluster.configure(**PSK_IN_GRE)
+    cluster.established()
+    cluster.lab.stop_process("node-2/antrea-ipsec")
+    with cluster.agent_with_key("node-2", "next"):
+        until(lambda: "psk=next" in cluster.run("node-2", "ovs-vsctl show"))
+        cluster.lab.start_process("node-2/antrea-ipsec")
+        cluster.reports("node-2", "False AuthenticationFailed")
+        until(lambda: reaches(cluster.a, cluster.b.ips[0]))
+
+
+@pytest.mark.soak
+def test_an_agent_without_a_key_ends_and_says_why(cluster: Cluster) -> None:
+    cluster.configure(**PSK_IN_GRE)
+    with cluster.agent_with_key("node-2", "") as agent:
+        assert agent.wait(PATIENCE) != 0
+        assert "IPsec has no pre-shared key: ANTREA_IPSEC_PSK is empty" in cluster.log("node-2")
+
+
+@pytest.mark.soak
+def test_esp_in_udp_with_vxlan(cluster: Cluster) -> None:
+    cluster.configure(tunnelType="vxlan", ipsec={"udpEncapsulation": True})
+    carries_whole_packets(cluster, "ESP in UDP")
+    printed = check_installation(cluster)
+    assert "Test ipsec passed: all 2 Nodes are encrypted with one another" in printed
+    assert "Test wireguard was skipped: no Node uses WireGuard" in printed
+
+
+def test_wireguard_and_a_peer_without_it(cluster: Cluster) -> None:
+    cluster.configure("node-1", **WIREGUARD)
+    sentence = "not established with node-2 (it has published no key yet"
+    cluster.reports("node-1", f"False NoPublicKey WireGuard: {sentence}")
+    assert sentence in cluster.log("node-1")
+    assert not reaches(cluster.a, cluster.b.ips[0])
+    cluster.configure(**WIREGUARD)
+    carries_whole_packets(cluster, "WireGuard", *cluster.pods(smaller="node-1"))
+    cluster.reports("node-1", "True Established WireGuard: encrypted with node-2")
+    until(lambda: cluster.dropped("node-1", "no_key"))
+    assert port_name("node-2") not in cluster.run("node-1", "ovs-vsctl list-ports br-int")
+    assert "reqid" not in cluster.run("node-1", "ip xfrm policy")
+    leaves_by_egress(cluster)
+
+
+def test_a_connection_outlives_wireguards_key_vswitchd_and_the_agent(cluster: Cluster) -> None:
+    def key() -> str:
+        return str(cluster.get(NODES.path("node-2"))["metadata"]["annotations"][WIREGUARD_ANNOTATION])
+
+    cluster.configure(**WIREGUARD)
+    cluster.established()
+    with connect(cluster.pods(smaller="node-1")[0], cluster.b.ips[0]) as connection:
+        first = key()
+        cluster.run("node-2", "ip link delete antrea-wg0")
+        until(lambda: key() != first)
+        second = key()
+        cluster.lab.kill("node-2/ovs-vswitchd")
+        cluster.restart_agents("node-2")
+        cluster.established()
+        assert answers(connection)
+    assert key() == second
+
+
+def test_switched_off_nothing_stays_and_the_listener_reads_along(shared: Cluster) -> None:
+    """The last one: it leaves the lab readable."""
+    cluster = shared
+    cluster.configure(trafficEncryptionMode="none")
+    until(lambda: reaches(cluster.a, cluster.b.ips[0]) and not cluster.condition("node-1"))
+    assert "antrea-wg0" not in cluster.run("node-1", "ip link")
+    assert "readable" in cluster.underlay.seen()

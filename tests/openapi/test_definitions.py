@@ -134,7 +134,9 @@ COLUMNS = {
         Version string .version 1
         Node string .nodeRef.name 1
         Num_Pods integer .localPodNum 2
-        Subnets string .nodeSubnets 2""",
+        Subnets string .nodeSubnets 2
+        Encrypted string .agentConditions[?(@.type=='TrafficEncrypted')].status
+        Encryption string .agentConditions[?(@.type=='TrafficEncrypted')].message 1""",
     "AntreaControllerInfo": """
         Healthy string .controllerConditions[?(@.type=='ControllerHealthy')].status
         Last_Heartbeat date .controllerConditions[?(@.type=='ControllerHealthy')].lastHeartbeatTime

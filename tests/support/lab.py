@@ -33,6 +33,8 @@ def running_lab(
     controllers: int = 1,
     proxy_all: bool = False,
     feature_gates: Mapping[str, bool] = {},
+    encryption: str = "none",
+    agent_config: Path | None = None,
 ) -> Iterator[Lab]:
     """A lab with a name of its own, up and ready; gone afterwards, whatever the test did to it.
 
@@ -49,6 +51,8 @@ def running_lab(
             controllers=controllers,
             proxy_all=proxy_all,
             feature_gates=feature_gates,
+            encryption=encryption,
+            agent_config=agent_config,
         )
         yield lab
         failed = False

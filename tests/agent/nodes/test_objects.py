@@ -154,6 +154,7 @@ def test_anything_is_a_node_or_a_value_error(raw: bytes) -> None:
         (1458, {"tunnel_type": "gre"}),
         (1500, {"tunnel_type": "stt", "ipv6": True}),
         (1412, {"encryption": "ipsec"}),
+        (1404, {"encryption": "ipsec", "esp_in_udp": True}),
         (1390, {"encryption": "wireguard"}),
         (1350, {"encryption": "wireguard", "ipv6": True}),
         (1500, {"traffic_mode": TrafficMode.NO_ENCAP}),

@@ -31,7 +31,9 @@ async def test_what_has_failed_is_tried_again(tmp_path: Path) -> None:
     file = tmp_path / "agent.conf"
     file.write_text("trafficEncryptionMode: wireGuard")
     host, nodes = Host(), SimpleNamespace(known={}, on_change=lambda listener: None)
-    agent: Any = SimpleNamespace(settings=config.load(str(file)), node=NODE1, host=host, nodes=nodes)
+    agent: Any = SimpleNamespace(
+        settings=config.load(str(file)), node=NODE1, host=host, nodes=nodes, conditions=[]
+    )
     feature, owners = WireGuard(agent), {ipaddress.ip_address("192.0.2.100"): "node2"}
     with pytest.raises(OSError, match="busy"):
         await feature.carry(owners)

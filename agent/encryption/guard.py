@@ -1,0 +1,162 @@
+"""The packet filter that drops pods' packets where they would be readable between nodes.
+
+It needs neither agent nor IKE daemon to run, and closes three ways: a tunnel's packet that is not encrypted,
+in either direction; an ICMP error that quotes one after its decryption; and a packet for a pod to whose node
+there is no tunnel, which would take the default route.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import ipaddress
+import json
+import socket
+import time
+from collections.abc import Collection, Iterable
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from agent.container.files import replace_file
+from agent.model import IPNetwork
+from agent.nodes.nft import NftError, Table
+from runtime.errors import ConfigurationError
+
+TABLE = "inet antrea-encryption"
+PORTS = {"geneve": 6081, "vxlan": 4789}
+COUNTERS = ("unencrypted_out", "unencrypted_in", "unknown_node")
+REMEMBERED = 3600.0  # seconds for which the pod CIDR of a node that has left is still one of pods
+
+
+class Tunnels:
+    """``kind`` as in tunnelType; ``port`` 0: the usual one. GRE has none."""
+
+    def __init__(self, kind: str, port: int) -> None:
+        self.port = PORTS.get(kind, 0) and (port or PORTS[kind])
+
+    @property
+    def match(self) -> str:
+        """For nftables."""
+        return f"udp dport {self.port}" if self.port else "meta l4proto gre"
+
+
+class Unencrypted(NamedTuple):
+    """Matches of nftables for the packets that a mode does not protect."""
+
+    leaving: str
+    arriving: str
+
+
+UNENCRYPTED = {
+    "ipsec": Unencrypted('oifname != "lo" rt ipsec missing', 'iifname != "lo" meta ipsec missing'),
+    "wireguard": Unencrypted('oifname != { "lo", "antrea-wg0" }', 'iifname != { "lo", "antrea-wg0" }'),
+}
+# ICMP errors, and at which bits of theirs the quoted packet has its protocol and its UDP destination port.
+_ERRORS = (
+    ("icmp type destination-unreachable icmp code != frag-needed", 136, 240),
+    ("icmpv6 type { destination-unreachable, parameter-problem }", 112, 400),
+)
+
+
+async def guard_new_tunnels(mode: str, tunnels: Tunnels, gateway: str) -> None:
+    """Before the tunnel port is made or changed: an earlier agent's flows send into it at once. That agent's
+    rules stay, for a port of another type. Raises ConfigurationError."""
+    try:
+        await Table(TABLE).change(f"table {TABLE} {{\n{ruleset(tunnels, UNENCRYPTED[mode], gateway, ())}}}\n")
+    except NftError as error:
+        raise ConfigurationError(
+            f"The rules that keep unencrypted packets off the network cannot be set: {error}. "
+            f"Use a kernel with nftables and {mode}."
+        ) from error
+
+
+def ruleset(tunnels: Tunnels, unencrypted: Unencrypted, gateway: str, pods: Collection[IPNetwork]) -> str:
+    """The table's chains."""
+    leaving = [f'{tunnels.match} {unencrypted.leaving} counter drop comment "unencrypted_out"']
+    arriving = [f'{tunnels.match} {unencrypted.arriving} counter drop comment "unencrypted_in"']
+    # Of all types: while tunnelType is changed, peers still send the one for which there is no port any more.
+    ports = ", ".join(map(str, sorted({*PORTS.values(), tunnels.port} - {0})))
+    quoting = [
+        f'{error} @th,{protocol},8 {tunnel} oifname != {{ "lo", "{gateway}" }} drop'
+        for error, protocol, port in _ERRORS
+        for tunnel in (socket.IPPROTO_GRE, f"{socket.IPPROTO_UDP} @th,{port},16 {{ {ports} }}")
+    ]
+    for version, family in ((4, "ip"), (6, "ip6")):
+        cidrs: list[Any] = [cidr for cidr in pods if cidr.version == version]
+        if cidrs:
+            listed = ", ".join(map(str, ipaddress.collapse_addresses(cidrs)))
+            leaving.append(
+                f'{family} daddr {{ {listed} }} oifname != {{ "lo", "{gateway}" }} '
+                'counter drop comment "unknown_node"'
+            )
+    return "".join(
+        "\n    ".join((f"  chain {chain} {{", f"type filter hook {hook}; policy accept;", *rules)) + "\n  }\n"
+        for chain, hook, rules in (
+            ("leaving", "postrouting priority 300", leaving),
+            ("arriving", "prerouting priority -300", arriving),
+            ("quoting", "output priority 300", quoting),
+        )
+    )
+
+
+class PodCIDRs:
+    """Those of the nodes and of nodes that have left lately, on disk for an agent that knows no nodes yet."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self.left: dict[IPNetwork, float] = {}  # when its node did, in seconds since 1970; 0: it is there
+        with contextlib.suppress(OSError, ValueError, TypeError, AttributeError):
+            stored = json.loads(path.read_bytes())
+            self.left = {ipaddress.ip_network(cidr): float(left) for cidr, left in stored.items()}
+
+    def update(self, present: Iterable[IPNetwork], now: float) -> None:
+        left = {cidr: when or now for cidr, when in self.left.items() if now - (when or now) < REMEMBERED}
+        left |= dict.fromkeys(present, 0.0)
+        if left != self.left:
+            self.left = left
+            with contextlib.suppress(OSError):  # a full disk must not keep the rules from being set
+                text = json.dumps({str(cidr): when for cidr, when in left.items()})
+                replace_file(self._path, text.encode(), 0o600)
+
+
+class Guard:
+    """Keeps the table. ``cluster``: the CIDRs from which nodes get theirs, as far as they are configured."""
+
+    def __init__(
+        self,
+        tunnels: Tunnels,
+        unencrypted: Unencrypted,
+        gateway: str,
+        cluster: Collection[IPNetwork],
+        memory: Path,
+    ) -> None:
+        self.table = Table(TABLE)
+        self._cidrs = PodCIDRs(memory)
+        self._ruleset = lambda: ruleset(tunnels, unencrypted, gateway, [*cluster, *self._cidrs.left])
+        self._counted: dict[str, int] = {}  # by the present rules
+        self._earlier = dict.fromkeys(COUNTERS, 0)  # by those that they have replaced
+        self._applied = ""
+
+    async def apply(self, pod_cidrs: Collection[IPNetwork] | None) -> None:
+        """None: the nodes are not known. Raises NftError, OSError, TimeoutError."""
+        if pod_cidrs is not None:
+            await asyncio.to_thread(self._cidrs.update, pod_cidrs, time.time())
+        rules = await asyncio.to_thread(self._ruleset)
+        disturbed = self.table.disturbed()
+        if disturbed or rules != self._applied:
+            if self._applied and not disturbed:
+                await self.dropped()
+            self._applied, self._earlier, self._counted = "", self._total(), {}
+            await self.table.change(self.table.text(rules))
+            self._applied = rules
+
+    async def dropped(self) -> dict[str, int]:
+        """Packets, by the names in ``COUNTERS``. Raises as ``apply`` does."""
+        if counted := await self.table.packets_by_comment():
+            self._counted = counted
+        else:  # the table has gone, and nobody has told
+            self._applied = ""
+        return self._total()
+
+    def _total(self) -> dict[str, int]:
+        return {name: packets + self._counted.get(name, 0) for name, packets in self._earlier.items()}

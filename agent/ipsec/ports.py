@@ -1,0 +1,64 @@
+"""One tunnel port for each other node, from whose options ovs-monitor-ipsec configures strongSwan.
+
+Packets leave by the flow-based tunnel port as always; those of a node arrive at its own port.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+
+from agent.ipsec.xfrm import request_id
+from agent.model import IPAddress
+from agent.ovs import commands
+from agent.ovs.bridge import OVSBridge
+from agent.ovs.ports import TYPE, Port
+
+IPSEC_TUNNEL = "ipsec-tunnel"
+NODE_NAME = "node-name"
+# Pods' ARP and neighbour discovery are flooded within VLAN 0, so not to these ports. Unlike OpenFlow's
+# no-flood that holds from a port's first moment, and after a restart of vswitchd. No packet gets the tag.
+UNFLOODED = {"tag": [4094]}
+
+
+def port_name(node: str) -> str:
+    """The end of the node's name, for the reader, and a hash of all of it (Antrea v2.7)."""
+    digest = hashlib.sha1(f"node/{node}".encode(), usedforsecurity=False).hexdigest()
+    return f"{node[-8:].lstrip('-.')}-{digest[:6]}"
+
+
+def options(own: str, peer: str, address: IPAddress, psk: str, *, udp: bool) -> dict[str, str]:
+    """Without ``psk`` nodes show certificates. What begins with ipsec_ is passed on to ipsec.conf."""
+    found = {
+        "remote_ip": str(address),
+        "ipsec_reqid": str(request_id(address)),
+        "ipsec_dpdaction": "clear",
+        "ipsec_dpddelay": "10s",
+        "ipsec_mobike": "no",
+        "ipsec_replay_window": "1024",  # several processors send under one key, and overtake one another
+    }
+    if udp:
+        found["ipsec_forceencaps"] = "yes"
+    if psk:
+        return found | {"psk": psk}
+    # With @ a name is a DNS name, also where it looks like an address.
+    return found | {"remote_name": peer, "ipsec_leftid": f"@{own}", "ipsec_rightid": f"@{peer}"}
+
+
+def present(bridge: OVSBridge) -> dict[str, Port]:
+    return {port.name: port for port in bridge.ports() if port.antrea_type == IPSEC_TUNNEL}
+
+
+async def reconcile(bridge: OVSBridge, kind: str, wanted: Mapping[str, Mapping[str, str]]) -> None:
+    """There are ports with these options, by node, and no others: in one transaction, or in none where
+    nothing differs. Raises DatabaseError."""
+    others, changes = present(bridge), []
+    for node, settings in wanted.items():
+        name = port_name(node)
+        port = others.pop(name, None)
+        if port is None or (port.type, port.options) != (kind, settings):
+            columns, ids = {"type": kind, "options": dict(settings)}, {TYPE: IPSEC_TUNNEL, NODE_NAME: node}
+            changes.append(commands.ensure_port(bridge.name, name, columns, ids, UNFLOODED))
+    changes += [commands.delete_port(bridge.name, name) for name in others]
+    if changes:
+        await bridge.database.transact(*changes)

@@ -1,0 +1,55 @@
+"""Whether every Node has keys with every other, as the agents read it from strongSwan or WireGuard."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Any
+
+from antctl.checks.results import Unclear
+from antctl.errors import CommandError
+from antctl.lookup import fetch
+from antctl.session import Session
+
+INFOS = "/apis/crd.antrea.io/v1beta1/antreaagentinfos"
+PATIENCE = 15.0  # seconds for agents that have just started
+SILENT = timedelta(minutes=3)  # agents report once a minute
+NAMED = 10
+
+
+def check(session: Session, mode: str) -> str:
+    """``mode``: IPsec or WireGuard. Raises CommandError, and Unclear where no Node uses it."""
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        infos = fetch(session, INFOS, "what agents report cannot be read").get("items") or []
+        if not (wrong := problems(infos, mode)):
+            return f"all {len(infos)} Nodes are encrypted with one another"
+        if time.monotonic() > deadline:
+            more = [f"and {len(wrong) - NAMED} more Nodes"] if len(wrong) > NAMED else []
+            raise CommandError("\n  ".join(["not all Nodes are encrypted", *wrong[:NAMED], *more]))
+        time.sleep(1.0)
+
+
+def problems(infos: Sequence[Mapping[str, Any]], mode: str) -> list[str]:
+    """A sentence for each Node that has one. Raises Unclear."""
+    conditions = {
+        info["metadata"]["name"]: condition
+        for info in infos
+        for condition in info.get("agentConditions") or ()
+        if condition["type"] == "TrafficEncrypted" and condition.get("message", "").startswith(f"{mode}: ")
+    }
+    if not conditions:
+        raise Unclear(f"no Node uses {mode}")
+    heard = {name: datetime.fromisoformat(each["lastHeartbeatTime"]) for name, each in conditions.items()}
+    latest, found = max(heard.values()), []
+    for name in (info["metadata"]["name"] for info in infos):
+        if name not in conditions:
+            found.append(f"{name}: its agent does not run, or not with {mode}")
+        elif conditions[name]["status"] != "True":
+            found.append(f"{name}: {conditions[name]['message'].removeprefix(f'{mode}: ')}")
+        elif (behind := latest - heard[name]) > SILENT:
+            found.append(f"{name}: its report is {behind} behind: its agent does not run, or a clock is off")
+    if not found and len(infos) == 1:
+        raise Unclear("the cluster has a single Node")
+    return found

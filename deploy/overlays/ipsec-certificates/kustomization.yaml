@@ -1,0 +1,9 @@
+# IPsec without a shared key: each node shows a certificate that antrea-controller has signed.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: [../ipsec, access.yaml]
+configMapGenerator:
+  - name: antrea-config
+    namespace: kube-system
+    behavior: merge
+    files: [antrea-agent.conf, antrea-controller.conf]

@@ -1,0 +1,22 @@
+# Optional, so that an agent without the Secret starts, closes the tunnels and says what is missing.
+- op: add
+  path: /spec/template/spec/containers/0/env/-
+  value: {name: ANTREA_IPSEC_PSK, valueFrom: {secretKeyRef: {name: antrea-ipsec, key: psk, optional: true}}}
+- op: add
+  path: /spec/template/spec/containers/-
+  value:
+    name: antrea-ipsec
+    image: antrea-py
+    imagePullPolicy: IfNotPresent
+    command: [start_ovs_ipsec]
+    resources: {requests: {cpu: 50m}}
+    securityContext:
+      capabilities: {add: [NET_ADMIN]}
+    livenessProbe:
+      exec: {command: [timeout, "10", container_liveness_probe, ovs-ipsec]}
+      initialDelaySeconds: 5
+      timeoutSeconds: 10
+      periodSeconds: 10
+      failureThreshold: 5
+    volumeMounts:
+      - {name: host-var-run-antrea, mountPath: /var/run/openvswitch, subPath: openvswitch}
