@@ -57,7 +57,8 @@ def why_not() -> str | None:
 class Guest:
     """``directory`` is empty and the guest's alone; it keeps the console and the reports afterwards."""
 
-    def __init__(self, directory: Path, tests: Sequence[str]) -> None:
+    def __init__(self, directory: Path, tests: Sequence[str], module: str = "tests.kernel.inside") -> None:
+        self._module = module  # what runs in it
         self.directory = directory
         self._reports: dict[str, Report] = {}
         self._read = 0  # bytes of the report file
@@ -74,6 +75,7 @@ class Guest:
             "GUEST_DIRECTORY": str(self.directory),
             "GUEST_CHECKOUT": str(CHECKOUT),
             "GUEST_PYTHON": sys.executable,
+            "GUEST_MODULE": self._module,
             "GUEST_SECONDS": str(int(TIME_LIMIT) + 30),
             INSIDE: "1",
             **{key: os.environ[key] for key in ("PYTHONPATH", "ANTREA_SEED", "CI") if key in os.environ},
