@@ -150,8 +150,10 @@ class StagedFlows:
             copied = r.INGRESS_COPIED if direction is Direction.INGRESS else r.EGRESS_COPIED
             copy = a.clone(r.STAGED_RULE.load(0) + a.resubmit(layout.number(tables.native)))
             do = (copied.load(1), copy, a.resubmit(layout.number(first)))
+            # A client's packet that comes back from Suricata has met the egress rules before.
+            once = (r.L7_BEHIND.match(0),) if direction is Direction.EGRESS else ()
             for version in families(layout):
-                new = (m.ip(version), m.ct_state("+new+trk"), r.OPENING.match(0))
+                new = (m.ip(version), m.ct_state("+new+trk"), r.OPENING.match(0), *once)
                 yield flow(first, priority + 2, *new, copied.match(0), do=do)
                 if self._node.userspace_datapath:
                     untracked = (m.protocol(f.PROTO_SCTP, version), r.SCTP_REPLY.match(0))

@@ -127,7 +127,31 @@ class NativeGenerator(ClusterGenerator):
 
 
 class EveryKindGenerator(NativeGenerator):
-    """One policy of each kind: half of them are staged, then the other half."""
+    """One policy of each kind, one for layer 7 and one for Nodes: half are staged, then the other half."""
+
+    def of_antrea(self, name: str, **spec: object) -> Operation:
+        manifest = {
+            "apiVersion": "crd.antrea.io/v1beta1",
+            "kind": "ClusterNetworkPolicy",
+            "metadata": {"name": name},
+            "spec": {"tier": "securityops", "priority": self.priorities.pop(), **spec},
+        }
+        return Operation("apply", "", name, manifest)
+
+    def layer7(self) -> Operation:
+        """Probes see whether a connection is made; test_layer7 has what it may carry."""
+        http = {"action": "Allow", "ports": [{"protocol": "TCP", "port": 80}], "l7Protocols": [{"http": {}}]}
+        rules = {self.random.choice(["ingress", "egress"]): [http]}
+        return self.of_antrea("layer7", appliedTo=[{"podSelector": self.pod_selector()}], **rules)
+
+    def for_nodes(self) -> Operation:
+        allow = {
+            "action": "Allow",
+            "to": [{"podSelector": self.pod_selector()}],
+            "ports": [self.native_port()],
+        }
+        drop = {"action": "Drop", "to": [{"namespaceSelector": self.namespace_selector()}]}
+        return self.of_antrea("nodes", appliedTo=[{"nodeSelector": {}}], egress=[allow, drop])
 
     def generate(self) -> PolicySet:
         kinds = {"NetworkPolicy": self.policy(self.random.choice(NAMESPACES), "policy", self.spec())}
@@ -139,6 +163,7 @@ class EveryKindGenerator(NativeGenerator):
                 and "subject" not in made.manifest["spec"]
             ):
                 self.priorities.insert(0, made.manifest["spec"]["priority"])  # not used
+        kinds |= {"layer 7": self.layer7(), "Nodes": self.for_nodes()}
         steps = [
             [
                 _with(made, ("audit", "enforce")[(number + step) % 2])

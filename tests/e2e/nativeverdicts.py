@@ -31,7 +31,17 @@ CLUSTER_TIERS = {"Admin": 220, "AdminNetworkPolicy": 251, "Baseline": 254, "Base
 
 
 class NativeOracle(Oracle):
-    """Rules of native policies select by pods, namespaces and ipBlocks."""
+    """Rules of native policies select by pods, namespaces and ipBlocks. ``/NAME`` is a Node, as the source of
+    connections to its own pods; policies for Nodes are applied to all of them."""
+
+    def allowed(
+        self, source: str | Key, destination: str | Key, protocol: str, port: int, family: int | None = None
+    ) -> bool:
+        if not (isinstance(source, str) and source.startswith("/")):
+            return super().allowed(source, destination, protocol, port, family)
+        namespace, name = str(destination).split("/")
+        packet = ("Egress", ("", source[1:]), (namespace, name), protocol, port, family)
+        return (self._first_action(False, *packet) or self._first_action(True, *packet)) in (None, "Allow")
 
     def _direction_allows(
         self, kind: str, subject: Key, other: Key, protocol: str, port: int, family: int | None
@@ -101,7 +111,7 @@ class NativeOracle(Oracle):
         family: int | None,
         destination: Key,
     ) -> bool:
-        if not self._is_among(policy["spec"]["subject"], subject):
+        if not subject[0] or not self._is_among(policy["spec"]["subject"], subject):
             return False
         address = self.address(other, family)
         if not any(
@@ -136,6 +146,8 @@ class NativeOracle(Oracle):
 
     def _chosen(self, policy: Manifest, entry: Manifest, key: Key) -> bool:
         """Whether an entry of appliedTo, or a peer, selects a pod; for a policy of the cluster, anywhere."""
+        if "nodeSelector" in entry or not key[0]:
+            return "nodeSelector" in entry and not key[0]
         namespaces: Any = entry.get("namespaceSelector")
         if namespaces is None and not policy["metadata"].get("namespace"):
             namespaces = {}

@@ -7,6 +7,7 @@ import json
 import os
 import subprocess
 from collections.abc import AsyncIterator, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,14 @@ class ExplainedArena(Arena):
 
     would_close = 0  # cells so far
 
+    def cells(self, probes: Sequence[tuple[str, int]]) -> list[Cell]:
+        """Where the oracle knows Nodes, also from each to its pods."""
+        found = super().cells(probes)
+        for pod in self.pods if isinstance(self.oracle, NativeOracle) else ():
+            node = replace(pod, namespace="", name=pod.node, netns=str(self.lab.node_netns(pod.node)))
+            found += [Cell(node, pod, protocol, port, 4) for protocol, port in probes if protocol == "TCP"]
+        return found
+
     async def disagreements(self, probes: Sequence[tuple[str, int]], settle: float = SETTLE) -> list[str]:
         wrong = await super().disagreements(probes, settle)
         if wrong:
@@ -56,7 +65,7 @@ class ExplainedArena(Arena):
             )
             if verdicts != ["Allowed" if each else "Denied" for each in (self.expected(cell), would)]:
                 return f"{cell}: without and with staged policies it is explained as {verdicts}"
-            if verdicts == ["Allowed", "Denied"]:
+            if verdicts == ["Allowed", "Denied"] and cell.source.namespace:  # Nodes log to the kernel
                 side = "egress" if then["egress"]["verdict"] == "Denied" else "ingress"
                 would_close.append((cell, then[side]))
             return ""
@@ -97,6 +106,8 @@ async def review(client: RestClient, cell: Cell) -> dict[str, Any]:
         "protocol": cell.protocol,
         "port": cell.port,
     }
+    if not cell.source.namespace:
+        spec["source"] = {"node": cell.source.name}
     status: dict[str, Any] = json.loads(await client.create(PATH, {"spec": spec}))["status"]
     return status
 
@@ -104,7 +115,9 @@ async def review(client: RestClient, cell: Cell) -> dict[str, Any]:
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
     made = lab_of_checkout("e2e-answers")
-    made.up(nodes=2, feature_gates=GATES, load=DEFINITIONS)
+    made.up(
+        nodes=2, feature_gates={**GATES, "NodeNetworkPolicy": True, "L7NetworkPolicy": True}, load=DEFINITIONS
+    )
     try:
         yield made
     finally:

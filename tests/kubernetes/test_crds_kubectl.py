@@ -34,7 +34,10 @@ def ageless(text: str) -> str:
 def said(cluster: Cluster, command: Object) -> tuple[int, str, str]:
     """What kubectl prints for a recorded command."""
     done = cluster.kubectl(*command["argv"][1:], check=False)
-    return done.returncode, ageless(done.stdout), done.stderr
+    printed = done.stdout
+    if "ENFORCEMENT" in printed:  # our last column, empty here
+        printed = re.sub(r" +(ENFORCEMENT)?$", "", printed, flags=re.MULTILINE)
+    return done.returncode, ageless(printed), done.stderr
 
 
 def recorded(command: Object) -> tuple[int, str, str]:
