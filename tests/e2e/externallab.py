@@ -43,10 +43,10 @@ externalNode:
 
 
 @contextmanager
-def external_lab(directory: Path, machines: int, datapath: str) -> Iterator[Lab]:
+def external_lab(directory: Path) -> Iterator[Lab]:
     lab, settings = lab_of_checkout("e2e-external"), directory / "antrea-agent.conf"
     settings.write_text(SETTINGS)
-    options = f"--nodes 1 --external-nodes {machines} --ip-family dual --datapath {datapath}".split()
+    options = ("--nodes", "1", "--external-nodes", "2", "--ip-family", "dual")
     try:
         up = [command("antrea-lab"), "up", "--name", lab.name, "--agent-config", str(settings)]
         subprocess.run([*up, *options], check=True)

@@ -32,7 +32,7 @@ REVIEWS = "/apis/reachability.antrea.io/v1alpha1/connectionreviews"
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with external_lab(tmp_path_factory.mktemp("external"), 2, "userspace") as made:
+    with external_lab(tmp_path_factory.mktemp("external")) as made:
         yield made
 
 
