@@ -33,7 +33,15 @@ COLUMNS = ("row", "figure", "REV", "checkout", "ratio", "spread", "verdict")
 UNITS = frozenset({"s", "seconds", "ms", "us", "MB"})  # a column with one of these words is compared
 NOISE = 1.05
 # These use only what every revision has, so that the checkout's version measures both sides.
-FROM_CHECKOUT = ("imports.py", "cluster.py", "filling.py", "computation.py", "shapes.py")
+FROM_CHECKOUT = (
+    "imports.py",
+    "cluster.py",
+    "filling.py",
+    "computation.py",
+    "shapes.py",
+    "footprint.py",
+    "policies.py",
+)
 
 Figures = dict[tuple[str, str], float]  # by row and column
 
@@ -83,6 +91,12 @@ BENCHMARKS = (
     ),
     Benchmark("realization", ("policy updated", "labels changed"), ("3,000 policies",), "--repeat 20", 2),
     Benchmark("policies", slow=("rules", "priorities", "CIDRs", "pods"), rounds=2),
+    Benchmark(
+        "policies",
+        ("1,000 rules", "5,000 CIDRs"),
+        ("10,000 rules", "10,000 priorities", "50,000 CIDRs", "50,000 pods"),
+    ),
+    Benchmark("footprint", slow=("synchronized", "idle", "labels change", "arrive", "restart"), rounds=2),
     Benchmark("packets", ("logged", "rejected", "DNS answer")),
     Benchmark("services", slow=("first installation", "restart", "one endpoint"), rounds=2),
     Benchmark("hostservices", slow=("first installation", "another NodePort", "flushed"), rounds=2),

@@ -1,0 +1,126 @@
+"""What an agent costs its node: ``python -m benchmarks.footprint`` (root, Open vSwitch).
+
+One agent in a lab of two nodes, seen from outside: its processor time with that of the programs it starts,
+which depends less on the machine's other work than time on the clock does, and its memory afterwards.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from benchmarks import common
+from benchmarks.node import MANY, NODE, NodeBench, tail
+from benchmarks.realization import SPACE, TARGETS, policy
+from client.resources import PODS
+from lab import apply, pods
+from lab.handle import Lab
+
+AGENT = f"{NODE}/antrea-agent"
+START = "start, until the switch is synchronized"
+IDLE = "idle, each second"
+LABELS = "a pod's labels change"
+POLICIES = "3,000 policies arrive"
+RESTART = "restart with their 15,000 flows"
+ROWS = (START, IDLE, LABELS, POLICIES, RESTART)
+COLUMNS = ("row", "CPU ms", "MB")
+IDLE_SECONDS = 30
+PATIENCE = 600.0
+
+
+class Footprint(NodeBench):
+    has_pods = has_policies = False
+
+    def cpu(self) -> float:
+        """Milliseconds since the agent's start."""
+        fields = Path(f"/proc/{self.lab.process(AGENT)['pid']}/stat").read_text().rpartition(")")[2].split()
+        return 1000 * sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+
+    async def measure(self, row: str, repeat: int) -> common.Row:
+        async with asyncio.timeout(PATIENCE):
+            if row == IDLE:
+                spent = await self.idle()
+            elif row == LABELS:
+                spent = await self.relabel(repeat)
+            elif row == POLICIES:
+                spent = await self.add_policies()
+            else:
+                if row == RESTART and not self.has_policies:
+                    await self.add_policies()
+                spent = await self.start_again()
+        return {"CPU ms": spent, **self.memory(AGENT)}
+
+    async def start_again(self) -> float:
+        log = self.node.log / "antrea-agent.log"
+        await asyncio.to_thread(self.lab.stop_process, AGENT)
+        offset = log.stat().st_size
+        await asyncio.to_thread(self.lab.start_process, AGENT)
+        while b"has been synchronized" not in tail(log, offset):
+            await asyncio.sleep(0.01)
+        return self.cpu()
+
+    async def idle(self) -> float:
+        await asyncio.sleep(5)  # for what follows a start
+        before, began = self.cpu(), time.monotonic()
+        await asyncio.sleep(IDLE_SECONDS)
+        return (self.cpu() - before) / (time.monotonic() - began)
+
+    async def add_pods(self) -> None:
+        if not self.has_pods:
+            self.has_pods = True
+            made = [
+                pods.pod(f"{SPACE}/target-{i}", {"app": f"target-{i}"}, node=NODE) for i in range(TARGETS)
+            ]
+            await apply.apply_all(self.client, [pods.namespace(SPACE), *made])
+            await self.lab.wait_pods_ready(self.client, timeout=PATIENCE)
+
+    async def relabel(self, count: int) -> float:
+        """A pod comes under a policy and leaves it again; with all that follows, such as reports."""
+        await self.add_pods()
+        await self.client.create(self.policies, policy("p", None, {"locked": "true"}))
+        without, before = await self.until_quiet(), self.cpu()
+        for locked in ("true", None) * count:
+            await self.client.patch(
+                PODS.path("target-0", SPACE), {"metadata": {"labels": {"locked": locked}}}
+            )
+            while (await self.flows() > without) != bool(locked):
+                await asyncio.sleep(0.01)
+        return (self.cpu() - before) / (2 * count)
+
+    async def add_policies(self) -> float:
+        await self.add_pods()
+        self.has_policies, before = True, self.cpu()
+        await self.create(range(MANY))
+        while await self.until_quiet() < 5 * MANY:
+            pass
+        return self.cpu() - before
+
+
+@asynccontextmanager
+async def running(progress: common.Progress) -> AsyncIterator[Footprint]:
+    lab = Lab("bench-cost")
+    if lab.directory.exists:
+        await asyncio.to_thread(lab.down)
+    try:
+        await asyncio.to_thread(lab.up, 2, "ipv4", progress)
+        async with lab.client() as client:
+            yield Footprint(lab, client)
+    finally:
+        if lab.directory.exists:
+            await asyncio.to_thread(lab.down)
+
+
+def main() -> None:
+    parser = common.parser("What an agent costs its node.", ROWS)
+    parser.add_argument("--repeat", type=int, default=50, help="times that a label comes and goes")
+    arguments = parser.parse_args()
+    rows = asyncio.run(common.measure_in_turn(running, ROWS, COLUMNS[0], arguments))
+    common.finish(f"An agent's footprint; {common.conditions()}", COLUMNS, rows, arguments)
+
+
+if __name__ == "__main__":
+    main()
