@@ -49,15 +49,15 @@ class AgentInfo:
     def __init__(self, sources: Sources) -> None:
         self._sources = sources
 
-    def document(self) -> dict[str, Any]:
-        """As ``/agentinfo`` answers, fields in upstream's order."""
+    def document(self, *, flows: bool = True) -> dict[str, Any]:
+        """As ``/agentinfo`` answers, fields in upstream's order. To count ``flows`` walks through all."""
         s = self._sources
         document: dict[str, Any] = {"version": version.FULL, "podRef": {}}
         if s.pod_name:
             document["podRef"] = {"kind": "Pod", "namespace": s.namespace, "name": s.pod_name}
         document["nodeRef"] = {"kind": "ExternalNode" if s.node.external else "Node", "name": s.node.name}
         document["nodeSubnets"] = [str(cidr) for cidr in s.node.pod_cidrs]
-        ovs = {"version": s.ovs_version(), "bridgeName": s.bridge, "flowTable": s.flow_counts()}
+        ovs = {"version": s.ovs_version(), "bridgeName": s.bridge, "flowTable": flows and s.flow_counts()}
         document["ovsInfo"] = {key: value for key, value in ovs.items() if value}
         cache = s.policies.cache
         numbers = {
@@ -100,9 +100,8 @@ class AgentInfo:
 
     def fingerprint(self) -> str:
         """What changes only when something besides the heartbeat and flow counts does."""
-        document = self.document()
+        document = self.document(flows=False)
         document["agentConditions"] = [{**c, "lastHeartbeatTime": ""} for c in document["agentConditions"]]
-        document["ovsInfo"].pop("flowTable", None)
         return repr(document)
 
 

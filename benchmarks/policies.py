@@ -26,6 +26,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from agent import commands
 from agent.policies.controller import PolicyController
 from agent.policies.objects import Kind
 from agent.policies.readiness import Readiness
@@ -146,10 +147,8 @@ class Node:
 def time_collections() -> list[float]:
     """Sets the garbage collector as the agent does. The list gets the processor time of each collection: in
     whichever thread it runs, the event loop waits."""
-    with contextlib.suppress(ImportError):  # benchmarks.compare runs this with older agents too
-        from agent.garbage import keep_collections_short
-
-        keep_collections_short()
+    if hasattr(commands, "garbage"):  # benchmarks.compare runs this with older agents too
+        commands.garbage.keep_collections_short()
     seconds = [0.0]
     gc.callbacks.append(
         lambda phase, _: seconds.append(time.thread_time() - (seconds.pop() if phase == "stop" else 0))

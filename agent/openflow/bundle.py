@@ -103,9 +103,11 @@ class Bundle:
     # --- the protocol ---
 
     def _send_control(self, kind: BundleControl) -> None:
-        self._flush()
+        """A short bundle is one write from its opening to its closing: each write wakes the switch."""
         self._control_xid = 0xFFFFFFF0 + kind
-        self.connection.send(m.bundle_control(self._control_xid, self._number, kind, self._flags))
+        self._block.append(m.bundle_control(self._control_xid, self._number, kind, self._flags))
+        if kind != BundleControl.OPEN_REQUEST:
+            self._flush()
 
     async def _ask_control(self, kind: BundleControl) -> Event:
         self._control = asyncio.get_running_loop().create_future()

@@ -20,6 +20,7 @@ import random
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from operator import itemgetter
 from pathlib import Path
 
 from agent.model import NodeConfig
@@ -159,7 +160,7 @@ class FlowProgrammer:
 
     def table_counts(self) -> dict[str, int]:
         """How many flows are installed in each table that has any, by the table's name."""
-        names, counts = self.layout.names, Counter(key[0] for key in self._installer.installed)
+        names, counts = self.layout.names, Counter(map(itemgetter(0), self._installer.installed))
         return {names[number]: counts[number] for number in sorted(counts) if number in names}
 
     # --- the connection ---

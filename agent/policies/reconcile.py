@@ -140,6 +140,8 @@ class Reconciler:
             elif self._cache.is_realizable(rule):
                 self._set(rule, outcome)
         self.whole.clear()
+        if time.monotonic() > pause:
+            await asyncio.sleep(0)
         await self._delete(gone, policies.union(rules.values()), outcome)
         return outcome
 

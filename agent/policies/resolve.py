@@ -145,15 +145,15 @@ def _egress(
         return [_variant(rule, sources, destinations, _plain(rule.services), isolated=sources)]
     # A name means what the destination pod calls so. Addresses that are no pod's have no names: for an
     # ipBlock only the numbers of the rule count (and none left means that nothing matches).
-    by_services: dict[tuple[ServicePort, ...], set[Address]] = {}
+    by_services: dict[tuple[ServicePort, ...], list[Iterable[Address]]] = {}
     for group in rule.peer.address_groups:
         for member, ips in peers(group).by_ports(families):
-            by_services.setdefault(resolve_services(rule.services, member), set()).update(ips)
+            by_services.setdefault(resolve_services(rule.services, member), []).append(ips)
     numbers = tuple(service for service in rule.services if not service.is_named)
     if numbers and blocks:
-        by_services.setdefault(_plain(numbers), set()).update(blocks)
+        by_services.setdefault(_plain(numbers), []).append(blocks)
     variants = [
-        _named_variant(rule, sources, frozenset(destinations), services, isolated=sources)
+        _named_variant(rule, sources, NOTHING.union(*destinations), services, isolated=sources)
         for services, destinations in sorted(by_services.items(), key=lambda item: _services_key(item[0]))
         if services
     ]
