@@ -49,12 +49,15 @@ def complete(directory: Path) -> bool:
 def fetch_packages(target: Path, names: list[str]) -> None:
     """Debian's packages and everything that they depend on. Raises CalledProcessError."""
     (target / "partial").mkdir(parents=True, exist_ok=True)
-    if not any(Path("/var/lib/apt/lists").glob("*_Packages*")):
+    apt = "apt-get"
+    if any(name.endswith("-backports") for name in names):
+        apt = str(PROJECT / "tools/backports")
+    elif not any(Path("/var/lib/apt/lists").glob("*_Packages*")):
         subprocess.run(["apt-get", "update", "-q"], check=True, stdout=sys.stderr)
     with tempfile.NamedTemporaryFile(prefix="dpkg-status-") as empty:  # as if nothing were installed
         subprocess.run(
             [
-                "apt-get", "install", "-q", "-y", "--download-only", "--no-install-recommends",
+                apt, "install", "-q", "-y", "--download-only", "--no-install-recommends",
                 "-o", "Debug::NoLocking=1", "-o", f"Dir::State::status={empty.name}",
                 "-o", f"Dir::Cache::archives={target}", "-o", "APT::Sandbox::User=root", *names,
             ],

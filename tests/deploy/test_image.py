@@ -172,3 +172,28 @@ def test_strongswan_runs_in_it_and_learns_of_a_tunnel(root: Path) -> None:
 def test_equal_parts_give_an_equal_image(archive: Path, tmp_path: Path) -> None:
     build(tmp_path / "again.tar")
     assert (tmp_path / "again.tar").read_bytes() == archive.read_bytes()
+
+
+SURICATA = """
+import asyncio, pathlib, subprocess
+from agent.layer7 import INLET, OUTLET, signatures, suricata
+from agent.model import L7Protocol
+
+async def main():
+    for name in (INLET, OUTLET):
+        subprocess.run(["ip", "link", "add", name, "up", "type", "veth"], check=True)
+    places = pathlib.Path("/run/antrea/suricata"), pathlib.Path("/var/log/antrea/l7engine")
+    async with suricata.running(await suricata.find(), *places, {}) as running:
+        await running.load(1, signatures.signatures("policy", "rule", [L7Protocol("http", path="/")]))
+
+asyncio.run(main())
+"""
+
+
+def test_suricata_runs_in_it_as_the_agent_starts_it(root: Path) -> None:
+    root.chmod(0o755)  # it does not run as root
+    mounts = f"mount --rbind /dev {root}/dev && mount -t proc proc {root}/proc"
+    script = f"{mounts} && exec chroot {root} /usr/bin/env -i PATH={PATH} python3"
+    words = ["unshare", "--mount", "--net", "--propagation", "private", "sh", "-ec", script]
+    done = subprocess.run(words, input=SURICATA, capture_output=True, text=True, timeout=200)
+    assert done.returncode == 0, done.stderr
