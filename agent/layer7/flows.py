@@ -77,6 +77,7 @@ class Layer7Flows:
             a.set_mac(f.ETH_SRC, mac),
             a.set_field(f.IN_PORT_16, port),
             r.L7_STATE.load(r.L7_INSPECTED),
+            r.EGRESS_COPIED.load(1),  # staged rules have counted it
             a.resubmit(self._number(t.CLASSIFIER)),
         )
         yield self._flow(t.CLASSIFIER, NORMAL, *returned, m.exact(f.ETH_SRC, flagged), do=again)

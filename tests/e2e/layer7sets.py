@@ -90,6 +90,11 @@ class Layer7Arena(ExplainedArena):
                 wrong.append(f"{cell}: it is explained as {explained}")
         return wrong
 
+    async def _unlogged(self, would_close: list[tuple[Cell, Manifest]], patience: float) -> list[str]:
+        """Agents count layer 7 rules as plain Allow rules in what they say of staged policies."""
+        plain = [(cell, why) for cell, why in would_close if not why.get("decisive", {}).get("layer7")]
+        return await super()._unlogged(plain, patience)
+
 
 def _passes(cell: Cell, request: Manifest) -> bool:
     with connect(cell.source, cell.destination.ips[0], cell.port) as sock:

@@ -43,7 +43,7 @@ from tests.e2e.layer7lab import (
     suricata_of,
 )
 from tests.e2e.layer7sets import Layer7Arena, Layer7Generator, Layer7Oracle
-from tests.e2e.policysets import Manifest, namespace_manifest, pod_manifest
+from tests.e2e.policysets import Manifest, annotated, namespace_manifest, pod_manifest
 from tests.e2e.test_policy_sets import seeds
 from tests.support.lab import running_lab
 
@@ -102,21 +102,29 @@ def world(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]
     async def populate() -> None:
         async with lab.client() as client:
             await Applier(client).apply(namespace_manifest("x"))
+            there = [pod.name for pod in await lab.pods(client, ["x"], everything=True)]  # an arena's
             ports = [{"name": f"p{port}", "port": port - 8000, "targetPort": port} for port in (HTTP, HTTPS)]
             spec = {"ports": ports, "ipFamilyPolicy": "PreferDualStack", "type": "NodePort"}
             for name, node in zip("abc", ("node-1", "node-2", "node-1"), strict=True):
-                await Applier(client).apply(pod_manifest("x", name, node, static=False))
+                if name not in there:
+                    await Applier(client).apply(pod_manifest("x", name, node))
                 service = {"metadata": {"name": name}, "spec": {**spec, "selector": {"pod": name}}}
                 created = await client.create("/api/v1/namespaces/x/services", service)
                 made.services[name] = json.loads(created)["spec"]
             pods = await lab.wait_pods_ready(client, ["x/a", "x/b", "x/c"], timeout=180)
             made.pods = {pod.name: pod for pod in pods}
 
+    async def remove_services() -> None:
+        async with lab.client() as client:
+            for name in made.services:
+                await client.request("DELETE", f"/api/v1/namespaces/x/services/{name}")
+
     asyncio.run(populate())
     with ExitStack() as stack:
         for pod in made.pods.values():
             stack.enter_context(serving(pod, made.keys, made.seen))
         yield made
+    asyncio.run(remove_services())
 
 
 @pytest_asyncio.fixture
@@ -255,6 +263,16 @@ async def test_open_connections_follow_changes(world: World, client: RestClient)
         assert not answered(other, "GET /secret")
 
 
+async def test_a_staged_policy_is_not_enforced(world: World, client: RestClient) -> None:
+    for enforcement in ("audit", "enforce", "audit"):
+        await enforce(client, annotated(policy("ingress", "c", PUBLIC), enforcement))
+        async with asyncio.timeout(PATIENCE):  # an annotation is no new generation that a status could name
+            while world.asks("GET /other") is not (enforcement == "audit"):  # noqa: ASYNC110
+                await asyncio.sleep(0.05)
+        flows = world.lab.run_on_node("node-1", ["ovs-ofctl", "-OOpenFlow15", "dump-flows", "br-int"]).stdout
+        assert ("0x80/0x80->ct_mark" in flows) is (enforcement == "enforce")
+
+
 async def test_traces_and_the_audit_log_see_the_connection_once(world: World, client: RestClient) -> None:
     await enforce(client, policy("ingress", "c", PUBLIC), policy("egress", "a", PUBLIC, enableLogging=True))
     with connect(world.pods["a"], world.pods["c"].ips[0]) as sock:
@@ -375,7 +393,7 @@ async def test_refusals(client: RestClient, rule: Manifest, message: str) -> Non
 async def test_oracle_explanations_and_packets_agree_on_a_mixture(lab: Lab, client: RestClient) -> None:
     with Prober(lab.directory.probe_ports) as prober:
         arena = Layer7Arena(lab, client, prober, [4], oracle=Layer7Oracle())
-        await arena.prepare(lab.directory.nodes(), static=False)
+        await arena.prepare(lab.directory.nodes())
         for seed in seeds(7000, 1):
             assert await arena.run(Layer7Generator(seed, arena.world, dual=False).generate()) == []
     assert set(+arena.requests) == {True, False}, "layer 7 rules have decided both ways"
