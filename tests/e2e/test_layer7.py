@@ -267,7 +267,10 @@ async def test_a_staged_policy_is_not_enforced(world: World, client: RestClient)
     for enforcement in ("audit", "enforce", "audit"):
         await enforce(client, annotated(policy("ingress", "c", PUBLIC), enforcement))
         async with asyncio.timeout(PATIENCE):  # an annotation is no new generation that a status could name
-            while world.asks("GET /other") is not (enforcement == "audit"):  # noqa: ASYNC110
+            while True:
+                with suppress(TimeoutError):
+                    if world.asks("GET /other", timeout=2) is (enforcement == "audit"):
+                        break
                 await asyncio.sleep(0.05)
         flows = world.lab.run_on_node("node-1", ["ovs-ofctl", "-OOpenFlow15", "dump-flows", "br-int"]).stdout
         assert ("0x80/0x80->ct_mark" in flows) is (enforcement == "enforce")
