@@ -70,6 +70,7 @@ bench: setup
 	$(PY) -m benchmarks.flows
 	$(PY) -m benchmarks.services
 	$(PY) -m benchmarks.packets
+	$(PY) -m benchmarks.whatif
 	$(PY) -m benchmarks.failover
 	$(PY) -m benchmarks.replicas
 	$(PY) -m benchmarks.realization

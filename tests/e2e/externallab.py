@@ -95,7 +95,8 @@ class Site:
             self._made.append(document)
         for document in documents:
             if document["kind"].endswith("Policy"):
-                await self.phase("Realized", **document["metadata"])
+                named = {key: value for key, value in document["metadata"].items() if key != "annotations"}
+                await self.phase("Realized", **named)
 
     async def follow_the_manual(self) -> None:
         await self.applier.apply(yaml.safe_load(documented("Register the machine", "yaml")[0]))

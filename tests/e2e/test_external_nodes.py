@@ -21,6 +21,7 @@ from lab.probing import Probe
 from tests.controller.control_plane import eventually
 from tests.e2e import externalsets as sets
 from tests.e2e.externallab import PATIENCE, VM_1, Site, external_lab, probe, site_of, socket_at
+from tests.e2e.policysets import annotated
 from tests.e2e.test_policy_sets import seeds
 from tests.support.lab import command
 
@@ -90,6 +91,20 @@ async def test_the_policies_of_the_manual_hold_are_logged_and_are_explained(site
     assert ingress["enforcement"] == {"node": "vm-ns/vm-1", "state": "InForce"}
     log = site.lab.directory.node("vm-1").log / "networkpolicy" / "np.log"
     await eventually(lambda: log.exists() and "vm-ns/db others" in log.read_text(), "it is logged", PATIENCE)
+
+
+async def test_a_staged_policy_is_logged_and_stops_nothing(site: Site) -> None:
+    rules = {name: [{"name": name, "action": "Drop"}] for name in ("ingress", "egress")}
+    spec = {"priority": 1, "appliedTo": [sets.selecting("vm-1")], **rules}
+    await site.enforce(annotated(sets.manifest("NetworkPolicy", "staged", spec), "audit"))
+    log = site.lab.directory.node("vm-1").log / "networkpolicy" / "np.log"
+    words = ("staged ingress Ingress WouldDrop", "staged egress Egress WouldDrop")
+    async with asyncio.timeout(PATIENCE):
+        while not (log.exists() and all(each in log.read_text() for each in words)):
+            await site.packets(
+                {probe(site.outside, site.vm, 80): "Allow", probe(site.vm, site.outside, 80): "Allow"}
+            )
+            await asyncio.sleep(0.3)
 
 
 async def test_the_machine_gets_its_packets_at_its_own_interface_whatever_their_size(site: Site) -> None:

@@ -83,6 +83,7 @@ class Shop:
 
     def kubectl(self, words: str) -> list[list[str]]:
         command = ["kubectl", "--kubeconfig", str(self.lab.kubeconfig), *words.split()]
+        command.append(f"--cache-dir={self.lab.directory.path}/kubectl")
         return [line.split() for line in subprocess.check_output(command, text=True, timeout=60).splitlines()]
 
     @contextlib.asynccontextmanager

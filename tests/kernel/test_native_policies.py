@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from tests.agent.packets.test_staged import test_more_than_can_be_logged_passes_and_is_counted  # noqa: F401
 from tests.agent.pipeline.enforcing import Agent, running_agent, three_pods
 from tests.agent.pipeline.test_native_packets import (  # noqa: F401
     test_an_established_connection_outlives_a_drop,

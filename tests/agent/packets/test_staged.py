@@ -16,7 +16,7 @@ from agent.pipeline.telling import STAGED_METER, meter
 from agent.policies import reconcile, wire
 from agent.policies.objects import Kind
 from tests.agent.packets.conftest import HandlingAgent
-from tests.agent.pipeline.enforcing import check, every_probe, members, port_of
+from tests.agent.pipeline.enforcing import Agent, check, every_probe, members, port_of
 from tests.agent.pipeline.nodes import rule
 from tests.agent.pipeline.oracle import passes
 from tests.agent.policies.support import group_message, policy_message
@@ -74,7 +74,7 @@ async def test_of_what_passes_exactly_that_is_logged_which_would_not(
             assert not any(await agent.programmer.describe(table, Category.NETWORK_POLICY))
 
 
-async def test_more_than_can_be_logged_passes_and_is_counted(net: PodNet, agent: HandlingAgent) -> None:
+async def test_more_than_can_be_logged_passes_and_is_counted(net: PodNet, agent: Agent) -> None:
     a, b, _ = net.hosts.values()
     await agent.set(
         rule("r", Direction.INGRESS, (), [port_of(b)], (), [port_of(b)], action=None, staged=True)
