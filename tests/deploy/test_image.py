@@ -149,8 +149,8 @@ def test_open_vswitch_runs_in_it(root: Path) -> None:
 
 def test_strongswan_runs_in_it_and_learns_of_a_tunnel(root: Path) -> None:
     inner = """
-        export OVS_RUNDIR=/run/openvswitch
-        mkdir $OVS_RUNDIR && cd $OVS_RUNDIR
+        export OVS_RUNDIR=/var/run/openvswitch
+        rm -rf $OVS_RUNDIR && mkdir $OVS_RUNDIR && cd $OVS_RUNDIR
         ovsdb-tool create conf.db
         ovsdb-server $PWD/conf.db --remote=punix:db.sock --detach
         ovs-vsctl --no-wait init -- add-br b -- add-port b peer \\
@@ -162,7 +162,7 @@ def test_strongswan_runs_in_it_and_learns_of_a_tunnel(root: Path) -> None:
         container_liveness_probe ovs-ipsec
         kill $! && wait $!
     """
-    mounts = "mount --rbind /dev dev && mount -t proc proc proc && mount -t tmpfs tmpfs run"
+    mounts = "mount --rbind /dev dev && mount -t proc proc proc"
     script = f'{mounts} && exec chroot . /usr/bin/env -i PATH={PATH} sh -ec "$0"'
     alone = ["unshare", "--mount", "--net", "--pid", "--kill-child"]
     subprocess.run([*alone, "sh", "-ec", script, inner], cwd=root, timeout=120, check=True)
