@@ -89,7 +89,7 @@ def job(*requests: tuple[str, str, str]) -> str:
 
 @asynccontextmanager
 async def running() -> AsyncIterator[Load]:
-    command = await asyncio.to_thread(clients.build, "load")
+    command = await asyncio.to_thread(clients.build, "load", flags=())  # optimized
     process = await asyncio.create_subprocess_exec(
         str(command), stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, limit=_LINE
     )

@@ -29,6 +29,7 @@ if os.environ.get("CI"):
     settings.load_profile("ci")
 
 os.environ["PATH"] = os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
+os.environ.setdefault("GOGC", "400")  # Kubernetes' programs live for seconds here: memory for processor time
 
 
 def why_no_lab() -> str | None:

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
-import subprocess
-import sys
 import tarfile
 import tempfile
 from collections.abc import Iterator
@@ -20,7 +18,6 @@ from tests.cluster import programs
 from tests.deploy import image
 from tests.kubernetes.keys import Keys
 
-PROJECT = "registry.example/antrea-py:0.1.0"
 SUITE = "registry.k8s.io/e2e-test-images"
 PAUSE = "registry.k8s.io/pause:3.10.1"
 AGNHOST = f"{SUITE}/agnhost:2.56"
@@ -37,10 +34,6 @@ TOOLS = [
     "iputils-ping", "grep", "sed", "mawk", "procps", "hostname", "libc-bin", "usr-is-merged", "iperf",
     "findutils",
 ]  # fmt: skip
-SOURCES = (
-    "agent", "antctl", "apis", "apiserver", "client", "computation", "controller", "deploy", "lab", "openapi",
-    "runtime", "tools",
-)  # fmt: skip
 # Upstream's image has busybox's wget.
 WGET = b"""#!/bin/sh
 while [ $# -gt 1 ]; do case $1 in -T) limit=$2; shift 2;; -O) shift 2;; *) shift;; esac; done
@@ -55,7 +48,7 @@ def archives() -> list[Path]:
     target.mkdir(parents=True, exist_ok=True)
     with (target / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        return [*_suite(target), _project(target)]
+        return [*_suite(target), image.archive()]
 
 
 def of_policy_suite() -> Path:
@@ -69,33 +62,6 @@ def of_policy_suite() -> Path:
         for path, program in (("agnhost", programs.RAW_SCTP), ("usr/bin/agnhost", "agnhost")):
             files[path] = _file(path, programs.require(program).read_bytes())
     return _write(target, name, files, "agnhost")
-
-
-def _project(target: Path) -> Path:
-    """Made anew when a file of the checkout that goes into it is another."""
-    kept = hashlib.sha256()
-    for path in _sources():
-        kept.update(f"{path.relative_to(image.ROOT)}\0".encode() + path.read_bytes())
-    archive = target / f"antrea-py-{kept.hexdigest()[:16]}.tar"
-    if not archive.exists():
-        for old in target.glob("antrea-py-*.tar"):
-            old.unlink()
-        for script, *words in (("fetch",), ("build", str(archive), "--name", PROJECT)):
-            command = [
-                sys.executable,
-                str(image.ROOT / f"deploy/image/{script}.py"),
-                str(image.PARTS),
-                *words,
-            ]
-            subprocess.run(command, check=True, stdout=sys.stderr)
-    return archive
-
-
-def _sources() -> Iterator[Path]:
-    yield image.ROOT / "pyproject.toml"
-    for folder in SOURCES:
-        files = (path for path in (image.ROOT / folder).rglob("*") if path.is_file())
-        yield from sorted(path for path in files if path.suffix != ".pyc")
 
 
 def _suite(target: Path) -> Iterator[Path]:

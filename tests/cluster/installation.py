@@ -8,10 +8,9 @@ from pathlib import Path
 
 import yaml
 
-from tests.cluster import images
 from tests.cluster.controlplane import ADDRESS, ControlPlane
 from tests.cluster.node import Node
-from tests.deploy.image import ROOT
+from tests.deploy.image import NAME, ROOT
 
 MANIFESTS = Path(__file__).with_name("manifests")
 # There is no kube-proxy, so agents and controller take the API server's own address.
@@ -30,7 +29,7 @@ def overlay(directory: Path, gates: Mapping[str, bool] = {}) -> Path:
     """The directory ``my-cluster`` of docs/install.md. ``gates`` are the controller's."""
     directory.mkdir()
     base = os.path.relpath(ROOT / "deploy/overlays/userspace-datapath", directory)
-    image, _, tag = images.PROJECT.rpartition(":")
+    image, _, tag = NAME.rpartition(":")
     kustomization = {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",

@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 from tests.kubernetes import binaries
+from tests.kubernetes.binaries import UNOPTIMIZED
 
 SUITE = "suite.test"
 PACKAGES = {
@@ -22,8 +23,6 @@ PACKAGES = {
 POLICY_SUITE, RAW_SCTP = "network-policy-api-0.2.0.test", "rawsctp"
 POLICY_API, POLICY_MODULE = "sigs.k8s.io/network-policy-api", binaries.MODULE / "policyapi"
 COREDNS = "github.com/coredns/coredns@v1.11.4"
-# These programs mostly wait: optimizing more than Go's own library would take longer than it ever saves.
-STRIPPED = ("-ldflags", "-s -w", "-gcflags=all=-N -l -dwarf=false", "-gcflags=std=")
 
 
 def directory() -> Path:
@@ -54,19 +53,20 @@ def require(name: str) -> Path:
 
 def _build(name: str, target: Path) -> None:
     if name == SUITE:
-        binaries.go_run("test", "-c", "-vet=off", "-trimpath", *STRIPPED, "-o", f"{target / name}", "./suite")
+        binaries.go_run(
+            "test", "-c", "-vet=off", "-trimpath", *UNOPTIMIZED, "-o", f"{target / name}", "./suite"
+        )
     elif name == POLICY_SUITE:
         binaries.go_run(
-            "test", "-c", "-vet=off", "-trimpath", *STRIPPED, "-o", f"{target / name}",
-            "-gcflags=k8s.io/...=-N -l",  # it only waits, and is built sooner without optimization
+            "test", "-c", "-vet=off", "-trimpath", *UNOPTIMIZED, "-o", f"{target / name}",
             f"{POLICY_API}/conformance", module=POLICY_MODULE,
         )  # fmt: skip
     elif name == RAW_SCTP:
-        binaries.go_build([f"./{name}"], target, *STRIPPED)
+        binaries.go_build([f"./{name}"], target, *UNOPTIMIZED)
     elif name == "coredns":
         _coredns(target)
     else:
-        binaries.go_build([PACKAGES[name]], target, *STRIPPED)
+        binaries.go_build([PACKAGES[name]], target, *UNOPTIMIZED)
 
 
 def _coredns(target: Path) -> None:
@@ -86,4 +86,4 @@ def _coredns(target: Path) -> None:
             shutil.copy(target / "packages/bin/coredns", target / "coredns")
             return
     # A program outside of every module of ours, so `go install` with a version is the way.
-    binaries.go_run("install", "-trimpath", *STRIPPED, COREDNS, GOBIN=str(target), GOFLAGS="")
+    binaries.go_run("install", "-trimpath", *UNOPTIMIZED, COREDNS, GOBIN=str(target), GOFLAGS="")

@@ -1,14 +1,23 @@
-"""Where the parts of the container image are kept between runs, and whether they are there."""
+"""The container image and its parts, which are kept between runs."""
 
 from __future__ import annotations
 
+import fcntl
+import hashlib
 import importlib.util
 import os
+import subprocess
+import sys
 from pathlib import Path
 from types import ModuleType
 
 ROOT = Path(__file__).parents[2]
 PARTS = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "antrea-py", "image")
+NAME = "registry.example/antrea-py:0.1.0"
+SOURCES = (
+    "agent", "antctl", "apis", "apiserver", "client", "computation", "controller", "deploy", "lab", "openapi",
+    "runtime", "tools",
+)  # fmt: skip
 
 
 def script(name: str) -> ModuleType:
@@ -28,3 +37,34 @@ def why_not() -> str | None:
     if not script("fetch").complete(PARTS):
         return f"{PARTS} does not hold what the image is made of: `tools/setup --kubernetes` fetches it"
     return None
+
+
+def build(target: Path) -> None:
+    """In a network namespace without a link. Raises CalledProcessError."""
+    command = [sys.executable, ROOT / "deploy/image/build.py", PARTS, target, "--name", NAME]
+    subprocess.run(["unshare", "--net", *command], check=True)
+
+
+def archive() -> Path:
+    """One for all tiers, made anew when something that goes into it is another. Raises CalledProcessError."""
+    directory = PARTS.with_name("built-image")
+    directory.mkdir(parents=True, exist_ok=True)
+    with (directory / ".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run([sys.executable, ROOT / "deploy/image/fetch.py", PARTS], check=True)
+        target = directory / f"antrea-py-{_digest()}.tar"
+        if not target.exists():
+            for old in directory.glob("*.tar"):
+                old.unlink()
+            build(directory / "new.tar")
+            (directory / "new.tar").rename(target)
+    return target
+
+
+def _digest() -> str:
+    digest = hashlib.sha256(f"{sys.version} {(PARTS / 'fetched').stat().st_mtime_ns}".encode())
+    sources = sorted(path for folder in SOURCES for path in (ROOT / folder).rglob("*"))
+    for path in [ROOT / "pyproject.toml", ROOT / "README.md", ROOT / "LICENSE", *sources]:
+        if path.is_file() and path.parent.name != "__pycache__":
+            digest.update(f"{path.relative_to(ROOT)}\0".encode() + path.read_bytes())
+    return digest.hexdigest()[:16]

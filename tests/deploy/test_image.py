@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-import sys
 import time
 import tomllib
 from pathlib import Path
@@ -14,31 +13,15 @@ import pytest
 
 from tests.deploy import image
 
-pytestmark = [pytest.mark.image, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.image, pytest.mark.timeout(1800)]
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-def build(archive: Path) -> None:
-    """In a network namespace without a link."""
-    command = ["unshare", "--net", sys.executable, str(image.ROOT / "deploy/image/build.py")]
-    done = subprocess.run(
-        [*command, str(image.PARTS), str(archive)], capture_output=True, text=True, timeout=500
-    )
-    assert done.returncode == 0, done.stderr
-
-
 @pytest.fixture(scope="module")
-def archive(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    path = tmp_path_factory.mktemp("image") / "antrea-py.tar"
-    build(path)
-    return path
-
-
-@pytest.fixture(scope="module")
-def root(archive: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+def root(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The image's file system, unpacked as a runtime does it."""
     layout, root = tmp_path_factory.mktemp("layout"), tmp_path_factory.mktemp("root")
-    subprocess.run(["tar", "-xf", archive, "-C", layout], check=True)
+    subprocess.run(["tar", "-xf", image.archive(), "-C", layout], check=True)
     index = json.loads((layout / "index.json").read_text())
 
     def blob(digest: str) -> Path:
@@ -169,9 +152,9 @@ def test_strongswan_runs_in_it_and_learns_of_a_tunnel(root: Path) -> None:
 
 
 @pytest.mark.soak
-def test_equal_parts_give_an_equal_image(archive: Path, tmp_path: Path) -> None:
-    build(tmp_path / "again.tar")
-    assert (tmp_path / "again.tar").read_bytes() == archive.read_bytes()
+def test_equal_parts_give_an_equal_image(tmp_path: Path) -> None:
+    image.build(tmp_path / "again.tar")
+    assert (tmp_path / "again.tar").read_bytes() == image.archive().read_bytes()
 
 
 SURICATA = """

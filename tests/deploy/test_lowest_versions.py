@@ -25,7 +25,7 @@ def test_every_command_starts_with_the_lowest_versions(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"], check=True)
     python = tmp_path / "venv/bin/python"
     made = subprocess.run(
-        [sys.executable, "-m", "pip", "--python", python, "install", "-q", "--prefer-binary"]
+        [sys.executable, "-m", "pip", "--python", python, "install", "-q", "--prefer-binary", "--no-compile"]
         + [lowest(requirement.replace(" ", "")) for requirement in project["dependencies"]],
         capture_output=True,
         text=True,
@@ -40,3 +40,6 @@ def test_every_command_starts_with_the_lowest_versions(tmp_path: Path) -> None:
         text=True,
     )
     assert started.returncode == 0, started.stderr
+    for daemon in ("agent", "controller"):  # as commands they import less of their libraries
+        start = f"from {daemon}.commands import {daemon}; {daemon}()"
+        subprocess.run([python, "-c", start, "--help"], cwd=PROJECT, check=True)

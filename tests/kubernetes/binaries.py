@@ -34,6 +34,8 @@ _GO_PLACES = (
     *(str(path) for path in Path(sys.prefix).glob("lib/python*/site-packages/go/bin")),
     "/usr/local/go/bin",
 )
+# For programs that wait: optimizing more than Go's own library would take longer than it ever saves.
+UNOPTIMIZED = ("-ldflags", "-s -w", "-gcflags=all=-N -l -dwarf=false", "-gcflags=std=")
 _BUILD_SECONDS = 3600
 
 
@@ -109,6 +111,7 @@ def go_environment() -> dict[str, str]:
     """No cgo: the result runs wherever the cache is kept, and no C compiler is needed."""
     environment = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly -buildvcs=false"}
     environment.setdefault("GOTOOLCHAIN", "local")
+    environment.setdefault("GOGC", "400")
     return environment
 
 

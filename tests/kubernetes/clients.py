@@ -18,7 +18,7 @@ PATIENCE = 90.0  # seconds; client-go waits up to half a minute before it tries 
 Line = dict[str, Any]
 
 
-def build(name: str) -> Path:
+def build(name: str, flags: tuple[str, ...] = binaries.UNOPTIMIZED) -> Path:
     """The command. Raises binaries.Unavailable where there is no Go toolchain."""
     directory = binaries.cache() / "clients"
     directory.mkdir(parents=True, exist_ok=True)
@@ -30,7 +30,7 @@ def build(name: str) -> Path:
     with (directory / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not target.exists() or target.stat().st_mtime < max(path.stat().st_mtime for path in sources):
-            binaries.go_build((package,), directory, module=module)
+            binaries.go_build((package,), directory, *flags, module=module)
             os.utime(target)
     return target
 
