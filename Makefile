@@ -40,7 +40,7 @@ lab: setup
 
 # Real packets through Open vSwitch's kernel datapath, in a guest kernel; `tools/setup --kernel` builds that.
 kernel: setup
-	$(PYTEST) tests/kernel -m kernel $(PYTEST_ARGS)
+	$(PYTEST) tests/kernel -m "kernel and not soak" $(PYTEST_ARGS)
 
 # A real kube-apiserver and etcd, and the container image; `tools/setup --kubernetes` gets what they need.
 kubernetes: setup

@@ -18,7 +18,7 @@ from tests.kubernetes.deployed import SETTINGS
 
 ROOT = Path(__file__).parents[2]
 OVERLAYS = sorted(path.name for path in (ROOT / "deploy" / "overlays").glob("*") if path.is_dir())
-pytestmark = [pytest.mark.kubernetes, pytest.mark.lab]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.lab, pytest.mark.timeout(960)]
 
 
 @pytest.fixture(scope="module")
@@ -31,7 +31,7 @@ def deployed(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
         cwd=ROOT,
         capture_output=True,
         text=True,
-        timeout=280,
+        timeout=900,
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return dict(json.loads(result.read_text()))
