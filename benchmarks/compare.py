@@ -1,6 +1,6 @@
 """Whether the checkout is slower or larger than another revision.
 
-    python -m benchmarks.compare REV [--only ROW] [--rounds N] [--json FILE]
+    python -m benchmarks.compare REV [--only ROW] [--rounds N] [--data DIR] [--json FILE]
 
 Runs the quick rows of the benchmarks at REV and in the checkout, uncommitted changes included. The two take
 turns in going first. Each has a virtual environment with its own modules and commands; third-party packages
@@ -90,13 +90,13 @@ BENCHMARKS = (
         ("ordered rules", "memory", "agent restart", "CNI", "vswitchd killed"),
     ),
     Benchmark("realization", ("policy updated", "labels changed"), ("3,000 policies",), "--repeat 20", 2),
-    Benchmark("policies", slow=("rules", "priorities", "CIDRs", "pods"), rounds=2),
     Benchmark(
         "policies",
         ("1,000 rules", "5,000 CIDRs"),
         ("10,000 rules", "10,000 priorities", "50,000 CIDRs", "50,000 pods"),
     ),
     Benchmark("footprint", slow=("synchronized", "idle", "labels change", "arrive", "restart"), rounds=2),
+    Benchmark("layer7", slow=("HTTP",), rounds=2),
     Benchmark("packets", ("logged", "rejected", "DNS answer")),
     Benchmark("services", slow=("first installation", "restart", "one endpoint"), rounds=2),
     Benchmark("hostservices", slow=("first installation", "another NodePort", "flushed"), rounds=2),
@@ -182,6 +182,9 @@ def export(revision: str, target: Path) -> Path:
     subprocess.run(["tar", "-x", "-C", str(target)], input=packed.stdout, check=True)
     for name in FROM_CHECKOUT:
         shutil.copy(CHECKOUT / "benchmarks" / name, target / "benchmarks")
+    # Both sides use the same kube-apiserver, and the revision builds none of its own.
+    (target / "tests/kubernetes").mkdir(parents=True, exist_ok=True)
+    shutil.copy(CHECKOUT / "tests/kubernetes/binaries.py", target / "tests/kubernetes")
     return target
 
 
@@ -191,6 +194,9 @@ def main() -> None:
     parser = common.parser("The checkout against a revision.", [*quick, *(f"{row} (slow)" for row in slow)])
     parser.add_argument("revision", metavar="REV", help="a commit, branch or tag")
     parser.add_argument("--rounds", type=int, metavar="N", help="runs of each side (default 3, or 2)")
+    parser.add_argument(
+        "--data", type=Path, metavar="DIR", help="keep the generated clusters there for reuse"
+    )
     arguments = parser.parse_args()
     if arguments.rounds is not None and arguments.rounds < 1:
         parser.error("--rounds must be at least 1")
@@ -200,6 +206,7 @@ def main() -> None:
     failures = []
     with tempfile.TemporaryDirectory(prefix="antrea-compare-") as temporary:
         scratch = Path(temporary)
+        data = (arguments.data or scratch).resolve()
         old = Side(arguments.revision, export(arguments.revision, scratch / "source"), scratch / "old")
         new = Side("the checkout", CHECKOUT, scratch / "new")
         old.compile()
@@ -213,7 +220,7 @@ def main() -> None:
                 for number in range(arguments.rounds or benchmark.rounds):
                     for side in (old, new) if number % 2 else (new, old):
                         progress(f"{benchmark.module}, round {number + 1}: {side.name}")
-                        found[side].append(side.measure(benchmark, rows, scratch / benchmark.module))
+                        found[side].append(side.measure(benchmark, rows, data / benchmark.module))
             except BenchmarkFailed as failure:
                 failures.append(f"Not compared: {failure}")
             else:
