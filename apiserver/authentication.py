@@ -19,7 +19,6 @@ from aiohttp import web
 
 from apiserver.auth import MASTERS, User
 from apiserver.caching.singleflight import PATIENCE, SingleFlight
-from apiserver.caching.slowstart import SlowStart
 from apiserver.caching.ttlcache import TTLCache
 from apiserver.errors import StatusError, unauthorized, unavailable
 
@@ -87,7 +86,7 @@ class BearerTokens:
             _MAX_BAD, min(_BAD_SECONDS, cache_seconds) if bad_seconds is None else bad_seconds
         )
         self._asking: SingleFlight[bytes, User | None] = SingleFlight()
-        self._slots = SlowStart(_MAX_REVIEWS)
+        self._slots = asyncio.Semaphore(_MAX_REVIEWS)
 
     async def authenticate(self, request: web.BaseRequest) -> User | None:
         token = bearer_token(request)

@@ -8,7 +8,6 @@ from typing import Any
 
 from apiserver.auth import ANONYMOUS, Decision, User
 from apiserver.caching.singleflight import PATIENCE, SingleFlight
-from apiserver.caching.slowstart import SlowStart
 from apiserver.caching.ttlcache import TTLCache
 from apiserver.errors import StatusError, internal, unavailable
 from apiserver.request import RequestInfo
@@ -47,7 +46,7 @@ class ReviewedAccess:
             _MAX_CACHED, cache_seconds if deny_seconds is None else deny_seconds
         )
         self._asking: SingleFlight[tuple[Any, ...], Decision] = SingleFlight()
-        self._slots = SlowStart(_MAX_REVIEWS)
+        self._slots = asyncio.Semaphore(_MAX_REVIEWS)
         self._anonymous_slots = asyncio.Semaphore(_MAX_ANONYMOUS)
 
     async def authorize(self, user: User, info: RequestInfo) -> Decision:

@@ -1,6 +1,5 @@
 """What others have answered, asked once and remembered: whose token it is, who may do what.
 
 singleflight  one question for all who ask the same at the time
-slowstart     few questions at a time, and more where they have to wait
 ttlcache      a bounded memory of answers that are good for a while
 """
