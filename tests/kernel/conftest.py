@@ -116,7 +116,7 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 @pytest.fixture(scope="session")
 def lab() -> Iterator[Lab]:
     """Two nodes on the kernel datapath, in both families; one lab for all tests."""
-    gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True}
+    gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True, "L7NetworkPolicy": True}
     with running_lab(
         "kernel", nodes=2, family="dual", datapath="kernel", proxy_all=True, feature_gates=gates
     ) as made:
