@@ -7,7 +7,7 @@ export PYTHONDONTWRITEBYTECODE :=
 PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@
 UNIT = not lab and not kernel and not soak and not image and not kubernetes and not cluster
 
-.PHONY: demo test quick setup lint types unit lab kernel kubernetes cluster conformance policy-conformance soak generate bench clean
+.PHONY: demo test quick setup lint types unit lab kernel kubernetes cluster conformance policy-conformance soak kernel-soak generate bench clean
 
 demo: setup
 	$(PY) -m lab.demo
@@ -60,7 +60,10 @@ policy-conformance: setup
 
 # The long versions of the lab's tests, as CI runs them.
 soak: setup
-	$(PYTEST) -n 2 --dist loadfile -m soak $(PYTEST_ARGS)
+	$(PYTEST) -n 2 --dist loadfile -m "soak and not kernel" $(PYTEST_ARGS)
+
+kernel-soak: setup
+	$(PYTEST) tests/kernel -m soak $(PYTEST_ARGS)
 
 generate: setup
 	$(PY) -m openapi.generate
