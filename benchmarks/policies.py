@@ -23,10 +23,10 @@ import sys
 import time
 from collections.abc import AsyncIterator, Callable
 from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from agent import commands
 from agent.policies.controller import PolicyController
 from agent.policies.objects import Kind
 from agent.policies.readiness import Readiness
@@ -147,8 +147,10 @@ class Node:
 def time_collections() -> list[float]:
     """Sets the garbage collector as the agent does. The list gets the processor time of each collection: in
     whichever thread it runs, the event loop waits."""
-    if hasattr(commands, "garbage"):  # benchmarks.compare runs this with older agents too
-        commands.garbage.keep_collections_short()
+    if find_spec("runtime.garbage"):  # benchmarks.compare runs this with older agents too
+        from runtime import garbage
+
+        garbage.keep_collections_short()
     seconds = [0.0]
     gc.callbacks.append(
         lambda phase, _: seconds.append(time.thread_time() - (seconds.pop() if phase == "stop" else 0))
