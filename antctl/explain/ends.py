@@ -76,9 +76,11 @@ class Finder:
             found = self._get(PATHS[each].format(quote(namespace, safe=""), quote(name, safe="")))
             if found is not None:
                 return self._end(each, found, port, protocol)
+        if kind == "Node":
+            raise CommandError(f"there is no Node {name}: say node/NAME, or externalnode/NAMESPACE/NAME")
         if kind or "." not in word or "/" in word:
             what = kind or "Pod, Deployment, Service or Node"
-            where = name if kind == "Node" else f"{namespace}/{name}"
+            where = f"{namespace}/{name}"
             raise CommandError(f"there is no {what} {where}: say NAMESPACE/NAME, an address or a domain name")
         return End({"fqdn": word}, self._number(word, port))
 

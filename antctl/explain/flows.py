@@ -21,7 +21,7 @@ TYPES = {
     "BaselineAdminNetworkPolicy": "BANP",
     "K8sClusterNetworkPolicy": "K8sCNP",
 }
-_COUNTS = re.compile(r"\btable=\w*Metric\b")
+_COUNTS = re.compile(r"(?:^|\s)table=\w*Metric\b")  # the flow's own table, not that of a ct action
 _PACKETS = re.compile(r"\bn_packets=(\d+)")
 
 
@@ -66,9 +66,12 @@ def enforcing(session: Session, direction: str, answer: Document, pod: Document 
     if answered.status >= 400:
         return Flows(unknown=f"the agent of Node {node} says: {status_message(answered)}")
     lines = [str(entry.get("flow", "")) for entry in decode(answered.body) or ()]
-    # A rule has a flow for each of its addresses; those of the Metric tables count what it has decided.
-    counting = [line for line in lines if _COUNTS.search(line)] if rule else lines
-    return Flows(counting or lines)
+    return counting(lines) if rule else Flows(lines)
+
+
+def counting(lines: list[str]) -> Flows:
+    """A rule has a flow for each of its addresses; those of the Metric tables count what it has decided."""
+    return Flows([line for line in lines if _COUNTS.search(line)] or lines)
 
 
 def _policy(reference: Document) -> dict[str, str]:

@@ -13,7 +13,7 @@ from antctl import main
 from antctl.errors import CommandError
 from antctl.explain.destination import Destination, parse
 from antctl.explain.ends import Finder
-from antctl.explain.flows import Flows
+from antctl.explain.flows import Flows, counting
 from antctl.mode import Mode
 from antctl.session import Session
 from tests.antctl.server import Answer, FixedServer, write_kubeconfig
@@ -138,6 +138,7 @@ def test_who_is_meant(kubeconfig: Path, word: str, port: int | str, expected: tu
         ("shop/front", 81, "Service shop/front has no port 81 for TCP: its ports are 80/tcp, 443/tcp"),
         ("shop/front", None, "Service shop/front has no single port for TCP"),
         ("shop/front", 443, "Service shop/front has no endpoint that is ready"),
+        ("node/vm-1", 80, "there is no Node vm-1: say node/NAME, or externalnode/NAMESPACE/NAME"),
         ("a/b/c/d", 80, "'a/b/c/d' is not understood"),
     ],
 )
@@ -163,3 +164,12 @@ def test_text_of_the_cluster_stays_text(kubeconfig: Path, capsys: pytest.Capture
 
 def test_packets_are_those_of_all_flows() -> None:
     assert Flows(["table=A, n_packets=3, n_bytes=9", "table=B, n_packets=4, n_bytes=1"]).packets == 7
+
+
+def test_the_first_packet_of_an_allowed_connection_counts_once() -> None:
+    lines = [
+        "cookie=0x1, table=IngressRule, n_packets=2, conj_id=3 actions=ct(commit,table=IngressMetric,zone=1)",
+        "cookie=0x1, table=IngressMetric, n_packets=2, ct_state=+new actions=goto_table:ConntrackCommit",
+        "cookie=0x1, table=IngressMetric, n_packets=13, ct_state=-new actions=goto_table:ConntrackCommit",
+    ]
+    assert counting(lines).packets == 15
