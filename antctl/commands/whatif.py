@@ -34,7 +34,9 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             raise click.exceptions.Exit(DIFFERENT)
 
     params: list[click.Parameter] = [
-        click.Option(["-f", "--filename"], multiple=True, metavar="PATH", help="manifests that are applied"),
+        click.Option(
+            ["-f", "--filename"], multiple=True, metavar="PATH", help="manifests to apply; -: stdin"
+        ),
         click.Option(["--delete"], multiple=True, metavar="KIND/[NS/]NAME", help="an object that goes"),
         click.Option(["--enforce"], multiple=True, metavar="KIND/[NS/]NAME", help="a staged policy, or: all"),
         click.Option(
@@ -45,7 +47,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             help="a label; KEY- removes it",
         ),
         click.Option(
-            ["--from", "origin"], default="", metavar="PATH", help="manifests in the place of the cluster"
+            ["--from", "origin"], multiple=True, metavar="PATH", help="manifests in the place of the cluster"
         ),
         click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS)),
         *global_options(),
@@ -62,7 +64,7 @@ def run(
     delete: tuple[str, ...],
     label: tuple[tuple[str, str], ...],
     enforce: tuple[str, ...],
-    origin: str,
+    origin: tuple[str, ...],
     output: str,
 ) -> tuple[str, bool]:
     """What is printed, and whether anything changes."""
@@ -70,7 +72,7 @@ def run(
     from antctl.whatif.change import changed
     from computation.reachability.comparing import State, compare
 
-    now = state.of_files(origin) if origin else state.of_cluster(session)
+    now = state.of_files(*origin) if origin else state.of_cluster(session)
     then = changed(now, filename, delete, label, offline=bool(origin), enforced=enforce)
     before, after = State(now.graph()), State(then.graph())
     ports = now.ports()

@@ -3,9 +3,10 @@ to enforce."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+import msgspec
 from msgspec.structs import replace
 
 from antctl.errors import CommandError
@@ -13,6 +14,15 @@ from antctl.whatif.kinds import PODS
 from antctl.whatif.state import Key, State, kind_of, read, understood
 from apis.kubernetes.enforcement import PolicyMeta
 from apis.labels import problem_with_key, problem_with_value
+
+# Fields of policies and groups that decide about more than connections between Pods.
+NOT_COMPARED = {
+    "l7Protocols": "HTTP and TLS",
+    "externalEntitySelector": "external nodes",
+    **dict.fromkeys(("nodeSelector", "nodes"), "Nodes"),
+    **dict.fromkeys(("fqdn", "domainNames"), "domain names"),
+    **dict.fromkeys(("ipBlock", "ipBlocks", "networks"), "addresses outside"),
+}
 
 
 def changed(
@@ -37,7 +47,30 @@ def changed(
     for key, value in after.objects.items():
         if _is_staged(value) and value is not state.objects.get(key):
             after.notes.append(f"{key[0].name} {key[2]} is staged and decides nothing: see --enforce")
+    after.notes += _not_compared(state, after)
     return after
+
+
+def _not_compared(before: State, after: State) -> Iterator[str]:
+    """A note for each changed policy or group of which "nothing opens or closes" is not the whole truth."""
+    for key in before.objects | after.objects:
+        kind, _, name = key
+        if kind.strict and (old := before.objects.get(key)) != (new := after.objects.get(key)):
+            specs = msgspec.to_builtins([each.spec for each in (old, new) if each is not None])
+            if topics := ", ".join(sorted(set(_topics(specs)))):
+                yield f"{kind.name} {name} is about {topics}: only connections between Pods are compared"
+
+
+def _topics(value: object) -> Iterator[str]:
+    if isinstance(value, list | tuple):
+        for each in value:
+            yield from _topics(each)
+    elif isinstance(value, dict):
+        for field, each in value.items():
+            if field in NOT_COMPARED and (each or each == {}):
+                yield NOT_COMPARED[field]
+            elif field != "matchLabels":
+                yield from _topics(each)
 
 
 def _is_staged(value: Any) -> bool:

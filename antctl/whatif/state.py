@@ -6,6 +6,7 @@ kube-apiserver fills in is missing. Here it is filled in in the same way.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -171,20 +172,23 @@ def _listed(session: Session, kind: Kind, notes: list[str]) -> Iterator[Any]:
 # --- from manifests ---
 
 
-def of_files(path: str) -> State:
-    """Of a file or a folder and those in it. Raises CommandError."""
+def of_files(*paths: str) -> State:
+    """Of files, and of folders with those in them. Raises CommandError."""
     state = State({})
-    for source, document in read(path):
+    for source, document in (each for path in paths for each in read(path)):
         for kind, value in understood(source, document, state.notes, workloads=True):
             state.objects[(kind, value.metadata.namespace, value.metadata.name)] = value
     if not state.pods():
-        raise CommandError(f"{path} has no Pod, Deployment or the like: nobody is there who could connect")
+        where = " with ".join(paths)
+        raise CommandError(f"{where} has no Pod, Deployment or the like: nobody is there who could connect")
     return state
 
 
 def read(path: str) -> list[tuple[str, Document]]:
-    """The objects of manifests. Raises CommandError."""
+    """The objects of manifests; the path "-" is stdin. Raises CommandError."""
     try:
+        if path == "-":
+            return [("stdin", document) for document in manifestfiles.read_stream(sys.stdin.buffer, "stdin")]
         return [(str(file), document) for file, document in manifestfiles.read([Path(path)], below=True)]
     except UserFileError as error:
         raise CommandError(str(error)) from None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 from pathlib import Path
 from typing import Any
@@ -204,3 +205,24 @@ def test_a_staged_policy_changes_nothing_until_it_is_enforced(
     ):
         code, _, said = asked(folder, capsys, *words)
         assert (code, complaint in said) == (1, True)
+
+
+def test_manifests_from_several_places_and_from_stdin(
+    folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(json.dumps(CLOSED).encode())))
+    code, out, _ = asked(folder, capsys, "--from", "-", "--delete", "netpol/office/closed")
+    assert (code, out.splitlines()[-1]) == (2, "connections between the 4 Pods: 3 open")
+
+
+def test_what_is_not_compared_is_said(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    spec = {
+        "priority": 1,
+        "appliedTo": [{"podSelector": {"matchLabels": {"fqdn": "label"}}}],
+        "ingress": [{"action": "Allow", "from": [{"nodeSelector": {}}], "l7Protocols": [{"http": {}}]}],
+    }
+    path = manifest(folder, {**CLOSED, "apiVersion": "crd.antrea.io/v1beta1", "spec": spec})
+    note = "(NetworkPolicy closed is about HTTP and TLS, Nodes: only connections between Pods are compared)\n"
+    assert asked(folder, capsys, "-f", path)[2] == note
+    assert asked(folder, capsys, "--from", path, "--delete", "annp/office/closed")[2] == note
+    assert asked(folder, capsys, "--from", path, "-f", path)[2] == ""
