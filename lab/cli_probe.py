@@ -10,14 +10,14 @@ from collections.abc import Sequence
 
 import click
 
-from client.resources import SERVICES
+from client.resources import NODES, SERVICES
 from lab import matrix as matrices
 from lab.addressing import OUTSIDE
 from lab.console import existing, name_option, out, reporting
 from lab.errors import LabError
 from lab.handle import Lab
 from lab.inventory import LabPod, find, port_number, probe_between
-from lab.nodes import netns
+from lab.nodes import external, netns
 from lab.probing import Probe, Prober
 from lab.probing.model import PROTOCOLS
 from lab.probing.prober import DEFAULT_TIMEOUT
@@ -113,18 +113,23 @@ def probe(
     source: str,
     destination: str,
 ) -> None:
-    """Whether a pod (or node/NODE, or outside) reaches a pod, service/NAME or an address. Exit status 0: it
-    does.
+    """Whether a pod (or node/NODE, or outside) reaches a pod, service/NAME, node/NODE or an address. Exit
+    status 0: it does. PORT/udp is short for --protocol UDP.
 
     The destination outside:80 is a host outside of the cluster, which says by which address it is reached."""
     lab = existing(name)
     target, colon, port_text = destination.rpartition(":")
     if not colon or not target or not port_text:
         raise LabError(f"write the destination as POD:PORT or ADDRESS:PORT, not {destination!r}")
+    port_text, slash, written = port_text.partition("/")
+    if slash and (protocol := written.upper()) not in PROTOCOLS:
+        raise LabError(f"the protocol {written!r} is unknown; known are {', '.join(PROTOCOLS)}")
     pods = asyncio.run(_pods(lab))
     version = _version(lab, ip_family)
     if target.startswith("service/"):
         target = asyncio.run(_cluster_ip(lab, namespace, target.removeprefix("service/"), version))
+    elif target.startswith("node/") and all(pod.key != target for pod in pods):
+        target = asyncio.run(_node_ip(lab, target.removeprefix("node/"), version))
     chosen = _probe(lab, pods, source, target.strip("[]"), port_text, protocol.upper(), version, namespace)
     reached = True
     with Prober(lab.directory.probe_ports) as prober:
@@ -205,6 +210,24 @@ async def _cluster_ip(lab: Lab, namespace: str, name: str, version: int) -> str:
         if address != "None" and (":" in address) == (version == 6):
             return str(address)
     raise LabError(f"the Service {name} has no IPv{version} address of its own")
+
+
+async def _node_ip(lab: Lab, name: str, version: int) -> str:
+    """The address of a Node or an external node."""
+    lab.node_environment(name)  # says so if there is no such node
+    facts = lab.directory.facts()
+    machines = [external.ExternalMachine(lab.directory, facts, n + 1) for n in range(facts.external_nodes)]
+    addresses = [ip for machine in machines if machine.name == name for ip in machine.addresses.underlay]
+    if not addresses:
+        async with lab.client() as client:
+            status = (await client.request("GET", NODES.path(name))).json().get("status") or {}
+        addresses = [
+            each["address"] for each in status.get("addresses") or () if each["type"] == "InternalIP"
+        ]
+    for address in addresses:
+        if (":" in address) == (version == 6):
+            return address
+    raise LabError(f"{name} has no IPv{version} address; --ip-family chooses the other")
 
 
 def _owner(pods: list[LabPod], address: str) -> LabPod | None:

@@ -84,7 +84,9 @@ class Lab:
         if encryption not in ENCRYPTIONS:
             raise LabError(f"the encryption {encryption!r} is unknown; known are {', '.join(ENCRYPTIONS)}")
         if encryption != "none" and (datapath, traffic_mode) != ("kernel", "encap"):
-            raise LabError(f"{encryption} needs the kernel datapath, and tunnels (encap)")
+            raise LabError(
+                f"{encryption} needs the kernel datapath and tunnels: --datapath kernel --traffic-mode encap"
+            )
         if not 1 <= controllers <= (MAX_CONTROLLERS if nodes else 1):
             raise LabError(
                 f"a lab has 1 to {MAX_CONTROLLERS} controllers, and 1 without nodes, not {controllers}"

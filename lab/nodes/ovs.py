@@ -53,7 +53,7 @@ def require_kernel_datapath() -> None:
     if asked.returncode:
         raise LabError(
             "this kernel has no Open vSwitch: the module openvswitch is neither loaded nor to be found; "
-            "take the userspace datapath (--datapath userspace)"
+            "take the userspace datapath (--datapath userspace), which has no --encryption"
         )
 
 

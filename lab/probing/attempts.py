@@ -24,7 +24,14 @@ Verdict = tuple[Outcome, str, str]  # outcome, answer, detail
 
 
 def refused(probe: Probe) -> Verdict:
-    return (Outcome.REFUSED, "", "a policy rejects it" if probe.listening else "nobody listens there")
+    if probe.listening:
+        return (Outcome.REFUSED, "", "a policy rejects it")
+    # Only of pods does the lab know the ports.
+    return (
+        Outcome.REFUSED,
+        "",
+        "nobody listens there" + ("" if probe.expect else ", or a policy rejects it"),
+    )
 
 
 def judge_error(probe: Probe, code: int) -> Verdict:

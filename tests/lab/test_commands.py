@@ -55,6 +55,12 @@ async def test_a_command_is_nobodys_and_its_end_is_in_the_status(lab: Lab) -> No
     assert (await ended(lab, "succeeds", "true"))["exitCode"] == 0
 
 
+def test_probe_takes_nodes_and_protocols_as_explain_does(lab: Lab) -> None:
+    words = [command("antrea-lab"), "probe", "--name", lab.name, "outside", "node/node-2:9/udp"]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=120, check=False)
+    assert done.stdout.startswith("outside → 172.31.0.2:9/UDP: "), done.stderr
+
+
 def test_the_installation_is_checked_between_two_nodes(lab: Lab) -> None:
     code, found = check(lab, "--network-policy-delay", "1s")
     assert code == 0

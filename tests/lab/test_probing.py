@@ -115,7 +115,7 @@ def test_outcomes(
 @pytest.mark.parametrize(
     ("code", "listening", "detail"),
     [
-        (errno.ECONNREFUSED, False, "nobody listens there"),
+        (errno.ECONNREFUSED, False, "nobody listens there, or a policy rejects it"),
         (errno.ECONNREFUSED, True, "a policy rejects it"),
         (errno.EHOSTUNREACH, False, "EHOSTUNREACH"),
         (errno.EHOSTUNREACH, True, "EHOSTUNREACH, as when a policy rejects it"),
