@@ -319,10 +319,16 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
     for name in value.__struct_fields__:
         if isinstance(section := getattr(value, name), FeatureSection):
             section.check(source, gates, TrafficMode.parse(value.traffic_encap_mode))
+    remarks = notes(loaded, gates, heeded, source, "antrea-agent")
+    if value.encryption != "none" and not value.pod_cidrs:
+        remarks += (
+            f"podCIDRs is not set in {source}: packets for pods of a node that this agent has not heard of "
+            "yet leave unencrypted. Write the cluster's pod ranges there",
+        )
     return Settings(
         config=value,
         gates=gates,
-        notes=notes(loaded, gates, heeded, source, "antrea-agent"),
+        notes=remarks,
         source=source,
         node_name=value.node_name or os.environ.get("NODE_NAME", "") or os.uname().nodename.lower(),
         pod_name=os.environ.get("POD_NAME", ""),
@@ -336,6 +342,9 @@ def _check_encryption(value: AgentConfig, source: str, gates: FeatureGates) -> N
     key, mode = "trafficEncryptionMode", value.traffic_encryption_mode
     check(mode.lower() in ("none", "ipsec", "wireguard"), key, source, mode, "write ipsec, wireGuard or none")
     if value.encryption == "none":
+        required = os.environ.get("ANTREA_REQUIRE_ENCRYPTION")  # a user's file replaces the overlay's
+        remedy = f"ANTREA_REQUIRE_ENCRYPTION is set; write {required}, or use an overlay without encryption"
+        check(not required, key, source, mode, remedy)
         return
     given, off = (key, source, mode), "none"
     if value.enable_ipsec_tunnel:

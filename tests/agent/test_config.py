@@ -253,10 +253,23 @@ def test_what_cannot_be_encrypted_is_refused(tmp_path: Path, text: str, sentence
 
 @pytest.mark.parametrize("text", ["trafficEncryptionMode: IPsec", "enableIPSecTunnel: true"])
 def test_ipsec(tmp_path: Path, text: str) -> None:
-    settings = load(tmp_path, text)
+    settings = load(tmp_path, f"{text}\npodCIDRs: 10.10.0.0/16")
     assert (settings.encryption, settings.notes) == ("ipsec", ())
 
 
 def test_wireguard(tmp_path: Path) -> None:
-    settings = load(tmp_path, "{trafficEncryptionMode: wireGuard, wireGuard: {port: 51900}}")
+    settings = load(
+        tmp_path, "{trafficEncryptionMode: wireGuard, wireGuard: {port: 51900}, podCIDRs: 10.10.0.0/16}"
+    )
     assert (settings.encryption, settings.config.wire_guard.port, settings.notes) == ("wireguard", 51900, ())
+
+
+def test_encryption_without_the_clusters_pod_ranges_says_what_stays_readable(tmp_path: Path) -> None:
+    (note,) = load(tmp_path, "trafficEncryptionMode: wireGuard").notes
+    assert "podCIDRs is not set" in note
+
+
+def test_a_file_of_ones_own_cannot_turn_an_overlays_encryption_off(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("ANTREA_REQUIRE_ENCRYPTION", "wireGuard")
+    with pytest.raises(ConfigurationError, match="write wireGuard, or use an overlay without encryption"):
+        load(tmp_path, "")

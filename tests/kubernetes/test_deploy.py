@@ -234,4 +234,5 @@ def test_overlays_build(overlay: str) -> None:
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert done.returncode == 0, done.stderr
     assert "kind: DaemonSet" in done.stdout
+    assert ("ANTREA_REQUIRE_ENCRYPTION" in done.stdout) == overlay.startswith(("ipsec", "wireguard"))
     assert set(re.findall(r"^ +(?:- )?image: (.*)$", done.stdout, re.MULTILINE)) == {"antrea-py:latest"}

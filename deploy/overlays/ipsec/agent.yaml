@@ -6,7 +6,7 @@
   path: /spec/template/spec/containers/-
   value:
     name: antrea-ipsec
-    image: antrea-py
+    image: antrea-py:latest
     imagePullPolicy: IfNotPresent
     command: [start_ovs_ipsec]
     resources: {requests: {cpu: 50m}}
@@ -20,3 +20,6 @@
       failureThreshold: 5
     volumeMounts:
       - {name: host-var-run-antrea, mountPath: /var/run/openvswitch, subPath: openvswitch}
+- op: add
+  path: /spec/template/spec/containers/0/env/-
+  value: {name: ANTREA_REQUIRE_ENCRYPTION, value: ipsec}

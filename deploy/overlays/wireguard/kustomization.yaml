@@ -7,3 +7,9 @@ configMapGenerator:
     namespace: kube-system
     behavior: merge
     files: [antrea-agent.conf]
+patches:
+  - target: {kind: DaemonSet, name: antrea-agent}
+    patch: |
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: {name: ANTREA_REQUIRE_ENCRYPTION, value: wireGuard}
