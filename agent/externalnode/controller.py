@@ -73,6 +73,7 @@ class ExternalNodeController:
         agent = self._agent
         concern = agent.host.watch.follow(self._redirect.concern)
         self._nodes.on_change(concern.notify)
+        agent.switch.database.subscribe(lambda: concern.notify(1.0))
         path, name = EXTERNAL_NODES.path(namespace=self._config.namespace), agent.settings.node_name
         reflector = Reflector(agent.kube, path, self._nodes, field_selector=f"metadata.name={name}")
         supervisor.start("external-node-watch", reflector.run)
@@ -121,8 +122,8 @@ class ExternalNodeController:
             self._say("Attached", enforced, enforcing=True)
 
     async def _find(self, wanted: _Known) -> tuple[Device | None, str]:
-        """Egress rules hold for all addresses of the interface, also for those that the object leaves out.
-        While it is not known which one it is, they hold for all of the machine."""
+        """Rules go by the port, so they hold while it is not known which interface it is. The addresses name
+        the machine in the audit log."""
         interface = wanted.interface
         present = await self._agent.host.run(devices.ethernet_devices)
         device, problem = devices.choose(present, interface.name, interface.addresses, wanted.device)

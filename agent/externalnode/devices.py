@@ -93,9 +93,10 @@ def missing(ipr: IPRoute) -> list[Pair]:
     return [pair for pair in PAIRS if not ipr.link_lookup(ifname=pair.port)]
 
 
-def connect(ipr: IPRoute, device: Device, userspace: bool) -> frozenset[int]:
-    """Makes what is missing of the pairs, and returns their indexes. ``device`` is not touched."""
-    for pair in missing(ipr):
+def connect(ipr: IPRoute, device: Device, new: Sequence[Pair], userspace: bool) -> frozenset[int]:
+    """Makes the ``new`` pairs, and returns the indexes of all. ``device`` is not touched. Another pair that
+    has just gone is an error: its port has to be closed first."""
+    for pair in new:
         ipr.link("add", ifname=pair.port, kind="veth", peer=pair.end)
     indexes = {}
     for pair in PAIRS:

@@ -10,10 +10,8 @@ to stay reachable is not taken, and so needs neither agent nor Open vSwitch (inv
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 
 from agent.externalnode import devices
 from agent.externalnode.config import BypassRule
@@ -21,10 +19,10 @@ from agent.externalnode.devices import HOST, PAIRS, UPLINK, Device
 from agent.nodes.hostwatch import Concern
 from agent.nodes.netlink import Netlink
 from agent.nodes.nft import NftError, Table
+from agent.nodes.ports import close_port
 from agent.ovs import commands
 from agent.ovs.bridge import OVSBridge
 from agent.ovs.ports import TYPE
-from agent.pipeline import unixctl
 
 TABLE = "netdev antrea-external"
 PASSED = 0xA7E0_0001  # the mark of a packet on its way back from the bridge
@@ -52,10 +50,12 @@ class Redirect:
     async def attach(self, device: Device, bypass: Iterable[BypassRule]) -> None:
         """The bridge has to have its flows."""
         bridge = self._bridge
-        for pair in await self._host.run(devices.missing):
-            if bridge.port(pair.port) is not None:
-                await self._close(pair.port)
-        links = await self._host.run(lambda ipr: devices.connect(ipr, device, bridge.userspace))
+        if bridge.datapath_id is None:  # it was deleted, or its database
+            await bridge.ensure()
+        missing = await self._host.run(devices.missing)
+        for pair in missing:
+            await close_port(bridge, pair.port)
+        links = await self._host.run(lambda ipr: devices.connect(ipr, device, missing, bridge.userspace))
         self.concern.links = links | {device.number}
         for pair in PAIRS:
             port = bridge.port(pair.port)
@@ -66,16 +66,6 @@ class Redirect:
                 )
                 await bridge.wait_ofport(pair.port)
         await self._table.replace(chains(device, list(bypass), bridge.userspace))
-
-    async def _close(self, port: str) -> None:
-        """Its link is gone. A vswitchd that hears of the port's end and return at once would go on listening
-        to that link."""
-        await self._bridge.delete_port(port)
-        control = unixctl.socket_of_vswitchd(self._bridge.database.run_dir)
-        with suppress(unixctl.UnixctlError):  # the next vswitchd opens all ports anew
-            async with asyncio.timeout(10):
-                while control and f" {port} " in await unixctl.call(control, "dpif/show"):
-                    await asyncio.sleep(0.05)
 
     async def detach(self) -> None:
         await self._table.remove()

@@ -32,6 +32,7 @@ class Rejections:
     def __init__(self, node: NodeConfig, routing: int, interfaces: InterfaceStore, send: Send) -> None:
         self._gateway, self._gateway_mac = node.gateway_ofport, _mac(node.gateway_mac)
         self._elsewhere = node.tunnel_ofport or a.LOCAL
+        self._external = node.external
         self._routing = routing
         self._interfaces = interfaces
         self._send = send
@@ -56,6 +57,8 @@ class Rejections:
                 from_mac, to_mac = _mac(asked.mac), _mac(sender.mac)
         elif asked is not None:
             way = a.resubmit(self._routing)
+        elif self._external:  # an address of another interface, or of somebody for whom the machine forwards
+            in_port, way = self._elsewhere, a.output(int.from_bytes(event.value(f.IN_PORT) or b""))
         else:
             return  # neither is here: the rule's pod has just gone
         self._refuse(packet, to_mac, from_mac, in_port, way)

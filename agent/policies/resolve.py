@@ -78,9 +78,7 @@ def resolve(
         if entrances:
             found.append(_at_services(rule, _addresses(rule.peer, peer_addresses, blocks), entrances))
         return _meaningful(found)
-    sources = frozenset(
-        ip for _, interface in attached.values() for ip in interface.ips if ip.version in families
-    )
+    sources = frozenset(each for _, interface in attached.values() for each in _sender(interface, families))
     if not sources:
         return _meaningful(found)
     # An address of a name is like a block: it is no pod's, as far as anybody knows. Neither is a Service.
@@ -91,6 +89,13 @@ def resolve(
         ports = frozenset(OFPort(interface.ofport) for _, interface in attached.values())
         out = [replace(variant, asking=ports) for variant in out]
     return _meaningful(found) + out
+
+
+def _sender(interface: PodInterface, families: Families) -> list[Address]:
+    """A pod can use no addresses but its own. A machine can use any, and forward for others."""
+    if interface.external:
+        return [OFPort(interface.ofport)]
+    return [ip for ip in interface.ips if ip.version in families]
 
 
 def _meaningful(variants: list[PolicyRule]) -> list[PolicyRule]:

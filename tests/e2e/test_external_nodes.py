@@ -212,6 +212,24 @@ async def test_without_vswitchd_administrator_and_cluster_get_through_and_nobody
         assert answers(session)
 
 
+async def test_egress_rules_hold_for_the_address_of_another_interface(site: Site) -> None:
+    await site.follow_the_manual()
+    site.on_vm("ip address add 172.31.0.240/32 dev lo")
+    try:
+        with socket_at(site.vm) as client:
+            client.bind(("172.31.0.240", 0))
+            with pytest.raises(ConnectionRefusedError):
+                client.connect((site.outside.addresses[0], 80))
+    finally:
+        site.on_vm("ip address del 172.31.0.240/32 dev lo")
+
+
+async def test_links_and_the_bridge_come_back(site: Site) -> None:
+    for mishap in ("ip link del antrea-host", "ovs-vsctl del-br br-int"):
+        site.on_vm(mishap)
+        await site.packets({probe(site.outside, site.vm, 80): "Allow"})
+
+
 async def test_an_agent_that_is_killed_half_way_leaves_the_machine_connected(site: Site) -> None:
     """A daemon that hangs holds it between two steps: on its way out of the bridge, then on its way in."""
     lab, before = site.lab, site.on_vm("ip address show eth0") + site.on_vm("ip route")
