@@ -22,6 +22,7 @@ from runtime.backoff import Backoff
 logger = log.get(__name__)
 
 LOOK = 1.0  # seconds between two questions whether it is alive
+LOOK_AT_LINKS = 3.0
 # Suricata lets a connection pass whose tenant is gone. So a tenant first drops everything, for these seconds,
 # while the flows that lead to it are removed.
 LINGER = 60.0
@@ -33,15 +34,19 @@ class Engine:
         directory: Path,
         events: EventLog,
         prepare: Callable[[], Awaitable[None]],
+        intact: Callable[[], Awaitable[bool]],
         on_change: Callable[[], None],
     ) -> None:
-        """``prepare`` makes the links. ``on_change`` is called when ``trouble`` may say something else."""
+        """``prepare`` makes the links, ``intact`` looks at them. ``on_change`` is called when ``trouble``
+        may say something else."""
         self._directory = directory
         self._events = events
         self._prepare = prepare
+        self._intact = intact
         self._on_change = on_change
         self._wanted: dict[int, str] = {}
         self._loaded: dict[int, str] = {}
+        self._doubted: set[int] = set()  # refused once, which may have been the fault of that process
         self._refused: dict[int, str] = {}
         self._failure: str | None = None
         self._wake = asyncio.Event()
@@ -53,6 +58,7 @@ class Engine:
 
     def drop(self, vlan: int) -> None:
         self._wanted.pop(vlan, None)
+        self._doubted.discard(vlan)
         self._refused.pop(vlan, None)
         self._wake.set()
 
@@ -72,7 +78,7 @@ class Engine:
             try:
                 executable = await find()
                 await self._prepare()
-                first = {vlan: text for vlan, text in self._wanted.items() if vlan not in self._refused}
+                first = {vlan: text for vlan, text in self._wanted.items() if vlan not in self._doubted}
                 async with running(executable, self._directory, self._events.directory, first) as suricata:
                     self._loaded, self._failure = suricata.tenants, None
                     self._on_change()
@@ -93,6 +99,7 @@ class Engine:
 
     async def _keep(self, suricata: Suricata) -> None:
         closed: dict[int, float] = {}  # since when
+        looked = time.monotonic()
         while True:
             self._wake.clear()
             await self._load(suricata)
@@ -105,6 +112,10 @@ class Engine:
                 elif time.monotonic() - closed[vlan] > LINGER:
                     await suricata.unload(vlan)
             await suricata.command("uptime")
+            if time.monotonic() - looked > LOOK_AT_LINKS:
+                looked = time.monotonic()
+                if not await self._intact():
+                    raise SuricataError("Suricata's links were removed or set down, and are made again")
             await asyncio.to_thread(self._events.trim)
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK):
@@ -115,9 +126,12 @@ class Engine:
         for vlan, signatures in missing:
             try:
                 await suricata.load(vlan, signatures)
-            except Refusal as error:  # what it has of the tenant is unknown; the next one goes without
+            except Refusal as error:  # what it has of the tenant is unknown; the next one starts without
                 if self._wanted.get(vlan) == signatures:
-                    self._refused[vlan] = str(error)
+                    if vlan in self._doubted:
+                        self._refused[vlan] = str(error)
+                    self._doubted.add(vlan)
                 raise SuricataError("Suricata is started again without a rule that it refuses") from error
+            self._doubted.discard(vlan)
         if missing:
             self._on_change()

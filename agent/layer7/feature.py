@@ -26,6 +26,7 @@ class Layer7(Feature):
             settings.run_dir / "suricata",
             EventLog(settings.audit_log.parent / "l7engine"),
             prepare=lambda: links.ensure(switch.bridge, agent.host, agent.node.mtu),
+            intact=lambda: links.intact(switch.bridge, agent.host),
             on_change=agent.policies.reconsider,
         )
         vlans = VlanIds(settings.run_dir / "layer7-vlans")

@@ -15,6 +15,7 @@ from agent.layer7 import INLET, OUTLET, RETURN, RETURN_OFPORT, TARGET, TARGET_OF
 from agent.nodes.gateway import link_index
 from agent.nodes.hostrules import HOST_ENDS
 from agent.nodes.netlink import Netlink
+from agent.nodes.ports import close_port
 from agent.ovs import commands
 from agent.ovs.bridge import OVSBridge
 from agent.ovs.ports import TYPE
@@ -26,11 +27,16 @@ async def ensure(bridge: OVSBridge, host: Netlink, mtu: int) -> None:
     """``mtu`` is that of pods. Raises OSError and DatabaseError."""
     for port, peer, number in ((TARGET, INLET, TARGET_OFPORT), (RETURN, OUTLET, RETURN_OFPORT)):
         if await host.run(functools.partial(_pair, port, peer, mtu + VLAN_HEADER)):
-            await bridge.delete_port(port)  # vswitchd may hold on to a device that is gone
+            await close_port(bridge, port)
         columns = {"type": "", "ofport_request": [number]}
         ids = {TYPE: "traffic-control"}
         await bridge.database.transact(commands.ensure_port(bridge.name, port, columns, ids))
         await bridge.wait_ofport(port, timeout=30)
+
+
+async def intact(bridge: OVSBridge, host: Netlink) -> bool:
+    """Whether ports and links are still there, and up. Raises OSError."""
+    return all(map(bridge.port, (TARGET, RETURN))) and await host.run(_carry)
 
 
 async def remove(bridge: OVSBridge, host: Netlink) -> None:
@@ -38,6 +44,14 @@ async def remove(bridge: OVSBridge, host: Netlink) -> None:
         if bridge.port(port) is not None:
             await host.run(functools.partial(veth.delete, host_name=port))
             await bridge.delete_port(port)
+
+
+def _carry(ipr: IPRoute) -> bool:
+    """A veth has a carrier while both of its ends are up."""
+    return all(
+        ipr.link_lookup(ifname=name) and ipr.link("get", ifname=name)[0].get("carrier")
+        for name in (TARGET, RETURN)
+    )
 
 
 def _pair(port: str, peer: str, mtu: int, ipr: IPRoute) -> bool:

@@ -348,6 +348,22 @@ async def test_nothing_passes_while_suricata_hangs_is_missing_or_starts(
     assert world.asks("GET /public/a")
 
 
+async def test_a_link_to_suricata_that_is_deleted_comes_back(world: World, client: RestClient) -> None:
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    assert world.lab.run_on_node("node-1", ["ip", "link", "del", "antrea-l7-tap0"]).returncode == 0
+    await keep_asking_until_reset(world)
+    assert world.asks("GET /public/a")
+
+
+async def test_a_rule_that_is_refused_by_mishap_is_tried_again(world: World, client: RestClient) -> None:
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    directory = world.lab.directory.node("node-1").run / "suricata"
+    directory.rename(directory.with_name("elsewhere"))
+    directory.mkdir()
+    await enforce(client, policy("ingress", "c", PUBLIC, name="another"))
+    assert world.asks("GET /public/a")
+
+
 async def keep_asking_until_reset(world: World) -> None:
     """All through Suricata's start."""
     async with asyncio.timeout(3 * PATIENCE):

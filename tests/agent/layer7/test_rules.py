@@ -52,7 +52,13 @@ async def test_a_rule_too_many_waits_for_the_end_of_another(tmp_path: Path) -> N
         tmp_path / "none", NodeConfig("n", (), (), "gw", "02:00:00:00:00:01", (), 2, 1), tmp_path
     )
     engine, vlans = (
-        Engine(tmp_path, EventLog(tmp_path), lambda: asyncio.sleep(0), lambda: None),
+        Engine(
+            tmp_path,
+            EventLog(tmp_path),
+            lambda: asyncio.sleep(0),
+            lambda: asyncio.sleep(0, True),
+            lambda: None,
+        ),
         VlanIds(None),
     )
     inspection = Inspection(programmer, ConjunctionIds(None), vlans, engine)
