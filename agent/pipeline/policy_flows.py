@@ -61,7 +61,7 @@ class PolicyFlows:
         numbers = (POLICY_METER, TRACEFLOW_METER, DNS_METER) if node.meters else ()
         self._meters = [meter(number, packet_in_rate) for number in numbers]
         self.told = ToldRules()
-        # Told of each layer 7 rule that has flows; None: it has ended, or is one no more.
+        # Told of each enforced layer 7 rule that has flows; None: it has ended, or is one no more.
         self.on_layer7: Callable[[str, PolicyRule | None], None] = lambda *_: None
         self.staged = StagedFlows(programmer, node, self._rules, self._parts, packet_in_rate)
         self.whole: asyncio.Event | None = None  # while it is not set, a policy lacks some of its rules
@@ -178,7 +178,7 @@ class PolicyFlows:
             self._about[service].add(rule_id)
         if rule is not None:
             self._native[rule_id] = rule
-        if rule is not None and rule.layer7:
+        if rule is not None and rule.layer7 and not rule.staged:
             self.on_layer7(rule_id, rule)
         elif before is not None and before.layer7:
             self.on_layer7(rule_id, None)

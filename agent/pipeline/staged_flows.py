@@ -33,6 +33,7 @@ from agent.pipeline.rule_parts import RuleParts
 from agent.pipeline.telling import STAGED_METER, Disposition, meter
 
 ISOLATION = 1 << 30  # in the place of a conjunction id: staged Kubernetes policies isolate the pod
+NOT_TCP = 1 << 29  # beside a conjunction id, in a counter's number: what a layer 7 rule would reject
 
 
 class _Placed(NamedTuple):
@@ -106,6 +107,8 @@ class StagedFlows:
         for rule, number, _ in self._staged.values():
             if number is not None:
                 yield number, rule
+                if rule.layer7:
+                    yield NOT_TCP | number, replace(rule, action=Action.REJECT)
             for pod in rule.isolated:
                 yield _isolation_number(pod), rule
 
@@ -166,22 +169,36 @@ class StagedFlows:
             yield from self._isolation(rule, pod)
         if number is None or rule.action is None:
             return
-        tables = STAGED_TABLES[rule.direction]
-        table = tables.of(rule.precedence)
+        table = STAGED_TABLES[rule.direction].of(rule.precedence)
         here = bytes((self._build.layout.number(table),))
         for flow in self._rules.rule(replace(rule, isolated=frozenset()), number, priority):
             if conjunctions(flow.body) is not None:
                 yield Flow(here + flow.key[1:], flow.cookie, flow.body)
+        priority = priority or LOW
+        if rule.layer7:
+            for version in families(self._build.layout):
+                yield self._verdict(rule, number, priority + 1, m.protocol(f.PROTO_TCP, version))
+        yield self._verdict(replace(rule, action=Action.REJECT) if rule.layer7 else rule, number, priority)
+        if rule.staged:
+            yield self._counter(number, logged=rule.enable_logging or rule.action is not Action.ALLOW)
+            if rule.layer7:
+                rejected = (r.STAGED_RULE.match(number), r.DISPOSITION.match(Disposition.REJECT))
+                flow = self._build.flow(t.STAGED_METRIC, NORMAL + 1, *rejected, do=(self._log,))
+                yield Flow(flow.key, flow.cookie | NOT_TCP | number, flow.body)
+
+    def _verdict(self, rule: PolicyRule, number: int, priority: int, *match: bytes) -> Flow:
+        assert rule.action is not None
+        tables = STAGED_TABLES[rule.direction]
+        table = tables.of(rule.precedence)
         do: tuple[bytes, ...] = ()
         goto: t.Table | None = tables.kubernetes if rule.action is Action.PASS else tables.metric
         if rule.action is not Action.PASS:
             do = (r.DISPOSITION.load(Disposition[rule.action.name]),)
         if rule.staged:
             do += self._noted(number, TABLES[rule.direction].of(rule.precedence))
-            yield self._counter(number, logged=rule.enable_logging or rule.action is not Action.ALLOW)
         elif rule.action is Action.ALLOW:
             do, goto = (), None
-        yield self._build.flow(table, priority or LOW, m.conj_id(number), do=do, goto=goto)
+        return self._build.flow(table, priority, m.conj_id(number), *match, do=do, goto=goto)
 
     def _isolation(self, rule: PolicyRule, pod: Address) -> Iterator[Flow]:
         """Enforced isolation comes first: a pod that has it loses nothing by another policy."""
@@ -204,7 +221,7 @@ class StagedFlows:
 
 
 def _subjects(rule: PolicyRule) -> frozenset[Address]:
-    """To whom it is applied: ports and Services on ingress, addresses on egress."""
+    """To whom it is applied: ports and Services on ingress, addresses or a machine's port on egress."""
     return rule.destinations if rule.direction is Direction.INGRESS else rule.sources
 
 

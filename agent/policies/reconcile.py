@@ -174,7 +174,7 @@ class Reconciler:
         if hindrance:
             self._faulty[rule.id] = hindrance
             targets.clear()  # whatever it stood for before ends
-        elif rule.layer7 and self.uninspected is None:
+        elif rule.layer7 and not rule.staged and self.uninspected is None:
             self._faulty[rule.id] = _closed(rule, "the agent's feature gate L7NetworkPolicy is off")
             rule = replace(rule, action=Action.DROP, layer7=())
         try:

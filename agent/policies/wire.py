@@ -96,9 +96,8 @@ def policy(raw: bytes, known: Mapping[str, Policy] | None = None) -> Policy:
     if known and (same := known.get(meta.name)) is not None and same.raw == raw:
         return same
     staged = bool(message.stagedRules)
-    for entry in message.stagedRules:  # ``raw`` keeps them apart, for an older agent that finds it on disk
-        entry.ClearField("l7Protocols")  # nothing is redirected for a staged rule
-        message.rules.append(entry)
+    if staged:  # ``raw`` keeps them apart, for an older agent that finds it on disk
+        message.rules.extend(message.stagedRules)
     _check_text(message)
     source = message.sourceRef
     reference = PolicyReference(

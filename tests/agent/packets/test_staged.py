@@ -8,7 +8,7 @@ import random
 
 import pytest
 
-from agent.model import Action, Direction, PolicyRule, ServicePort
+from agent.model import Action, Direction, L7Protocol, PolicyRule, ServicePort
 from agent.pipeline import counters
 from agent.pipeline.cookies import Category
 from agent.pipeline.policy_tables import STAGED_TABLES
@@ -87,6 +87,21 @@ async def test_more_than_can_be_logged_passes_and_is_counted(net: PodNet, agent:
     await agent.settled()
     assert (await agent.programmer.dropped_by_meters())[STAGED_METER] > 0
     assert [each.sessions for each in (await counters.read_staged(agent.programmer)).values()] == [20]
+
+
+async def test_a_layer_7_rule_would_reject_all_but_tcp(net: PodNet, agent: HandlingAgent) -> None:
+    a, b, _ = net.hosts.values()
+    more = {"precedence": (250, 1, 0), "layer7": (L7Protocol("http"),), "staged": True}
+    await agent.set(rule("r", Direction.INGRESS, members(a), [port_of(b)], (), **more))
+    for protocol in ("TCP", "UDP", "TCP"):
+        probe = Probe(a, b, protocol, dict(PORTS)[protocol])
+        assert await asyncio.to_thread(net.probe, [probe], 5) == {probe: True}
+    (line,) = await agent.lines(1)
+    assert {"WouldReject", "UDP"} <= set(line.split())
+    await agent.settled()
+    counted = await counters.read_staged(agent.programmer)
+    sessions = {each.action: counted[number].sessions for number, each in agent.policies.staged.counters()}
+    assert sessions == {Action.ALLOW: 2, Action.REJECT: 1}
 
 
 async def test_nobody_commits_a_part_of_a_policy(
