@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import stat
 from collections.abc import Callable
 from pathlib import Path
@@ -24,6 +25,7 @@ GRACE = 10.0  # seconds for which a problem may last: vswitchd is replaced in le
 
 async def publish_while_well(staged: Path, published: Path, problem: Callable[[], str | None]) -> None:
     """``problem`` says why no packet can reach another node. Never returns; raises OSError."""
+    current = False  # what others have chained into it since then stays
     while True:
         try:
             async with asyncio.timeout(GRACE):
@@ -34,9 +36,10 @@ async def publish_while_well(staged: Path, published: Path, problem: Callable[[]
                 await asyncio.to_thread(published.unlink)
                 logger.error("The Node is not ready until packets can reach other nodes: %s", reason)
             continue
-        await asyncio.to_thread(_publish, staged, published)
-        while not problem():
-            await asyncio.sleep(PACE)
+        if not (current and os.access(published, os.F_OK)):
+            await asyncio.to_thread(_publish, staged, published)
+            current = True
+        await asyncio.sleep(PACE)
 
 
 def _publish(staged: Path, published: Path) -> None:

@@ -12,6 +12,9 @@ CONFLIST = "10-antrea.conflist"
 def replace_file(path: Path, content: bytes, mode: int) -> None:
     """Write a file that is complete at every moment."""
     aside = path.with_name(f".{path.name}.{os.getpid()}")
-    aside.write_bytes(content)
-    aside.chmod(mode)
-    os.replace(aside, path)
+    try:
+        aside.write_bytes(content)
+        aside.chmod(mode)
+        os.replace(aside, path)
+    finally:
+        aside.unlink(missing_ok=True)

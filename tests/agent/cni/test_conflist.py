@@ -50,3 +50,21 @@ async def test_it_outlasts_a_short_problem_and_goes_with_a_long_one(node, monkey
     monkeypatch.setattr(conflist, "GRACE", 0.01)
     await node.until(lambda: "not ready until packets can reach other nodes: eth0 is gone" in caplog.text)
     assert not node.published.exists()
+
+
+async def test_it_comes_back_when_it_is_removed(node):
+    node.problem, removed = None, []
+
+    def removed_twice():
+        if node.published.exists():
+            removed.append(node.published.unlink())
+        return len(removed) == 2
+
+    await node.until(removed_twice)
+
+
+async def test_a_write_that_fails_leaves_nothing_behind(node, tmp_path):
+    node.published.mkdir()
+    with pytest.raises(IsADirectoryError):
+        await conflist.publish_while_well(node.staged, node.published, lambda: None)
+    assert set(tmp_path.iterdir()) == {node.staged, node.published}
