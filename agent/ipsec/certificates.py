@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import time
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -29,6 +30,7 @@ from runtime.backoff import Backoff
 logger = log.get(__name__)
 
 RESYNC = 60.0  # seconds between looks at the clock, which may be set
+EARLY = 120.0  # seconds that a certificate is given to become valid: its signer's clock may be the wrong one
 SKEW = timedelta(minutes=5)  # certificates begin so long before they are signed
 
 NO_AUTHORITY = Problem(
@@ -91,9 +93,10 @@ class Certificates(Collector):
         key, request = await asyncio.to_thread(signing_request, self._node)
         issued = await self._ask(request)
         new = await asyncio.to_thread(Credentials.checked, self._node, key, issued, self._trusted)
+        deadline = time.monotonic() + EARLY
         while problem := self._untimely(new):  # the one before it serves meanwhile
             self._tell(problem)
-            if self._clock() > new.certificate.not_valid_after_utc:
+            if self._clock() > new.certificate.not_valid_after_utc or time.monotonic() > deadline:
                 return
             await asyncio.sleep(1.0)
         await asyncio.to_thread(new.write, self._directory, self.current)

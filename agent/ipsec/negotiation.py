@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from agent.encryption.status import NEGOTIATING, Problem
 from agent.ipsec.charon import Charon, Tunnel
-from agent.ipsec.ports import port_name
+from agent.ipsec.ports import port_names
 from runtime.backoff import Backoff
 from runtime.workqueue import WorkQueue
 
@@ -97,8 +97,8 @@ class Negotiation:
         """By node; None: there are keys. Raises OSError where the daemon is away."""
         tunnels = await asyncio.to_thread(self._charon.tunnels)
         found, ending = {}, []
-        for peer in peers:
-            tunnel = tunnels.pop(port_name(peer), None) or Tunnel()
+        for peer, port in port_names(peers).items():
+            tunnel = tunnels.pop(port, None) or Tunnel()
             found[peer] = self._judge(peer, tunnel)
             # Under a new certificate the old keys serve until there are new ones. Under a new pre-shared key
             # charon would take the old IKE_SA for good, and never try that key.

@@ -6,7 +6,7 @@ Packets leave by the flow-based tunnel port as always; those of a node arrive at
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from agent.ipsec.xfrm import request_id
 from agent.model import IPAddress
@@ -25,6 +25,18 @@ def port_name(node: str) -> str:
     """The end of the node's name, for the reader, and a hash of all of it (Antrea v2.7)."""
     digest = hashlib.sha1(f"node/{node}".encode(), usedforsecurity=False).hexdigest()
     return f"{node[-8:].lstrip('-.')}-{digest[:6]}"
+
+
+def port_names(nodes: Iterable[str]) -> dict[str, str]:
+    """By node, all different. The hash is short: among 5,000 names with one ending, two share it in every
+    second cluster."""
+    taken: dict[str, str] = {}
+    for node in sorted(nodes):
+        hashed = node
+        while (name := port_name(hashed)) in taken:
+            hashed = f"-{hashed}"
+        taken[name] = node
+    return {node: name for name, node in taken.items()}
 
 
 def options(own: str, peer: str, address: IPAddress, psk: str, *, udp: bool) -> dict[str, str]:
@@ -53,8 +65,8 @@ async def reconcile(bridge: OVSBridge, kind: str, wanted: Mapping[str, Mapping[s
     """There are ports with these options, by node, and no others: in one transaction, or in none where
     nothing differs. Raises DatabaseError."""
     others, changes = present(bridge), []
-    for node, settings in wanted.items():
-        name = port_name(node)
+    for node, name in port_names(wanted).items():
+        settings = wanted[node]
         port = others.pop(name, None)
         if port is None or (port.type, port.options) != (kind, settings):
             columns, ids = {"type": kind, "options": dict(settings)}, {TYPE: IPSEC_TUNNEL, NODE_NAME: node}

@@ -166,6 +166,18 @@ async def test_a_clock_that_is_a_day_ahead_is_named_and_does_no_harm(
     assert "set the one that is off" in caplog.text
 
 
+async def test_a_certificate_of_a_signer_whose_clock_was_ahead_is_given_up(
+    clients: Clients, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("agent.ipsec.certificates.EARLY", 0.0)
+    monkeypatch.setattr("controller.ipsec.authority.BACKDATED", timedelta(days=-1))
+    node = agent(clients.agent, tmp_path)
+    async with working(clients, node):
+        await says(node, "its clock is before that")
+        monkeypatch.setattr("controller.ipsec.authority.BACKDATED", timedelta(minutes=5))
+        await eventually(lambda: node.current and not node.problem, "another certificate")
+
+
 async def test_an_administrator_approves(clients: Clients, tmp_path: Path) -> None:
     node = agent(clients.agent, tmp_path)
     async with working(clients, node, auto_approve=False):
