@@ -350,6 +350,7 @@ def _check_encryption(value: AgentConfig, source: str, gates: FeatureGates) -> N
     if value.enable_ipsec_tunnel:
         given, off = ("enableIPSecTunnel", source, "true"), "false"
         check(mode.lower() != "wireguard", *given, f"{key} says {mode}; leave one of them out")
+    check(value.node_type != "externalNode", *given, f"nothing of an external node is encrypted; write {off}")
     readable = f"with trafficEncapMode {value.traffic_encap_mode} no tunnel could be encrypted; write {off}"
     check(value.traffic_encap_mode.lower() == "encap", *given, readable)
     userspace = f"only tunnels of the kernel can be encrypted; write ovsDatapathType: system, or {off} here"

@@ -173,6 +173,10 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
         ("noSNAT: true", "only with trafficEncapMode noEncap"),
         ("noSNAT: true\ntrafficEncapMode: hybrid", "only with trafficEncapMode noEncap"),
         ("nodeType: externalNode", "featureGates.ExternalNode"),
+        (
+            "nodeType: externalNode\nfeatureGates: {ExternalNode: true}\ntrafficEncryptionMode: ipsec",
+            "nothing of an external node is encrypted",
+        ),
         ("apiAddress: localhost", "write an IP address"),
         ("policyWaitTimeout: 0", "above 0"),
         ("egress: {exceptCIDRs: [10.0.0.0/8, 10.0.0.1]}", "Egress Except CIDR 10.0.0.1 is invalid"),
