@@ -82,7 +82,7 @@ class Cluster:
         uid = known["metadata"]["uid"] if known else f"uid-{next(self.uids)}"
         manifest = {**operation.manifest, "metadata": {**operation.manifest["metadata"], "uid": uid}}
         self.policies[(kind, *key)] = manifest
-        self.put(manifest)
+        self.put(policysets.annotated(manifest, "enforce"))  # test_staged has what is served of the others
 
 
 def test_25_generated_sets() -> None:

@@ -17,6 +17,7 @@ from tests.e2e.policysets import (
     Generator,
     Operation,
     World,
+    is_staged,
     namespace_manifest,
     pod_manifest,
 )
@@ -37,6 +38,11 @@ Object = tuple[str, str, str]  # kind, namespace, name
 class State(NamedTuple):
     objects: list[Manifest]
     probes: list[tuple[str, int]]
+
+
+def enforced(objects: list[Manifest]) -> list[Manifest]:
+    """What an oracle gets: a staged policy decides nothing."""
+    return [each for each in objects if not is_staged(each)]
 
 
 def states(seed: int, native: bool) -> Iterator[State]:

@@ -13,7 +13,7 @@ from computation.reachability.comparing import Difference, State, compare
 from computation.reachability.ends import Traffic
 from tests.computation.manifests import Manifest, namespace, namespaces, pod, pods, policy
 from tests.computation.oracle import Oracle
-from tests.computation.reachability.states import ADDRESSES, pairs, states
+from tests.computation.reachability.states import ADDRESSES, enforced, pairs, states
 from tests.computation.test_evaluation import computed
 from tests.e2e.nativeverdicts import NativeOracle
 
@@ -35,7 +35,9 @@ def test_every_connection_that_opens_or_closes_is_named(seed: int, native: bool)
             for version in each.versions
             if source != destination
         }
-        old, new = ((NativeOracle if native else Oracle)(state.objects) for state in (before, after))
+        old, new = (
+            (NativeOracle if native else Oracle)(enforced(state.objects)) for state in (before, after)
+        )
         for source, destination in pairs():
             for probe in set(before.probes):
                 for family in (4, 6):

@@ -14,7 +14,7 @@ from computation.steps import run
 from tests.computation import strategies
 from tests.computation.manifests import Manifest, cluster_policy, namespace, pod, pods, policy
 from tests.computation.oracle import Key, Oracle
-from tests.computation.reachability.states import ADDRESSES, pairs, states
+from tests.computation.reachability.states import ADDRESSES, enforced, pairs, states
 from tests.computation.test_evaluation import computed, native
 from tests.e2e.nativeverdicts import NativeOracle
 
@@ -71,7 +71,7 @@ def test_every_cell_agrees_with_the_oracle(
 @given(st.integers(0, 2**32), st.booleans(), st.sampled_from([4, 6]))
 def test_every_cell_of_the_sets_that_packets_are_held_to(seed: int, native: bool, family: int) -> None:
     for objects, probes in states(seed, native):
-        oracle = (NativeOracle if native else Oracle)(objects)
+        oracle = (NativeOracle if native else Oracle)(enforced(objects))
         graph = computed(*objects)
         sides = {key: place(graph, key, family) for key in ADDRESSES}
         for source, destination in pairs():
