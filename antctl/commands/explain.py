@@ -20,10 +20,6 @@ TEXT = """Print whether policies let a connection pass, which rules were asked, 
 SRC and DST are Pods, Deployments, Services, Nodes ([KIND/][NAMESPACE/]NAME), addresses or domain names;
 a machine outside of the cluster is externalnode/NAMESPACE/NAME.
 The port is a number or a name, with /udp, /sctp or /icmp behind it for another protocol than TCP."""
-TRANSLATED = (
-    "unless the cluster runs with noSNAT, the machine sees the Pod's Node or Egress IP: "
-    "for its ingress rules, ask with that as SRC"
-)
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
@@ -57,11 +53,12 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
         "ingress": flows.enforcing(session, "In", status["ingress"], target.review.get("pod")),
     }
     notes = source.notes + target.notes
-    if "pod" in source.review and "/" in (status["ingress"].get("enforcement") or {}).get("node", ""):
-        notes.append(TRANSLATED)
 
     def table(answer: dict[str, Any]) -> str:
         ends = {"egress": _text(source.review), "ingress": _text(target.review)}
+        for direction, address in ends.items():
+            if entity := status[direction].get("externalEntity"):
+                ends[direction] = f"{entity} ({address})"
         port = f" port {target.port}" if target.port is not None else ", any port"
         title = f"{ends['egress']} → {ends['ingress']}, {wanted.protocol}{port}"
         return printing.lines(title, answer, ends, found, notes)

@@ -23,6 +23,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         click.Option(["-S", "--service"], default="", help="the flows and groups of a Service"),
         click.Option(["-N", "--networkpolicy"], default="", help="the flows of a policy"),
         click.Option(["--type"], default="", help="the type of the policy: " + "|".join(TYPES)),
+        click.Option(["--rule"], default="", help="with -N: only the flows of this rule"),
         click.Option(["-T", "--table"], default="", help="tables by name or number, separated by commas"),
         click.Option(["--table-names-only"], is_flag=True, help="only the names of the tables"),
         click.Option(["-G", "--groups"], default="", help="groups by id, separated by commas, or all"),

@@ -1,8 +1,8 @@
 """Who is meant by a word: a Pod, a Deployment, a Service, a Node, an address or a domain name.
 
 ``kind/NAMESPACE/NAME`` says it all. Without the kind, what exists is taken, in this order: a Pod, a
-Deployment, a Service, a Node. Policies know Pods, Nodes and addresses, so of a Deployment one Pod is asked
-about, and of a Service one endpoint with its port.
+Deployment, a Service, a Node, an ExternalEntity. Policies know Pods, Nodes and addresses, so of a Deployment
+one Pod is asked about, and of a Service one endpoint with its port.
 """
 
 from __future__ import annotations
@@ -25,12 +25,14 @@ KINDS = {
     **dict.fromkeys(("service", "services", "svc"), "Service"),
     **dict.fromkeys(("node", "nodes", "no"), "Node"),
     **dict.fromkeys(("externalnode", "externalnodes"), "ExternalNode"),
+    **dict.fromkeys(("externalentity", "externalentities", "ee"), "ExternalEntity"),
 }
 PATHS = {
     "Pod": "/api/v1/namespaces/{}/pods/{}",
     "Deployment": "/apis/apps/v1/namespaces/{}/deployments/{}",
     "Service": "/api/v1/namespaces/{}/services/{}",
     "Node": "/api/v1/nodes/{1}",
+    "ExternalEntity": "/apis/crd.antrea.io/v1alpha2/namespaces/{}/externalentities/{}",
 }
 EXTERNAL_NODE = "/apis/crd.antrea.io/v1alpha1/namespaces/{}/externalnodes/{}"
 _SERVICE_NAME = re.compile(r"([^.]+)\.([^.]+)\.svc(\..*)?")
@@ -71,7 +73,7 @@ class Finder:
         if kind == "ExternalNode":
             return self._external_node(namespace, name, port)
         for each in [kind] if kind else PATHS:
-            if each == "Node" and not kind and "/" in word:
+            if not kind and each == ("Node" if "/" in word else "ExternalEntity"):
                 continue
             found = self._get(PATHS[each].format(quote(namespace, safe=""), quote(name, safe="")))
             if found is not None:
@@ -91,7 +93,16 @@ class Finder:
             return self._deployment(found, port, protocol)
         if kind == "Service":
             return self._service(found, port, protocol)
+        if kind == "ExternalEntity":
+            return self._entity(found, port)
         return End({"node": found["metadata"]["name"]}, self._number("a Node", port))
+
+    def _entity(self, found: Document, port: int | str | None) -> End:
+        where = f"ExternalEntity {found['metadata']['namespace']}/{found['metadata']['name']}"
+        ips = [each["ip"] for each in found.get("spec", {}).get("endpoints") or () if each.get("ip")]
+        if not ips:
+            raise CommandError(f"{where} has no address: write one into spec.endpoints")
+        return End({"ip": ips[0]}, self._number(where, port))
 
     def _external_node(self, namespace: str, name: str, port: int | str | None) -> End:
         where = f"ExternalNode {namespace}/{name}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -21,6 +22,8 @@ TYPES = {
     "BaselineAdminNetworkPolicy": "BANP",
     "K8sClusterNetworkPolicy": "K8sCNP",
 }
+# As docs/external-nodes.md installs it. Such a machine's agent does not tell the cluster where it listens.
+ON_MACHINE = "POD_NAME=antrea-agent ANTREA_RUN_DIR=/var/lib/antrea /opt/antrea/bin/antctl"
 _COUNTS = re.compile(r"(?:^|\s)table=\w*Metric\b")  # the flow's own table, not that of a ct action
 _PACKETS = re.compile(r"\bn_packets=(\d+)")
 
@@ -49,13 +52,14 @@ def enforcing(session: Session, direction: str, answer: Document, pod: Document 
     isolating = answer.get("isolating") or []
     if not node or not (rule or isolating):
         return Flows()
-    if "/" in node:
-        return Flows(unknown=f"`antctl get ovsflows` on the machine {node} shows them")
     query = _policy(rule["policy"] if rule else isolating[0])
     if rule:
         query["rule"] = rule["rule"]
     elif pod is not None:
         query |= {"isolated": f"{pod['namespace']}/{pod['name']}", "direction": direction}
+    if "/" in node:
+        flags = shlex.join(f"--{name}={value}" for name, value in query.items())
+        return Flows(unknown=f"run as root on the machine {node}: {ON_MACHINE} get ovsflows {flags}")
     from antctl import agent
     from antctl.transport import TransportError
 

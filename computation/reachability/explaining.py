@@ -35,6 +35,7 @@ class Direction(NamedTuple):
     looks: tuple[Look, ...]
     decisive: Rule | None
     isolating: tuple[Rule, ...]
+    depends_on: str = "something that is not known: see the rules that may fit"  # where ``allowed`` is None
 
 
 class Side(NamedTuple):

@@ -6,6 +6,7 @@ from computation.querying import Source
 from computation.reachability.explaining import Direction
 from computation.reachability.rules import INGRESS, Rule
 
+VERDICTS = {True: "Allowed", False: "Denied", None: "Unknown"}
 CLUSTER_WIDE = frozenset({"AntreaClusterNetworkPolicy", "K8sClusterNetworkPolicy"})
 
 
@@ -22,7 +23,7 @@ def rule(asked: Rule) -> str:
 def reason(found: Direction, who: str) -> str:
     """Why the policies of ``who`` decide so, as the end of a sentence."""
     if found.allowed is None:
-        return "it depends on something that is not known: see the rules that may fit"
+        return f"it depends on {found.depends_on}"
     if found.decisive is not None and found.decisive.layer7:
         named = f"the layer 7 rule {rule(found.decisive)} of {policy(found.decisive.policy)}"
         if not found.allowed:

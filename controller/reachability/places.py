@@ -21,6 +21,8 @@ class Place(NamedTuple):
     text: str
     node: str = ""
     is_node: bool = False
+    pod: Endpoint | None = None
+    entity: str = ""  # NAMESPACE/NAME of an ExternalEntity
 
 
 def find(graph: Graph, end: ConnectionEnd, field: str) -> Generator[None, None, Place]:
@@ -35,7 +37,7 @@ def find(graph: Graph, end: ConnectionEnd, field: str) -> Generator[None, None, 
                 f"{field}: the Pod {namespace}/{name} has no address of its own: it has ended or not started "
                 "yet, or uses the network of its Node (then ask about the Node)"
             )
-        return Place((yield from side(endpoint)), f"Pod {namespace}/{name}", endpoint.node)
+        return Place((yield from side(endpoint)), f"Pod {namespace}/{name}", endpoint.node, pod=endpoint)
     if end.node:
         endpoint = graph.node(end.node)
         if endpoint is None:
@@ -55,7 +57,8 @@ def _with_address(graph: Graph, address: bytes, text: str) -> Generator[None, No
     found = yield from side(owners[0])
     kind, name = _name(owners[0])
     where = Side(found.end._replace(addresses=only), found.policies)
-    return Place(where, f"{kind} {name}", owners[0].node, is_node=kind == "Node")
+    pod, entity = owners[0] if kind == "Pod" else None, name if kind == "ExternalEntity" else ""
+    return Place(where, f"{kind} {name}", owners[0].node, kind == "Node", pod, entity)
 
 
 def _name(endpoint: Endpoint) -> tuple[str, str]:

@@ -17,12 +17,13 @@ from computation.reachability.rules import Rule
 from controller.api import resources
 from controller.api.queries import Ask
 from controller.informers.pump import in_slices
-from controller.reachability import places, question
+from controller.reachability import arrival, places, question
+from controller.reachability.arrival import Arrivals
 from controller.reachability.enforcement import Enforcement
 from controller.reachability.places import Place
 from controller.reachability.question import Question
 
-ALLOWED, DENIED, UNKNOWN = "Allowed", "Denied", "Unknown"
+ALLOWED, DENIED, UNKNOWN = (words.VERDICTS[each] for each in (True, False, None))
 
 
 class Reviews:
@@ -33,35 +34,45 @@ class Reviews:
 
     async def create(self, ctx: Context, namespace: str, body: Object) -> Answer:
         asked = question.read(body)
-        source, destination = await self._ask(self._places(asked))
+        source, destination, arrivals = await self._ask(self._places(asked))
         info = resources.CONNECTION_REVIEWS
         return {
             "kind": info.kind,
             "apiVersion": info.api_version,
             "metadata": {},
             "spec": body["spec"],
-            "status": await self._status(asked, source, destination),
+            "status": await self._status(asked, source, destination, arrivals),
         }
 
-    def _places(self, asked: Question) -> Generator[None, None, tuple[Place, Place]]:
+    def _places(self, asked: Question) -> Generator[None, None, tuple[Place, Place, Arrivals]]:
         source = yield from places.find(self._graph, asked.source, "spec.source")
         destination = yield from places.find(self._graph, asked.destination, "spec.destination")
-        return source, destination
+        arrivals: Arrivals = {}
+        if source.text != destination.text:
+            source, destination = _of_one_family(source, destination)
+        if source.pod is not None and destination.entity:
+            arrivals = yield from arrival.possible(self._graph, source.pod, source.side.end)
+        return source, destination, arrivals
 
-    async def _status(self, asked: Question, source: Place, destination: Place) -> Object:
+    async def _status(self, asked: Question, source: Place, destination: Place, arrivals: Arrivals) -> Object:
         if source.text == destination.text:
             return _passing(f"{source.text} always reaches itself")
-        source, destination = _of_one_family(source, destination)
         if asked.service is not None:
             service = (asked.service.namespace or "default", asked.service.name)
             end = destination.side.end._replace(service=service)
             destination = destination._replace(side=destination.side._replace(end=end))
-        sides = (source.side, destination.side)
-        staged = await in_slices(explain(*sides, asked.traffic, staged=True))
+
+        def directions(staged: bool) -> Generator[None, None, tuple[Direction, Direction]]:
+            outward, inward = yield from explain(source.side, destination.side, asked.traffic, staged)
+            if arrivals:
+                inward = yield from arrival.judge(arrivals, destination.side, asked.traffic, staged)
+            return outward, inward
+
+        staged = await in_slices(directions(staged=True))
         answer = self._answer(*staged, source, destination)
         if not any(look.rule.staged for found in staged for look in found.looks):
             return answer
-        enforced = await in_slices(explain(*sides, asked.traffic))
+        enforced = await in_slices(directions(staged=False))
         return {**self._answer(*enforced, source, destination), "staged": answer}
 
     def _answer(self, outward: Direction, inward: Direction, source: Place, destination: Place) -> Object:
@@ -74,9 +85,11 @@ class Reviews:
         return {"verdict": whole, "egress": egress, "ingress": ingress}
 
     def _direction(self, found: Direction, place: Place) -> Object:
-        verdict = UNKNOWN if found.allowed is None else ALLOWED if found.allowed else DENIED
+        verdict = words.VERDICTS[found.allowed]
         answer: Object = {"verdict": verdict, "reason": words.reason(found, place.text)}
         asked = [look.rule.policy for look in found.looks]
+        if place.entity:
+            answer["externalEntity"] = place.entity
         if found.looks:
             answer["rules"] = [_look(look) for look in found.looks]
         if found.decisive is not None:

@@ -47,7 +47,7 @@ rules:
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list]}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list]}
   - {apiGroups: [crd.antrea.io], resources: [clusternetworkpolicies, networkpolicies, tiers, clustergroups, groups, externalentities], verbs: [list]}
-  - {apiGroups: [crd.antrea.io], resources: [externalnodes], verbs: [get]}
+  - {apiGroups: [crd.antrea.io], resources: [externalnodes, externalentities], verbs: [get]}
   - {apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies], verbs: [list]}
   # What runs, for antctl supportbundle; the DaemonSet also shows in which Namespace Antrea is.
   - {apiGroups: [apps], resources: [daemonsets, deployments, replicasets], verbs: [list]}

@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import json
 import os
+import re
 import socket
 import subprocess
 from collections.abc import AsyncIterator, Iterator
@@ -14,12 +15,14 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
+import yaml
 
-from antctl.commands.explain import TRANSLATED
+from antctl.explain.flows import ON_MACHINE
 from lab.handle import Lab
 from lab.probing import Probe
 from tests.controller.control_plane import eventually
 from tests.e2e import externalsets as sets
+from tests.e2e.examples import EXTERNAL_NODE, claims_of
 from tests.e2e.externallab import PATIENCE, VM_1, Site, external_lab, probe, site_of, socket_at
 from tests.e2e.policysets import annotated
 from tests.e2e.test_policy_sets import seeds
@@ -68,9 +71,9 @@ def answers(connection: socket.socket) -> bool:
     return connection.recv(100) == b"vm-1\n"
 
 
-def explained(lab: Lab, *ends: str) -> Any:
-    words = [command("antctl"), "explain", *ends, "-o", "json"]
-    return json.loads(subprocess.check_output(words, env={**os.environ, "KUBECONFIG": str(lab.kubeconfig)}))
+def explained(lab: Lab, *words: str) -> str:
+    variables = {**os.environ, "KUBECONFIG": str(lab.kubeconfig)}
+    return subprocess.check_output([command("antctl"), "explain", *words], env=variables, text=True)
 
 
 @contextmanager
@@ -86,11 +89,31 @@ async def test_the_policies_of_the_manual_hold_are_logged_and_are_explained(site
     await site.follow_the_manual()
     leaving = {probe(site.vm, site.outside, 80, family=family): "Reject" for family in (0, 1)}
     await site.packets(by_the_manual(site) | leaving)
-    ingress = explained(site.lab, "172.31.0.254", "externalnode/vm-ns/vm-1:80")["status"]["ingress"]
+    answer = explained(site.lab, "172.31.0.254", "externalnode/vm-ns/vm-1:80", "-o", "json")
+    ingress = json.loads(answer)["status"]["ingress"]
     assert ingress["decisive"]["rule"] == "others"
     assert ingress["enforcement"] == {"node": "vm-ns/vm-1", "state": "InForce"}
     log = site.lab.directory.node("vm-1").log / "networkpolicy" / "np.log"
     await eventually(lambda: log.exists() and "vm-ns/db others" in log.read_text(), "it is logged", PATIENCE)
+    policy, rule, name = re.findall(r"policy=(\S+) rule=(others) from=\S+ to=(\S+)", log.read_text())[0]
+    text = explained(site.lab, "172.31.0.254", f"{name}:80")
+    assert f"what reaches {name} (172.31.0.201): Denied, the rule {rule} of {policy} drops it" in text
+    assert sets.documented("Enforce a policy", "sh")[0].startswith(ON_MACHINE)
+    on_machine = [command("antrea-lab"), "exec", "--name", site.lab.name, "node/vm-1", "--", "antctl"]
+    on_machine += text.partition(ON_MACHINE)[2].split()
+    flows = await asyncio.to_thread(subprocess.check_output, on_machine, text=True)
+    assert re.search(r"table=IngressMetric, n_packets=[1-9]", flows), flows
+    assert "tp_dst=5432" not in flows, "that is another rule's"
+
+
+async def test_the_example_among_the_kinds_of_policies(site: Site) -> None:
+    await site.enforce(yaml.safe_load(EXTERNAL_NODE))
+    for (source, target), word in claims_of(EXTERNAL_NODE).items():
+        address, port = target.split(":")
+        sent = Probe(
+            source, str(site.lab.node_netns(source.removeprefix("node/"))), address, int(port), "TCP"
+        )
+        await site.packets({sent: "Allow" if word == "allowed" else "Reject"})
 
 
 async def test_a_staged_policy_is_logged_and_stops_nothing(site: Site) -> None:
@@ -131,14 +154,32 @@ async def test_pods_select_machines_and_machines_know_pods_by_their_nodes(site: 
     pod = sets.Host(found.key, str(found.netns), found.ips)
     leaving = {"action": "Drop", "to": [sets.selecting("vm-2")]}
     arriving = {"action": "Reject", "from": [{"ipBlock": {"cidr": "172.31.0.1/32"}}], "ports": [{"port": 80}]}
+    by_label = {"action": "Reject", "from": [{"podSelector": {}}], "ports": [{"port": 22}]}
     for name, spec in (
         ("pods", {"appliedTo": [{"podSelector": {}}], "egress": [leaving]}),
-        ("machine", {"appliedTo": [sets.selecting("vm-1")], "ingress": [arriving]}),
+        ("machine", {"appliedTo": [sets.selecting("vm-1")], "ingress": [arriving, by_label]}),
     ):
         await site.enforce(sets.manifest("NetworkPolicy", name, {"priority": 1, **spec}))
     to_vm = {probe(pod, site.vm, 5432): "Allow", probe(pod, site.vm, 80): "Reject"}
-    await site.packets(to_vm | {probe(pod, site.other, 5432): "Drop"})
-    assert TRANSLATED in explained(site.lab, pod.name, "172.31.0.201:80")["notes"]
+    await site.packets(to_vm | {probe(pod, site.other, 5432): "Drop", probe(pod, site.vm, 22): "Allow"})
+
+    async def ingress(port: int) -> Any:
+        spec = {"source": {"pod": metadata}, "destination": {"ip": site.vm.addresses[0]}, "port": port}
+        return json.loads(await site.client.create(REVIEWS, {"spec": spec}))["status"]["ingress"]
+
+    assert (await ingress(5432))["verdict"] == "Allowed"
+    for port, seen, untranslated in ((80, "Denied", "Allowed"), (22, "Allowed", "Denied")):
+        answer = await ingress(port)
+        assert answer["verdict"] == "Unknown"
+        assert f"arrives: {seen} from 172.31.0.1 of Node node-1" in answer["reason"]
+        assert f"{untranslated} from its own address" in answer["reason"]
+
+    async def names_the_egress() -> bool:
+        return "Unknown from the IP of Egress out" in (await ingress(80))["reason"]
+
+    egress = {"appliedTo": {"podSelector": {}}, "egressIP": "172.31.0.1"}
+    await site.enforce(sets.manifest("Egress", "out", egress))
+    await eventually(names_the_egress, "the Egress counts", PATIENCE)
 
 
 async def test_oracle_explanations_and_packets_agree(site: Site) -> None:

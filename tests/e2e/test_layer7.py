@@ -20,14 +20,17 @@ from pathlib import Path
 
 import pytest
 import pytest_asyncio
+import yaml
 
 from client.errors import ApiError
 from client.rest import RestClient
 from lab.api.pki import ClusterKeys
-from lab.apply import Applier
+from lab.apply import Applier, apply_all
 from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.probing import Prober
+from tests.controller import control_plane
+from tests.e2e.examples import DOCS, LAYER_7, claims_of
 from tests.e2e.layer7lab import (
     HTTP,
     HTTPS,
@@ -428,3 +431,21 @@ def test_the_example_of_the_docs(lab: Lab) -> None:
     assert done.returncode == 0, done.stderr
     assert "\ndefault/web\nreset\n" in done.stdout
     assert "the layer 7 rule read-api of AntreaNetworkPolicy:default/web has the last word" in done.stdout
+
+
+async def test_the_example_among_the_kinds_of_policies(lab: Lab, client: RestClient) -> None:
+    shop = yaml.safe_load_all((DOCS / "examples/shop.yaml").read_text())
+    await apply_all(client, [*shop, yaml.safe_load(LAYER_7)])
+    ready = await lab.wait_pods_ready(client, ["office/client", "shop/web"], timeout=120)
+    pods = {each.key: each for each in ready}
+
+    def outcome(source: str, target: str, method: str) -> str | None:
+        name, port = target.split(":")
+        curl = ["curl", "-sm5", "--noproxy", "*", "-X", method, f"http://{pods[name].ips[0]}:{port}/"]
+        done = subprocess.run(["nsenter", f"--net={pods[source].netns}", *curl], capture_output=True)
+        return {0: "allowed", 56: "denied"}.get(done.returncode)  # 56: reset
+
+    claims = claims_of(LAYER_7)
+    await control_plane.eventually(
+        lambda: {each: outcome(*each) for each in claims} == claims, "it holds", 60
+    )

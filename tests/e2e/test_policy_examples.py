@@ -10,7 +10,6 @@ import re
 import subprocess
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -25,6 +24,7 @@ from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.probing import Probe, Prober
 from lab.probing.model import PASSED
+from tests.e2e.examples import DOCS, EXAMPLES, blocks, claims_of
 from tests.e2e.policysets import ENFORCEMENT, Manifest, annotated
 from tests.e2e.test_audit_log import find
 from tests.e2e.test_native_sets import DEFINITIONS, GATES
@@ -32,16 +32,7 @@ from tests.support.lab import lab_of_checkout
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
 
-DOCS = Path(__file__).parents[2] / "docs"
 PATIENCE = 60.0
-CLAIM = re.compile(r"^# (allowed|denied): +(\S+) (\S+)$", re.MULTILINE)
-
-
-def blocks(page: str) -> list[str]:
-    return re.findall(r"```yaml\n(apiVersion.*?)```", (DOCS / page).read_text(), re.DOTALL)
-
-
-EXAMPLES = {next(yaml.safe_load_all(text))["metadata"]["name"]: text for text in blocks("policies.md")}
 
 
 def example(name: str) -> Manifest:
@@ -121,8 +112,7 @@ async def shop(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Shop]
 
 @pytest.mark.parametrize("name", EXAMPLES)
 async def test_example(shop: Shop, name: str) -> None:
-    claims = {(source, target): word for word, source, target in CLAIM.findall(EXAMPLES[name])}
-    assert set(claims.values()) == {"allowed", "denied"}
+    claims = {(source, target): word for (source, target), word in claims_of(EXAMPLES[name]).items()}
     sent = {ends: word == "allowed" for ends, word in claims.items() if shop.probe(*ends)}
     await eventually(lambda: all(shop.passes(*ends) for ends in sent), True)
     async with shop.having(*yaml.safe_load_all(EXAMPLES[name])):
