@@ -23,7 +23,7 @@ class SigningRequests(BuiltIn):
 
     def prepare_update(self, new: Object, old: Object) -> None:
         super().prepare_update(new, old)
-        new["spec"] = old["spec"]
+        new["spec"] = old.get("spec", {})
 
     def validate(self, obj: Object, errors: FieldErrors) -> None:
         for name in ("request", "signerName", "usages"):
@@ -40,13 +40,13 @@ class SigningRequests(BuiltIn):
         return {"spec.signerName": obj.get("spec", {}).get("signerName", "")}
 
     def cells(self, obj: Object, now: datetime.datetime) -> list[Any]:
-        spec = obj["spec"]
+        spec = obj.get("spec", {})
         duration = f"{spec['expirationSeconds']}s" if "expirationSeconds" in spec else "<none>"
         state = ",".join(_states(obj)) or "Pending"
         return [
             obj["metadata"]["name"],
             age(obj, now),
-            spec["signerName"],
+            spec.get("signerName", ""),
             spec.get("username", ""),
             duration,
             state,
