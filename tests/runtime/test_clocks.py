@@ -39,6 +39,11 @@ WALL = {
 TOLD = {
     "agent/container/start_ovs.py": "the name of a damaged database that is put aside",
     "agent/egress/status.py": "the times of conditions",
+    "agent/encryption/guard.py": "when a node has left, for later processes",
+    "agent/externalnode/controller.py": "the times of conditions",
+    "agent/ipsec/certificates.py": "certificates say themselves when they begin and end",
+    "agent/wireguard/feature.py": "the kernel dates handshakes by it",
+    "controller/ipsec/signer.py": "when certificates begin and end",
     "agent/info.py": "the heartbeat in AntreaAgentInfo",
     "agent/localapi/paths.py": "when addresses of domain names end",
     "agent/memberlist/client.py": "a number higher than that of the process before",

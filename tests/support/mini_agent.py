@@ -243,6 +243,7 @@ async def follow_nodes(path: Path, nodes: NodeController) -> None:
                 await nodes.list_started()
                 await nodes.list_page(objects)
                 await nodes.list_finished()
+                nodes.datapath_restarted()  # a pass also after a list that changes nothing
                 await announced.wait()
             await again.wait()
             again.clear()
