@@ -30,6 +30,7 @@ import tempfile
 import time
 from argparse import Namespace
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -276,7 +277,8 @@ class Bench:
 
     async def command(self, line: str) -> common.Row:
         await self._running()
-        await eventually(lambda: self._plane.json(AGGREGATED), "kube-apiserver passes requests on", PATIENCE)
+        for path in (AGGREGATED, "/apis/system.antrea.io/v1beta1/controllerinfos"):  # an APIService each
+            await eventually(partial(self._plane.json, path), "kube-apiserver passes requests on", PATIENCE)
         runs = [await asyncio.to_thread(self._command, *line.split()) for _ in range(3)]
         return {key: statistics.median(run[key] for run in runs) for key in runs[0]}
 
