@@ -207,7 +207,7 @@ async def test_nothing_is_left_of_a_pod_that_went_while_the_agent_was_dead(arena
         await asyncio.sleep(1.0)  # the kubelet tries in vain
     finally:
         await asyncio.to_thread(lab.start_process, agent)
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + 6 * PATIENCE  # the agent has to start first
     while (left := await asyncio.to_thread(traces, made)) and time.monotonic() < deadline:
         await asyncio.sleep(0.2)
     assert left == []
