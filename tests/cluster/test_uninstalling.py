@@ -1,20 +1,18 @@
-"""The section "Taking it away" of docs/install.md, word for word. No Pod has a network afterwards."""
+"""The section "Uninstall" of docs/install.md, word for word. No Pod has a network afterwards."""
 
 from __future__ import annotations
 
 import pytest
 
 from tests.cluster.cluster import Cluster
-from tests.deploy.image import ROOT
+from tests.docs.pages import code
 from tests.kubernetes import binaries
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
 
 
 def documented() -> str:
-    """The commands of the section: its indented lines."""
-    _, _, section = (ROOT / "docs/install.md").read_text().partition("## Taking it away\n")
-    return "\n".join(line for line in section.partition("\n## ")[0].splitlines() if line.startswith("    "))
+    return code("install.md", "Uninstall")[0]
 
 
 def test_what_the_manual_says_leaves_nothing_behind(cluster: Cluster) -> None:

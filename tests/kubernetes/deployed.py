@@ -18,7 +18,6 @@ import ssl
 import subprocess
 import sys
 import tarfile
-import textwrap
 import time
 import urllib.error
 import urllib.request
@@ -38,6 +37,7 @@ from client.resources import (
     SUPPORT_BUNDLE_COLLECTIONS,
     TIERS,
 )
+from tests.docs.pages import code
 from tests.kubernetes.cluster import CONTROLLERS, Cluster
 from tests.kubernetes.external_node import Server
 from tests.kubernetes.kubelet import Kubelet
@@ -200,8 +200,7 @@ def network() -> None:
 def own_settings(directory: Path) -> Path:
     """A cluster's own directory beside the project's, word for word as docs/install.md has it."""
     directory.mkdir()
-    text = (ROOT / "docs" / "install.md").read_text()
-    block = textwrap.dedent(text.partition("`../my-cluster/kustomization.yaml`:\n\n")[2].partition("\n\n")[0])
+    block = code("install.md", "Apply the manifests", "yaml")[0]
     project = os.path.relpath(ROOT / "deploy", directory)
     (directory / "kustomization.yaml").write_text(block.replace("../antrea-py/deploy", project))
     for name, setting in SETTINGS.items():

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import base64
-import re
-import textwrap
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -13,7 +11,7 @@ from typing import Any
 import asyncssh
 import yaml
 
-ROOT = Path(__file__).parents[2]
+from tests.docs.pages import code
 
 USER, PASSWORD = "support", "pass word"
 
@@ -49,9 +47,7 @@ class FileServer:
 
 def documented() -> list[dict[str, Any]]:
     """Of docs/supportbundles.md: the Secret, the Role, its binding, and the collection."""
-    text = (ROOT / "docs" / "supportbundles.md").read_text()
-    blocks = re.findall(r"^    apiVersion:.*?(?=\n\n|\Z)", text, re.DOTALL | re.MULTILINE)
-    access, collection = map(textwrap.dedent, blocks)
+    access, collection = code("supportbundles.md", "Collect from many nodes", "yaml")
     secret = {
         "apiVersion": "v1",
         "kind": "Secret",
