@@ -28,7 +28,7 @@ lint: setup
 	.venv/bin/lint-imports
 
 types: setup
-	.venv/bin/mypy apis computation apiserver runtime client controller agent antctl lab openapi
+	.venv/bin/mypy apis computation apiserver runtime client controller agent aggregator antctl lab openapi
 
 # On all processors: a file's tests stay together, because they share what they start.
 unit: setup

@@ -35,12 +35,13 @@ def compile_into(target: Path) -> list[Path]:
 
     protos = sorted(str(path.relative_to(SOURCES)) for path in SOURCES.rglob("*.proto"))
     modules = [path for path in protos if not path.startswith(NO_MODULE)]
+    well_known = Path(protoc.__file__).with_name("_proto")
     described = target / "descriptors"
     for arguments in (
         [f"--python_out={target}", f"--pyi_out={target}", *modules],
         [f"--descriptor_set_out={described}", "--include_source_info", *protos],
     ):
-        status = protoc.main(["protoc", f"-I{SOURCES}", *arguments])
+        status = protoc.main(["protoc", f"-I{SOURCES}", f"-I{well_known}", *arguments])
         if status != 0:
             sys.exit(f"protoc ended with status {status}; its messages are above")
     (target / SCHEMAS).write_text(schemas.text(FileDescriptorSet.FromString(described.read_bytes())))

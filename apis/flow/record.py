@@ -102,3 +102,34 @@ class Flow(msgspec.Struct, rename=column_name, omit_defaults=True, gc=False):
     reverse_throughput_from_source_node: int = 0
     throughput_from_destination_node: int = 0
     reverse_throughput_from_destination_node: int = 0
+    # What each of the two nodes has counted; only collectors are told.
+    packet_total_count_from_source_node: int = 0
+    octet_total_count_from_source_node: int = 0
+    packet_delta_count_from_source_node: int = 0
+    octet_delta_count_from_source_node: int = 0
+    reverse_packet_total_count_from_source_node: int = 0
+    reverse_octet_total_count_from_source_node: int = 0
+    reverse_packet_delta_count_from_source_node: int = 0
+    reverse_octet_delta_count_from_source_node: int = 0
+    packet_total_count_from_destination_node: int = 0
+    octet_total_count_from_destination_node: int = 0
+    packet_delta_count_from_destination_node: int = 0
+    octet_delta_count_from_destination_node: int = 0
+    reverse_packet_total_count_from_destination_node: int = 0
+    reverse_octet_total_count_from_destination_node: int = 0
+    reverse_packet_delta_count_from_destination_node: int = 0
+    reverse_octet_delta_count_from_destination_node: int = 0
+    # Agents send these over gRPC only.
+    source_pod_uid: str = ""
+    destination_pod_uid: str = ""
+    source_node_uid: str = ""
+    destination_node_uid: str = ""
+    destination_service_uid: str = ""
+    ingress_network_policy_uid: str = ""
+    egress_network_policy_uid: str = ""
+    egress_uid: str = ""
+    egress_node_uid: str = ""
+    # Who has sent the record to the aggregator.
+    original_observation_domain_id: int = 0
+    original_exporter_ip: str = ""
+    flow_direction: int = 255  # 0 into that node, 1 out of it; known in mode Proxy

@@ -15,8 +15,8 @@ ROOT = Path(__file__).parents[2]
 PARTS = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "antrea-py", "image")
 NAME = "registry.example/antrea-py:0.1.0"
 SOURCES = (
-    "agent", "antctl", "apis", "apiserver", "client", "computation", "controller", "deploy", "lab", "openapi",
-    "runtime", "tools",
+    "agent", "aggregator", "antctl", "apis", "apiserver", "client", "computation", "controller", "deploy",
+    "lab", "openapi", "runtime", "tools",
 )  # fmt: skip
 
 

@@ -22,7 +22,17 @@ from client.endpoint import TokenFile
 from runtime.backoff import Backoff
 
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ("agent", "antctl", "apis", "apiserver", "client", "computation", "controller", "runtime")
+PACKAGES = (
+    "agent",
+    "aggregator",
+    "antctl",
+    "apis",
+    "apiserver",
+    "client",
+    "computation",
+    "controller",
+    "runtime",
+)
 
 WALL = {
     ("time", "time"),
@@ -60,6 +70,7 @@ TOLD = {
     "antctl/commands/supportbundle.py": "the time in a file name",
     "apiserver/diagnostics/bundles.py": "ages of log files and the times in an archive",
     "client/events.py": "the times of events, and the number in their names",
+    "client/flowsenders/sender.py": "the export time of a message",
     "controller/api/written.py": "creationTimestamp of statistics, and when somebody has written something",
     "controller/certificates/serving.py": "moments that replicas and later processes read in the Secret",
     "controller/supportbundles/collections.py": "an object says when it was made, and so when it expires",

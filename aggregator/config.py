@@ -1,0 +1,227 @@
+"""flow-aggregator.conf: upstream's keys, and a few of our own."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta, field
+
+from apiserver.diagnostics.bundles import duration
+from client.flowsenders.address import parse_address
+from runtime import config, tls
+from runtime.config import Section
+from runtime.settings import check_address
+
+DEFAULT_PATH = "/etc/flow-aggregator/flow-aggregator.conf"
+
+Port = Annotated[int, Meta(ge=1, le=65535)]
+Count = Annotated[int, Meta(ge=0)]
+Positive = Annotated[int, Meta(ge=1)]
+Action = Literal["None", "Allow", "Drop", "Reject"]
+
+
+class RecordContents(Section):
+    pod_labels: bool = False
+
+
+class APIServer(Section):
+    api_port: Port = 10348
+    tls_cipher_suites: str = ""
+    tls_min_version: str = ""
+
+
+class CollectorTLS(Section):
+    enable: bool = False
+    ca_secret_name: str = ""
+    server_name: str = ""
+    client_secret_name: str = ""
+    min_version: str = ""
+
+
+class FlowCollector(Section):
+    enable: bool = False
+    address: str = ""
+    observation_domain_id: Annotated[int, Meta(ge=0, lt=2**32)] | None = field(
+        name="observationDomainID", default=None
+    )
+    record_format: str = "IPFIX"
+    template_refresh_timeout: str = "600s"
+    max_ipfix_msg_size: int = field(name="maxIPFIXMsgSize", default=0)
+    tls: CollectorTLS = field(default_factory=CollectorTLS)
+    include_k8s_names: bool = field(name="includeK8sNames", default=True)
+    include_k8s_uids: bool = field(name="includeK8sUIDs", default=False)
+
+
+class ClickHouseTLS(Section):
+    insecure_skip_verify: bool = False
+    ca_cert: bool = False
+
+
+class ClickHouse(Section):
+    enable: bool = False
+    database: str = "default"
+    database_url: str = field(
+        name="databaseURL", default="tcp://clickhouse-clickhouse.flow-visibility.svc:9000"
+    )
+    debug: bool = False
+    compress: bool = True
+    commit_interval: str = "8s"
+    tls: ClickHouseTLS = field(default_factory=ClickHouseTLS)
+
+
+class S3Uploader(Section):
+    enable: bool = False
+    bucket_name: str = ""
+    bucket_prefix: str = ""
+    region: str = "us-west-2"
+    record_format: str = "CSV"
+    compress: bool = True
+    max_records_per_file: Count = 1_000_000
+    upload_interval: str = "60s"
+
+
+class LogFilter(Section):
+    ingress_network_policy_rule_actions: list[Action] = []
+    egress_network_policy_rule_actions: list[Action] = []
+
+
+class FlowLogger(Section):
+    enable: bool = False
+    path: str = "/tmp/antrea-flows.log"
+    max_size: Count = 100  # MB
+    max_backups: Count = 3
+    max_age: Count = 0  # days
+    compress: bool = True
+    record_format: str = "CSV"
+    filters: list[LogFilter] = []
+    pretty_print: bool = True
+
+
+class FlowStreamService(Section):
+    enable: bool = False
+
+
+class FlowStore(Section):
+    enable: bool = True
+    path: str = "/var/lib/flow-aggregator"  # a directory
+    max_size: Count = 1024  # MB
+    retention: str = "6h"
+
+
+class Listen(Section):
+    address: str = ""  # empty: every IPv4 and IPv6 address
+    ipfix_port: Port = 4739
+    grpc_port: Port = 14739
+    stream_port: Port = 14740
+
+
+class ClientConnection(Section):
+    kubeconfig: str = ""
+
+
+class AggregatorConfig(Section):
+    """The file's contents. The last block is antrea-py's own."""
+
+    mode: str = "Aggregate"
+    active_flow_record_timeout: str = "60s"
+    inactive_flow_record_timeout: str = "90s"
+    aggregator_transport_protocol: str = "tls"
+    flow_aggregator_address: str = ""
+    record_contents: RecordContents = field(default_factory=RecordContents)
+    api_server: APIServer = field(default_factory=APIServer)
+    flow_collector: FlowCollector = field(default_factory=FlowCollector)
+    click_house: ClickHouse = field(default_factory=ClickHouse)
+    s3_uploader: S3Uploader = field(default_factory=S3Uploader)
+    flow_logger: FlowLogger = field(default_factory=FlowLogger)
+    flow_stream_service: FlowStreamService = field(default_factory=FlowStreamService)
+    record_buffer_size: Count = 8192
+    cluster_id: str = field(name="clusterID", default="")
+
+    flow_store: FlowStore = field(default_factory=FlowStore)
+    max_flows: Positive = 500_000
+    correlation_timeout: str = "10s"
+    listen: Listen = field(default_factory=Listen)
+    client_connection: ClientConnection = field(default_factory=ClientConnection)
+    run_dir: str = "/var/run/antrea"
+    certificate_dir: str = "/etc/flow-aggregator/certs"  # where the sinks' Secrets are mounted
+
+
+def seconds(text: str) -> float:
+    """Of a duration in a configuration that has been checked."""
+    return duration(text)
+
+
+def load(path: str) -> AggregatorConfig:
+    """Read and check the file; an empty path means the defaults. Raises ConfigurationError."""
+    if not path:
+        return AggregatorConfig()
+    value = config.load(path, AggregatorConfig).value
+    _fill_defaults(value)
+    value.aggregator_transport_protocol = value.aggregator_transport_protocol.lower()
+    _check(value, path)
+    _check_sinks(value, path)
+    return value
+
+
+def _fill_defaults(section: Section) -> None:
+    """As in upstream's files, "" and 0 stand for the default."""
+    for key in msgspec.structs.fields(section):
+        value = getattr(section, key.name)
+        if isinstance(value, Section):
+            _fill_defaults(value)
+        elif not value and type(key.default) in (str, int):
+            setattr(section, key.name, key.default)
+
+
+def _check(value: AggregatorConfig, source: str) -> None:
+    for key, given, choices in (
+        ("mode", value.mode, ("Aggregate", "Proxy")),
+        ("aggregatorTransportProtocol", value.aggregator_transport_protocol, ("tls", "tcp", "udp", "none")),
+        ("flowCollector.recordFormat", value.flow_collector.record_format, ("IPFIX", "JSON")),
+        ("flowCollector.tls.minVersion", value.flow_collector.tls.min_version, tuple(tls.VERSIONS)),
+        ("s3Uploader.recordFormat", value.s3_uploader.record_format, ("CSV", "Parquet")),
+        ("flowLogger.recordFormat", value.flow_logger.record_format, ("CSV",)),
+    ):
+        config.check(not given or given in choices, key, source, given, f"write {' or '.join(choices)}")
+    for key, given, least in (
+        ("activeFlowRecordTimeout", value.active_flow_record_timeout, 0),
+        ("inactiveFlowRecordTimeout", value.inactive_flow_record_timeout, 0),
+        ("correlationTimeout", value.correlation_timeout, 0),
+        ("flowCollector.templateRefreshTimeout", value.flow_collector.template_refresh_timeout, 0),
+        ("clickHouse.commitInterval", value.click_house.commit_interval, 1),
+        ("s3Uploader.uploadInterval", value.s3_uploader.upload_interval, 1),
+        ("flowStore.retention", value.flow_store.retention, 1),
+    ):
+        try:
+            usable = seconds(given) >= least
+        except ValueError:
+            usable = False
+        config.check(usable, key, source, given, f"write a duration of at least {least}s, such as 90s or 2h")
+    if value.listen.address:
+        check_address(value.listen.address, "listen.address", source)
+    tls.minimum_version(value.api_server.tls_min_version, source)
+    tls.cipher_suites(value.api_server.tls_cipher_suites, source)
+
+
+def _check_sinks(value: AggregatorConfig, source: str) -> None:
+    if value.click_house.enable or value.s3_uploader.enable or value.flow_logger.enable:
+        remedy = "clickHouse, s3Uploader and flowLogger need the mode Aggregate"
+        config.check(value.mode == "Aggregate", "mode", source, value.mode, remedy)
+    if value.s3_uploader.enable:
+        config.check(
+            bool(value.s3_uploader.bucket_name), "s3Uploader.bucketName", source, "", "name a bucket"
+        )
+    collector = value.flow_collector
+    if not collector.enable:
+        return
+    size = collector.max_ipfix_msg_size
+    config.check(
+        size == 0 or 512 <= size <= 65535, "flowCollector.maxIPFIXMsgSize", source, size, "write 512 to 65535"
+    )
+    try:
+        protocol = parse_address(collector.address, "tcp", ("tcp", "udp", "tls")).protocol
+        remedy = "flowCollector.tls needs tcp" if collector.tls.enable and protocol == "udp" else ""
+    except ValueError as error:
+        remedy = str(error)
+    config.check(not remedy, "flowCollector.address", source, collector.address, remedy)

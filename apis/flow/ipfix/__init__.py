@@ -1,0 +1,1 @@
+"""IPFIX (RFC 7011) with Antrea's information elements. No I/O."""

@@ -1,0 +1,186 @@
+"""Records as the messages of FlowExportService and FlowStreamService."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable
+from operator import attrgetter
+from typing import Any
+
+import msgspec
+from google.protobuf.message import DecodeError
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from apis.flow import v1alpha1_pb2 as pb
+from apis.flow.record import Flow
+from apis.flow.values import ADDRESSES, MalformedError, Memo, address_bytes
+
+EXPORT_SERVICE = f"{pb.DESCRIPTOR.package}.FlowExportService"
+STREAM_SERVICE = f"{pb.DESCRIPTOR.package}.FlowStreamService"
+MAX_MESSAGE = 4 << 20  # what gRPC servers take unless they are told otherwise
+MAX_TEXT = 65535  # bytes of a record's names, and of its HTTP requests
+
+# The fields of the message Kubernetes have the names of a record's.
+_KUBERNETES = [field.name for field in pb.Kubernetes.DESCRIPTOR.fields]
+_kubernetes_values = attrgetter(*_KUBERNETES)
+_COUNTS = [field.name for field in pb.Stats.DESCRIPTOR.fields]
+
+
+def _kubernetes_bytes(values: tuple[Any, ...]) -> bytes:
+    given = {name: value for name, value in zip(_KUBERNETES, values, strict=True) if value}
+    for name in given.keys() & {"destination_cluster_ip", "destination_service_ip", "egress_ip"}:
+        given[name] = address_bytes(given[name])
+    for name in given.keys() & {"source_pod_labels", "destination_pod_labels"}:
+        given[name] = {"labels": msgspec.json.decode(given[name])}
+    return pb.Kubernetes(**given).SerializeToString()
+
+
+def _ip_bytes(pair: tuple[str, str]) -> bytes:
+    version = pb.IP_VERSION_6 if ":" in pair[1] else pb.IP_VERSION_4
+    return pb.IP(
+        version=version, source=address_bytes(pair[0]), destination=address_bytes(pair[1])
+    ).SerializeToString()
+
+
+_KUBERNETES_BYTES = Memo(_kubernetes_bytes)
+_IP_BYTES = Memo(_ip_bytes)
+# Upstream needs each part to be there, and empty bytes would not be sent: hence a first field that is 0.
+_EMPTY = b"\x08\x00"
+_TIME_BYTES = Memo[int, bytes](lambda time: Timestamp(seconds=time).SerializeToString() or _EMPTY, 1 << 20)
+
+
+def encode(flows: Iterable[Flow], domain: int, now: int, dropped: int = 0) -> bytes:
+    """An ExportRequest, which is a GetFlowsResponse too."""
+    batch = pb.ShallowFlows(dropped_count=dropped)
+    origin = pb.IPFIX(export_time=Timestamp(seconds=now), observation_domain_id=domain)
+    own = origin.SerializeToString()
+    add = batch.flows.add
+    for flow in flows:
+        message = add()
+        message.ipfix = own
+        message.start_ts = _TIME_BYTES[flow.flow_start_seconds]
+        message.end_ts = _TIME_BYTES[flow.flow_end_seconds]
+        message.end_reason = flow.flow_end_reason  # type: ignore[assignment]
+        message.ip = _IP_BYTES[flow.source_ip, flow.destination_ip]
+        message.k8s = _KUBERNETES_BYTES[_kubernetes_values(flow)] or _EMPTY
+        transport = message.transport
+        transport.protocol_number = flow.protocol_identifier
+        transport.source_port = flow.source_transport_port
+        transport.destination_port = flow.destination_transport_port
+        if flow.tcp_state:
+            transport.TCP.state_name = flow.tcp_state
+        stats = message.stats
+        stats.packet_total_count = flow.packet_total_count
+        stats.packet_delta_count = flow.packet_delta_count
+        stats.octet_total_count = flow.octet_total_count
+        stats.octet_delta_count = flow.octet_delta_count
+        stats = message.reverse_stats
+        stats.packet_total_count = flow.reverse_packet_total_count
+        stats.packet_delta_count = flow.reverse_packet_delta_count
+        stats.octet_total_count = flow.reverse_octet_total_count
+        stats.octet_delta_count = flow.reverse_octet_delta_count
+        if flow.proxy_snat_ip:
+            message.proxy_snat_ip = address_bytes(flow.proxy_snat_ip)
+            message.proxy_snat_port = flow.proxy_snat_port
+        if flow.app_protocol_name:
+            requests = flow.http_vals.encode(errors="replace")
+            message.app = pb.App(protocol_name=flow.app_protocol_name, http_vals=requests).SerializeToString()
+        if flow.original_exporter_ip:
+            origin.exporter_ip = flow.original_exporter_ip
+            origin.observation_domain_id = flow.original_observation_domain_id
+            message.ipfix = origin.SerializeToString()
+            message.flow_direction = flow.flow_direction  # type: ignore[assignment]
+        if flow.flow_end_seconds_from_source_node or flow.flow_end_seconds_from_destination_node:
+            _fill_aggregation(message.aggregation, flow)
+    return batch.SerializeToString()
+
+
+def _fill_aggregation(message: pb.Aggregation, flow: Flow) -> None:
+    message.throughput, message.reverse_throughput = flow.throughput, flow.reverse_throughput
+    for side in ("from_source", "from_destination"):
+        getattr(message, f"end_ts_{side}").seconds = getattr(flow, f"flow_end_seconds_{side}_node")
+        for way in ("", "reverse_"):
+            setattr(message, f"{way}throughput_{side}", getattr(flow, f"{way}throughput_{side}_node"))
+            stats = getattr(message, f"{way}stats_{side}")
+            for count in _COUNTS:
+                setattr(stats, count, getattr(flow, f"{way}{count}_{side}_node"))
+
+
+def _prototype(data: bytes) -> Flow:
+    """A record with what a message Kubernetes says, but for labels: those are the aggregator's to add."""
+    if len(data) > MAX_TEXT:
+        raise ValueError(f"its names have more than {MAX_TEXT} bytes")
+    flow = Flow()
+    for field, value in pb.Kubernetes.FromString(data).ListFields():
+        kind = type(value)
+        if kind is str:
+            setattr(flow, _KUBERNETES[field.index], sys.intern(value))
+        elif kind is bytes:
+            setattr(flow, _KUBERNETES[field.index], ADDRESSES[value])
+        elif kind is int:
+            if value >> (8 if field.enum_type else 16):
+                raise ValueError(f"{field.name} cannot be {value}")
+            setattr(flow, _KUBERNETES[field.index], value)
+    return flow
+
+
+def _addresses(data: bytes) -> tuple[str, str]:
+    message = pb.IP.FromString(data)
+    if not message.destination:
+        raise ValueError("it has no addresses")
+    return ADDRESSES[message.source], ADDRESSES[message.destination]
+
+
+def _seconds(data: bytes) -> int:
+    seconds = Timestamp.FromString(data).seconds
+    return 0 if seconds >> 32 else seconds  # Go's time that is not set lies before 1970
+
+
+_PROTOTYPES = Memo(_prototype, 8 << 20)
+_ADDRESS_PAIRS = Memo(_addresses)
+_SECONDS = Memo(_seconds, 1 << 20)
+_DOMAINS = Memo[bytes, int](lambda data: pb.IPFIX.FromString(data).observation_domain_id, 1 << 16)
+_STATES = Memo[str, str](lambda state: state[:32], 1 << 16)
+
+
+def decode(data: bytes, exporter: str = "") -> list[Flow]:
+    """What an agent says in an ExportRequest. Raises MalformedError."""
+    try:
+        return [_record(message, exporter) for message in pb.ShallowFlows.FromString(data).flows]
+    except (DecodeError, ValueError) as error:
+        raise MalformedError(f"a record cannot be read: {error}") from None
+
+
+def _record(message: pb.ShallowFlow, exporter: str) -> Flow:
+    flow: Flow = _PROTOTYPES[message.k8s].__copy__()  # type: ignore[attr-defined]
+    flow.original_exporter_ip = exporter
+    flow.original_observation_domain_id = _DOMAINS[message.ipfix]
+    flow.flow_start_seconds = _SECONDS[message.start_ts]
+    flow.flow_end_seconds = _SECONDS[message.end_ts]
+    flow.flow_end_reason = reason = message.end_reason
+    flow.source_ip, flow.destination_ip = _ADDRESS_PAIRS[message.ip]
+    transport = message.transport
+    flow.protocol_identifier = protocol = transport.protocol_number
+    flow.source_transport_port = source = transport.source_port
+    flow.destination_transport_port = destination = transport.destination_port
+    flow.tcp_state = _STATES[transport.TCP.state_name]
+    stats = message.stats
+    flow.packet_total_count = stats.packet_total_count
+    flow.packet_delta_count = stats.packet_delta_count
+    flow.octet_total_count = stats.octet_total_count
+    flow.octet_delta_count = stats.octet_delta_count
+    stats = message.reverse_stats
+    flow.reverse_packet_total_count = stats.packet_total_count
+    flow.reverse_packet_delta_count = stats.packet_delta_count
+    flow.reverse_octet_total_count = stats.octet_total_count
+    flow.reverse_octet_delta_count = stats.octet_delta_count
+    if message.proxy_snat_ip:
+        flow.proxy_snat_ip = ADDRESSES[message.proxy_snat_ip]
+        flow.proxy_snat_port = message.proxy_snat_port
+    if (source | destination | flow.proxy_snat_port) >> 16 or (protocol | reason) >> 8:
+        raise ValueError("a port, its protocol or its end reason is out of range")
+    if message.app:
+        app = pb.App.FromString(message.app)
+        flow.app_protocol_name = _STATES[app.protocol_name]
+        flow.http_vals = app.http_vals.decode(errors="replace")
+    return flow

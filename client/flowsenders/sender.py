@@ -1,0 +1,91 @@
+"""What all senders have in common."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import ssl
+import time
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass, field
+
+from apis.flow.record import Flow
+from client.flowsenders.address import Address
+
+BATCH = 256  # records that are encoded in one step of the event loop
+
+
+class CollectorError(ConnectionError):
+    """The text names the collector and the reason. Close the sender, and connect anew."""
+
+
+@dataclass(frozen=True)
+class ClientTLS:
+    """All in PEM. Without ``ca`` the system's authorities count, without ``server_name`` the host."""
+
+    ca: bytes = b""
+    server_name: str = ""
+    certificate: bytes = b""
+    key: bytes = field(default=b"", repr=False)
+    minimum_version: ssl.TLSVersion | None = None  # gRPC has no such setting: 1.2 or 1.3
+
+    def context(self) -> ssl.SSLContext:
+        context = ssl.create_default_context(cadata=self.ca.decode() or None)
+        context.minimum_version = self.minimum_version or ssl.TLSVersion.TLSv1_2
+        if self.certificate:
+            with open(os.memfd_create("key"), "wb", buffering=0) as file:  # ssl reads keys from files only
+                file.write(self.certificate + b"\n" + self.key)
+                context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")
+        return context
+
+
+class Sender(ABC):
+    """One connection to a collector. It keeps no queue: ``send`` waits while the collector does not read."""
+
+    dropped = 0  # records that fit no message
+    shortened = 0  # records that fit one only without their HTTP requests and labels
+
+    def __init__(self, address: Address, timeout: float) -> None:
+        self.address = address
+        self._timeout = timeout
+
+    async def open(self, tls: ClientTLS) -> None:
+        """Raises CollectorError."""
+        try:
+            async with self._failing("cannot be reached"):
+                await self._open(tls)
+        except BaseException:
+            await self.close()
+            raise
+
+    async def send(self, flows: Sequence[Flow]) -> None:
+        """Raises CollectorError; some of the records may have arrived."""
+        for start in range(0, len(flows), BATCH):
+            async with self._failing("takes no records"):
+                await self._write(flows[start : start + BATCH], int(time.time()))
+            await asyncio.sleep(0)
+
+    @abstractmethod
+    async def close(self) -> None:
+        """Gives what is under way a moment to leave. Raises nothing."""
+
+    @abstractmethod
+    async def _open(self, tls: ClientTLS) -> None: ...
+
+    @abstractmethod
+    async def _write(self, flows: Sequence[Flow], now: int) -> None: ...
+
+    @contextlib.asynccontextmanager
+    async def _failing(self, what: str) -> AsyncIterator[None]:
+        try:
+            async with asyncio.timeout(self._timeout):
+                yield
+        except (OSError, ValueError) as error:
+            reason = str(error) or "it has closed the connection"
+            if isinstance(error, TimeoutError):
+                reason = f"no progress within {self._timeout:g} s"
+            raise CollectorError(
+                f"the collector {self.address} ({self.address.protocol}) {what}: {reason}"
+            ) from error
