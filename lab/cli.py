@@ -8,23 +8,28 @@ import time
 from pathlib import Path
 
 import click
+from click.shell_completion import get_completion_class
 from rich.table import Table
 
 from lab import apply as manifests
 from lab import manifestfiles
 from lab.cli_probe import antctl, exec_, matrix, probe
-from lab.console import existing, name_option, out, reporting, say
+from lab.console import existing, name_option, out, print_whole, reporting, say
 from lab.directory import DATAPATHS, ENCRYPTIONS, FAMILIES, TRAFFIC_MODES, labs
 from lab.errors import LabError
 from lab.handle import Lab
+from runtime import version
 
 POLICY_LOG = "/np.log"
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
+@click.version_option(version.FULL, message="antrea-lab %(version)s")
 def main() -> None:
-    """A Kubernetes API in memory and nodes made of network namespaces, each with its own Open vSwitch,
-    under antrea-controller and antrea-agent: real policies, real packets, no cluster."""
+    """Run a small Kubernetes cluster with Antrea on this machine.
+
+    Nodes and pods are network namespaces, and the Kubernetes API is in memory. The controller, the agents,
+    Open vSwitch and the packets are real. Start with `antrea-lab demo` or `antrea-lab up`."""
 
 
 def feature_gates(text: str) -> dict[str, bool]:
@@ -41,52 +46,68 @@ def feature_gates(text: str) -> dict[str, bool]:
 @main.command()
 @name_option
 @click.option(
-    "--nodes", default=2, show_default=True, help="How many nodes; 0: only the control plane, no root."
+    "--nodes",
+    default=2,
+    show_default=True,
+    help="Start this many nodes. With 0, only the control plane runs, without root.",
 )
-@click.option("--external-nodes", default=0, help="How many machines outside of the cluster: vm-1, vm-2 …")
-@click.option("--ip-family", type=click.Choice(FAMILIES), default="ipv4", show_default=True)
+@click.option("--external-nodes", default=0, help="Add this many servers outside the cluster, named vm-N.")
+@click.option(
+    "--ip-family",
+    type=click.Choice(FAMILIES),
+    default="ipv4",
+    show_default=True,
+    help="Give pods and nodes addresses of this family.",
+)
 @click.option(
     "--datapath",
     type=click.Choice(DATAPATHS),
     default="userspace",
     show_default=True,
-    help="Which datapath of Open vSwitch; kernel needs the module openvswitch.",
+    help="Use this Open vSwitch datapath; kernel needs the module openvswitch.",
 )
 @click.option(
     "--traffic-mode",
     type=click.Choice(TRAFFIC_MODES, case_sensitive=False),
     default="encap",
     show_default=True,
-    help="How packets travel between nodes; the others put the nodes into two subnets.",
+    help="Choose how packets travel between nodes. All modes but encap use two subnets.",
 )
 @click.option(
     "--encryption",
     type=click.Choice(ENCRYPTIONS, case_sensitive=False),
     default="none",
     show_default=True,
-    help="Of what goes from node to node, with --datapath kernel.",
+    help="Encrypt traffic between nodes. This needs --datapath kernel.",
 )
-@click.option("--controllers", default=1, show_default=True, help="How many replicas of antrea-controller.")
+@click.option(
+    "--controllers", default=1, show_default=True, help="Run this many replicas of antrea-controller."
+)
 @click.option(
     "--proxy-all",
     is_flag=True,
-    help="Services are reached from nodes and from outside as well: NodePorts, external addresses.",
+    help="Make Services reachable from nodes and from outside, including NodePorts.",
 )
 @click.option(
     "--feature-gates",
     "gates",
     default="",
     metavar="NAME=true,…",
-    help="Features of Antrea to turn on or off, in every agent and the controller.",
+    help="Turn features on or off in every agent and the controller.",
 )
 @click.option(
     "--agent-config",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="An antrea-agent.conf whose settings every agent takes.",
+    help="Give every agent the settings of this antrea-agent.conf.",
 )
 @click.option(
-    "-f", "--filename", "files", multiple=True, type=click.Path(path_type=Path), help="Manifests to apply."
+    "-f",
+    "--filename",
+    "files",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    help="Apply these manifests once the lab is up.",
 )
 @reporting
 def up(
@@ -123,6 +144,9 @@ def up(
             agent_config=agent_config,
             external_nodes=external_nodes,
         )
+    except KeyboardInterrupt:
+        _say_what_stays(lab)
+        raise
     except Exception:
         if lab.directory.exists and not was_there:
             say(f"`antrea-lab down --name {name}` removes what there is of the lab")
@@ -130,15 +154,27 @@ def up(
     if documents:
         try:
             asyncio.run(_apply(lab, documents))
-        except Exception:
+        except BaseException:
             say(f"the lab {name!r} is up, but not all of the manifests are in it")
+            _say_what_stays(lab)
             raise
         if nodes:
             say("waiting for the pods")
-            asyncio.run(_wait(lab))
+            try:
+                asyncio.run(_wait(lab))
+            except BaseException:
+                _say_what_stays(lab)
+                raise
     took = time.monotonic() - begun
     say(f"the lab {name!r} is up after {took:.1f} s; `antrea-lab down --name {name}` removes it")
     out.print(f"export KUBECONFIG={lab.kubeconfig}", highlight=False, soft_wrap=True)
+
+
+def _say_what_stays(lab: Lab) -> None:
+    if lab.directory.exists:
+        say(f"the lab {lab.name!r} is still there, with its processes and namespaces")
+        say(f"`antrea-lab status --name {lab.name}` shows it")
+        say(f"`antrea-lab down --name {lab.name}` removes it")
 
 
 async def _apply(lab: Lab, documents: list[manifests.Document], namespace: str = "default") -> None:
@@ -155,7 +191,7 @@ async def _wait(lab: Lab) -> None:
 
 @main.command()
 @name_option
-@click.option("--all", "everything", is_flag=True, help="Every lab of this user.")
+@click.option("--all", "everything", is_flag=True, help="Remove every lab of this user.")
 @reporting
 def down(name: str, everything: bool) -> None:
     """Remove a lab and all it made, in whatever state it is."""
@@ -173,10 +209,10 @@ def down(name: str, everything: bool) -> None:
 
 @main.command()
 @name_option
-@click.option("--all", "everything", is_flag=True, help="A line for every lab of this user.")
+@click.option("--all", "everything", is_flag=True, help="Print a line for every lab of this user.")
 @reporting
 def status(name: str, everything: bool) -> None:
-    """What runs, since when, how often it was restarted."""
+    """Show the lab's processes and pods."""
     if everything:
         table = Table("LAB", "STATE", "NODES", "API", box=None)
         for directory in labs():
@@ -186,7 +222,7 @@ def status(name: str, everything: bool) -> None:
                 table.add_row(directory.name, state, str(len(facts["nodes"])), facts["api"])
             except LabError:
                 table.add_row(directory.name, "[red]its supervisor is gone[/red]", "", "")
-        out.print(table)
+        print_whole(table)
         return
     lab = existing(name)
     facts = lab.status()
@@ -214,7 +250,7 @@ def status(name: str, everything: bool) -> None:
             f"{process['memory']:.0f} MB" if process["pid"] else "",
             style="" if process["state"] == "running" else "red",
         )
-    out.print(table)
+    print_whole(table)
     if facts["ready"]:
         asyncio.run(_print_pods(lab))
 
@@ -227,7 +263,7 @@ async def _print_pods(lab: Lab) -> None:
         ports = ", ".join(f"{number}/{protocol}" for protocol, number, _ in pod.ports)
         table.add_row(pod.key, pod.node, "yes" if pod.ready else "no", ", ".join(pod.ips), ports)
     if found:
-        out.print(table)
+        print_whole(table)
 
 
 def _age(seconds: float) -> str:
@@ -242,12 +278,14 @@ def _age(seconds: float) -> str:
     "--from",
     "environment",
     type=click.Path(path_type=Path),
-    help="The virtual environment of another version, which the processes are taken from.",
+    help="Start them from this virtual environment, which may hold another version.",
 )
 @click.argument("processes", metavar="PROCESS…", nargs=-1, required=True)
 @reporting
 def restart(name: str, environment: Path | None, processes: tuple[str, ...]) -> None:
-    """End processes and start them again, one after the other: node-1/antrea-agent, antrea-controller."""
+    """Restart processes, one after the other.
+
+    Name them as `status` does: node-1/antrea-agent, antrea-controller."""
     lab = existing(name)
     for process in processes:
         if environment:
@@ -260,7 +298,7 @@ def restart(name: str, environment: Path | None, processes: tuple[str, ...]) -> 
 
 @main.group()
 def node() -> None:
-    """Nodes join and leave a running lab."""
+    """Add, remove, or power off the nodes of a running lab."""
 
 
 @node.command("add")
@@ -268,7 +306,7 @@ def node() -> None:
 @click.argument("node_name", metavar="[NODE]", required=False)
 @reporting
 def node_add(name: str, node_name: str | None) -> None:
-    """A node joins; without a name it gets the next number."""
+    """Add a node. Without a name it gets the next number."""
     out.print(existing(name).add_node(node_name, say))
 
 
@@ -277,7 +315,7 @@ def node_add(name: str, node_name: str | None) -> None:
 @click.argument("node_name", metavar="NODE")
 @reporting
 def node_remove(name: str, node_name: str) -> None:
-    """A node leaves, its pods are deleted."""
+    """Remove a node and delete its pods."""
     existing(name).remove_node(node_name, say)
 
 
@@ -286,7 +324,7 @@ def node_remove(name: str, node_name: str) -> None:
 @click.argument("node_name", metavar="NODE")
 @reporting
 def node_power_off(name: str, node_name: str) -> None:
-    """A node stops as if somebody pulled the plug; the cluster notices after 40 s."""
+    """Cut a node's power. The cluster notices after 40 s."""
     existing(name).power_off(node_name, say)
 
 
@@ -295,13 +333,19 @@ def node_power_off(name: str, node_name: str) -> None:
 @click.argument("node_name", metavar="NODE")
 @reporting
 def node_power_on(name: str, node_name: str) -> None:
-    """The node comes back, and its pods with it."""
+    """Start a node again, with its pods."""
     existing(name).power_on(node_name, say)
 
 
 @main.command("apply")
 @name_option
-@click.option("-n", "--namespace", default="default", show_default=True)
+@click.option(
+    "-n",
+    "--namespace",
+    default="default",
+    show_default=True,
+    help="Put objects without a namespace into this one.",
+)
 @click.option(
     "-f",
     "--filename",
@@ -309,10 +353,11 @@ def node_power_on(name: str, node_name: str) -> None:
     multiple=True,
     required=True,
     type=click.Path(path_type=Path, allow_dash=True),
+    help="Read this file or folder; - is stdin.",
 )
 @reporting
 def apply_(name: str, namespace: str, files: tuple[Path, ...]) -> None:
-    """Create or merge objects from manifests, as kubectl would (- is stdin)."""
+    """Create or merge objects from manifests, as kubectl would."""
     documents: list[manifests.Document] = []
     for file in files:
         documents += (
@@ -326,11 +371,13 @@ def apply_(name: str, namespace: str, files: tuple[Path, ...]) -> None:
 @main.command()
 @name_option
 @click.argument("process", required=False)
-@click.option("-n", "lines", default=30, show_default=True, help="How many lines from the end.")
+@click.option("-n", "lines", default=30, show_default=True, help="Print this many lines.")
 @reporting
 def logs(name: str, process: str | None, lines: int) -> None:
-    """The end of a process's log, such as node-1/antrea-agent; without a name, the supervisor's.
-    node-1/np.log is what the node's agent has logged of connections and policies."""
+    """Print the end of a process's log.
+
+    PROCESS is a name from `status`, such as node-1/antrea-agent; the default is the supervisor.
+    node-1/np.log is that node's policy audit log."""
     lab = existing(name)
     if process and process.endswith(POLICY_LOG):
         path = _policy_log(lab, process.removesuffix(POLICY_LOG))
@@ -357,10 +404,21 @@ def _policy_log(lab: Lab, node: str) -> Path:
 @click.option("--keep", is_flag=True, help="Leave the lab running afterwards.")
 @reporting
 def demo(keep: bool) -> None:
-    """Two nodes, a policy, what it does to packets, and how fast."""
+    """Show what a policy does to packets, in a temporary lab."""
     from lab.demo import run
 
     sys.exit(run(keep))
+
+
+@main.command()
+@click.argument("shell", type=click.Choice(["bash", "fish", "zsh"]))
+def completion(shell: str) -> None:
+    """Print the completion script for a shell.
+
+    In bash, load it with `source <(antrea-lab completion bash)`."""
+    script = get_completion_class(shell)
+    assert script is not None
+    click.echo(script(main, {}, "antrea-lab", "_ANTREA_LAB_COMPLETE").source())
 
 
 main.add_command(matrix)

@@ -25,16 +25,24 @@ from lab.probing.prober import DEFAULT_TIMEOUT
 WORLD = "outside"  # of the cluster: a host that says by which address it knows who asks
 
 _protocol = click.option(
-    "--protocol", "-T", type=click.Choice(PROTOCOLS, case_sensitive=False), default="TCP", show_default=True
+    "--protocol",
+    "-T",
+    type=click.Choice(PROTOCOLS, case_sensitive=False),
+    default="TCP",
+    show_default=True,
+    help="Probe with this protocol.",
 )
 _timeout = click.option(
-    "--timeout", default=DEFAULT_TIMEOUT, show_default=True, help="Seconds until silence counts as dropped."
+    "--timeout",
+    default=DEFAULT_TIMEOUT,
+    show_default=True,
+    help="Count a probe as dropped after this many seconds.",
 )
 _family = click.option(
     "--ip-family",
     type=click.Choice(["ipv4", "ipv6"]),
     default=None,
-    help="Default: what the lab has, IPv4 first.",
+    help="Probe with this IP family. The default is IPv4 if the lab has it.",
 )
 
 
@@ -55,12 +63,31 @@ async def _pods(lab: Lab, namespaces: Sequence[str] = ()) -> list[LabPod]:
 
 @click.command()
 @name_option
-@click.option("--port", "-p", default="80", show_default=True, help="A number, or a name that pods declare.")
+@click.option(
+    "--port",
+    "-p",
+    default="80",
+    show_default=True,
+    help="Probe this port: a number, or a name that pods declare.",
+)
 @_protocol
-@click.option("-n", "--namespace", "namespaces", multiple=True, help="Only pods of these namespaces.")
+@click.option(
+    "-n",
+    "--namespace",
+    "namespaces",
+    multiple=True,
+    help="Probe only the pods of this namespace. Repeat it for several.",
+)
 @_family
 @_timeout
-@click.option("-o", "--output", type=click.Choice(["table", "json"]), default="table", show_default=True)
+@click.option(
+    "-o",
+    "--output",
+    type=click.Choice(["table", "json"]),
+    default="table",
+    show_default=True,
+    help="Print in this format.",
+)
 @reporting
 def matrix(
     name: str,
@@ -71,7 +98,7 @@ def matrix(
     timeout: float,
     output: str,
 ) -> None:
-    """Who reaches whom, by real packets between all pods."""
+    """Show which pods reach each other, using real packets."""
     lab = existing(name)
     pods = asyncio.run(_pods(lab, namespaces))
     if not pods:
@@ -89,17 +116,21 @@ def matrix(
         if port.isdigit():
             raise LabError(f"the running pods have no IPv{version} addresses; --ip-family chooses the other")
         raise LabError(f"no running pod with an IPv{version} address declares a {protocol} port {port!r}")
-    out.print(measured.table())
+    out.print(measured.table(width=out.width))
     out.print(measured.legend())
 
 
 @click.command()
 @name_option
-@click.option("-n", "--namespace", default="default", show_default=True, help="Of pods named without one.")
+@click.option(
+    "-n", "--namespace", default="default", show_default=True, help="Look for pods in this namespace."
+)
 @_protocol
 @_family
 @_timeout
-@click.option("--count", "-c", default=1, show_default=True, help="How many probes, one after the other.")
+@click.option(
+    "--count", "-c", default=1, show_default=True, help="Send this many probes, one after the other."
+)
 @click.argument("source")
 @click.argument("destination", metavar="DESTINATION:PORT")
 @reporting
@@ -113,10 +144,12 @@ def probe(
     source: str,
     destination: str,
 ) -> None:
-    """Whether a pod (or node/NODE, or outside) reaches a pod, service/NAME, node/NODE or an address. Exit
-    status 0: it does. PORT/udp is short for --protocol UDP.
+    """Test one connection with real packets.
 
-    The destination outside:80 is a host outside of the cluster, which says by which address it is reached."""
+    SOURCE is a pod, node/NODE or outside. DESTINATION is one of these, service/NAME or an address. PORT/udp
+    is short for --protocol UDP. The exit status is 0 if the destination answers.
+
+    The destination outside:80 is a host outside the cluster that reports the source address it sees."""
     lab = existing(name)
     target, colon, port_text = destination.rpartition(":")
     if not colon or not target or not port_text:
@@ -237,15 +270,18 @@ def _owner(pods: list[LabPod], address: str) -> LabPod | None:
 
 @click.command("exec", context_settings={"ignore_unknown_options": True})
 @name_option
-@click.option("-n", "--namespace", default="default", show_default=True)
+@click.option(
+    "-n", "--namespace", default="default", show_default=True, help="Look for the pod in this namespace."
+)
 @click.argument("target", metavar="POD|node/NODE|antrea-controller|outside")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 @reporting
 def exec_(name: str, namespace: str, target: str, command: tuple[str, ...]) -> None:
-    """Run a command of this machine in a pod's or a node's network namespace. On a node, the Open vSwitch
-    tools mean that node's switch, and antctl speaks to its agent; at antrea-controller, antctl speaks to the
-    controller, as `query endpoint` needs it. At outside, a host that belongs to no cluster, the device
-    underlay sees all that nodes send."""
+    """Run a command in the network namespace of a pod or node.
+
+    The command is one of this machine. On a node, the Open vSwitch tools and antctl talk to that node's
+    switch and agent. At antrea-controller, antctl talks to the controller, as `query endpoint` requires.
+    The host outside belongs to no cluster; its device underlay sees everything that nodes send."""
     lab = existing(name)
     environment = dict(os.environ)
     path: str | None
@@ -276,8 +312,9 @@ def exec_(name: str, namespace: str, target: str, command: tuple[str, ...]) -> N
 @click.argument("words", metavar="[ANTCTL'S WORDS]", nargs=-1, type=click.UNPROCESSED)
 @reporting
 def antctl(name: str, words: tuple[str, ...]) -> None:
-    """Run antctl as the cluster's administrator, inside the lab: there it reaches the agents of all nodes, as
-    `supportbundle` and `proxy --agent-node` need it."""
+    """Run antctl inside the lab, as the cluster's administrator.
+
+    There it reaches the agents of all nodes, which `supportbundle` and `proxy --agent-node` require."""
     lab = existing(name)
     nodes = lab.directory.nodes()
     if not nodes:

@@ -10,17 +10,23 @@ from typing import ParamSpec, TypeVar
 import click
 from rich.console import Console
 from rich.markup import escape
+from rich.table import Table
 
 from client.errors import ApiError, ConnectionFailed
+from lab.directory import labs
 from lab.errors import LabError
 from lab.handle import Lab
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
-# Without a terminal (a pipe, CI) nobody's window is too narrow for a table.
-out = Console(width=None if sys.stdout.isatty() else 140)
-err = Console(stderr=True, width=None if sys.stderr.isatty() else 140)
+out = Console()
+err = Console(stderr=True)
+
+
+def print_whole(table: Table) -> None:
+    """One line for each row, however narrow the window is: no cell is cut, and grep finds it."""
+    Console(width=10_000).print(table)
 
 
 def say(text: str) -> None:
@@ -47,7 +53,14 @@ def reporting(function: Callable[P, T]) -> Callable[P, T]:
 
 def name_option(function: Callable[P, T]) -> Callable[P, T]:
     return click.option(
-        "--name", default="lab", envvar="ANTREA_LAB", show_default=True, help="Which lab (also ANTREA_LAB)."
+        "--name",
+        default="lab",
+        envvar="ANTREA_LAB",
+        show_default=True,
+        help="Use the lab of this name. ANTREA_LAB sets it too.",
+        shell_complete=lambda _context, _option, start: [
+            lab.name for lab in labs() if lab.name.startswith(start)
+        ],
     )(function)
 
 

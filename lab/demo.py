@@ -10,8 +10,10 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import subprocess
 import sys
+import textwrap
 import time
 from typing import Any
 
@@ -55,7 +57,8 @@ spec:
   ingress:
     - from:
         - podSelector: {matchLabels: {app: backend}}
-        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: monitoring}
       ports: [{protocol: TCP, port: 80}]
   egress: []
 """
@@ -76,6 +79,7 @@ AFTER = {
     }
     for source in NAMES
 }
+EXAMPLE = "docs/examples/shop.yaml"  # in a checkout
 RATE = 200.0  # probes per second that look for the moment of enforcement
 
 
@@ -110,12 +114,11 @@ class Demo:
                 await self._apply_and_time(client, prober, running)
                 step("who reaches whom now")
                 self._matrix(prober, running, AFTER)
-            self._show("the policy as antctl sees it", ["antctl", "get", "networkpolicy"], None)
-            self._show_flows(running)
+            self._trace()
 
     def _matrix(self, prober: Prober, running: list[LabPod], expected: dict[str, dict[str, bool]]) -> None:
         measured = matrix.measure(prober, running, running, 80, "TCP", timeout=2.0)
-        out.print(measured.table(expected))
+        out.print(measured.table(expected, out.width))
         out.print(measured.legend())
         wrong = measured.differences(expected)
         self.wrong += wrong
@@ -154,8 +157,7 @@ class Demo:
         detail(f"the API answered after {(answered - sent) * 1000:.1f} ms")
         in_ovs, treated = (last - answered) * 1000, (first_denied - answered) * 1000
         out.print(
-            f"  [bold]{in_ovs:+.1f} ms[/bold]: the last of {flows} flow changes is in OVS on {node}, "
-            "says its flow monitor",
+            f"  [bold]{in_ovs:+.1f} ms[/bold]: the last of {flows} flow changes is in OVS on {node}",
             highlight=False,
         )
         out.print(
@@ -164,32 +166,38 @@ class Demo:
             highlight=False,
         )
 
-    def _show(self, title: str, command: list[str], node: str | None) -> str:
-        step(title)
-        detail(("antrea-lab exec node/" + node + " -- " if node else "") + " ".join(command))
-        argv = [script(command[0]), *command[1:]]
-        if node:
-            done = self.lab.run_on_node(node, argv, check=False)
-        else:
-            environment = {**os.environ, "KUBECONFIG": str(self.lab.kubeconfig)}
-            done = subprocess.run(
-                argv, env=environment, capture_output=True, text=True, timeout=30, check=False
+    def _trace(self) -> None:
+        words = ["traceflow", "-S", "guests/scanner", "-D", "shop/database", "-f", "tcp,tcp_dst=80"]
+        step("where a packet is dropped, and why")
+        detail(" ".join(["antctl", *words]))
+        argv = [script("antctl"), *words, "-o", "drawing", "-t", "60s", "-k", str(self.lab.kubeconfig)]
+        done = subprocess.run(argv, capture_output=True, text=True, timeout=120, check=False)
+        for line in done.stdout.splitlines():
+            indent = " " * (len(line) - len(line.lstrip(" ✗")))
+            print(
+                textwrap.fill(line, out.width, subsequent_indent=indent, break_on_hyphens=False), flush=True
             )
-        if done.returncode:
-            self.wrong.append(f"{' '.join(command)} failed: {done.stderr.strip() or done.stdout.strip()}")
-            err.print(f"  [red]{done.stderr.strip()}[/red]", highlight=False)
-        out.print(done.stdout.rstrip(), highlight=False, markup=False, soft_wrap=True)
-        return done.stdout
+        if "K8sNetworkPolicy:shop/database" not in done.stdout:
+            self.wrong.append(f"antctl traceflow does not name the policy: {done.stderr.strip()}")
 
-    def _show_flows(self, running: list[LabPod]) -> None:
-        node = next(pod.node for pod in running if pod.key == "shop/database")
-        text = self._show(
-            f"the flows that carry it, on {node}",
-            ["antctl", "get", "ovsflows", "--networkpolicy", "database", "-n", "shop"],
-            node,
-        )
-        if "conjunction" not in text and "conj_id" not in text:
-            self.wrong.append(f"antctl shows no conjunctive flows of the policy on {node}")
+
+def _suggest(kept: Lab | None) -> None:
+    step("what to try next")
+    lines = [] if shutil.which("antrea-lab") else [f". {os.path.relpath(sys.prefix)}/bin/activate"]
+    if kept:
+        lines.append(f"export ANTREA_LAB={kept.name}")
+    elif os.path.exists(EXAMPLE):
+        lines.append(f"antrea-lab up -f {EXAMPLE}   # a lab that stays")
+    else:
+        lines.append("antrea-lab up       # a lab that stays")
+    lines += [
+        "antrea-lab matrix   # who reaches whom",
+        "antrea-lab ui       # policies, reachability and traces in a browser",
+        "antrea-lab down",
+    ]
+    for line in lines:
+        out.print(f"  {line}", highlight=False, markup=False, soft_wrap=True)
+    detail("docs/policies.md has policies to try; docs/README.md is the manual")
 
 
 def _free_name() -> str:
@@ -225,6 +233,8 @@ def run(keep: bool = False) -> int:
         else "[bold red]not as it should be[/bold red]"
     )
     err.print(f"{verdict}, {time.monotonic() - begun:.0f} s in all", highlight=False)
+    if status == 0:
+        _suggest(lab if keep else None)
     return status
 
 

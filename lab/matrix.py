@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from rich.console import Group
 from rich.table import Table
 from rich.text import Text
 
@@ -63,22 +64,29 @@ class Matrix:
                     found.append(f"{source} → {destination} should {want}, but: {result.outcome.value}")
         return found
 
-    def table(self, expected: Mapping[str, Mapping[str, bool]] | None = None, title: str = "") -> Table:
-        """Rows are sources, columns destinations; cells that are not as expected are marked."""
+    def table(self, expected: Mapping[str, Mapping[str, bool]] | None = None, width: int = 80) -> Group:
+        """Rows are sources, columns destinations; cells that are not as expected are marked. Where the names
+        do not fit above the columns in ``width``, the pods are numbered."""
         names = list(dict.fromkeys([*self.cells, *(d for row in self.cells.values() for d in row)]))
-        table = Table(title=title or None, title_justify="left", show_lines=False, pad_edge=False)
-        table.add_column(f"from ↓  to → {self.protocol} {self.port}", style="cyan", no_wrap=True)
-        for name in names:
-            table.add_column(name.replace("/", "/\n"), justify="center", header_style="cyan")
-        for source in names:
-            if source not in self.cells:
-                continue
-            row = [self._cell(source, destination, expected) for destination in names]
-            table.add_row(source, *row)
-        return table
+        corner = f"from ↓  to → {self.protocol} {self.port}"
+        rows = [[self._cell(source, name, expected) for name in names] for source in names]
+        widest = max((len(cell) for row in rows for cell in row), default=1)
+        first = max(map(len, [corner, *names]))
+        if (
+            first + 2 + sum(max(widest, *map(len, name.replace("/", "/ ").split())) + 3 for name in names)
+            <= width
+        ):
+            return Group(_grid(corner, names, [name.replace("/", "/\n") for name in names], rows))
+        numbers = [str(number + 1) for number in range(len(names))]
+        digits = len(str(len(names)))
+        labels = [f"{number:>{digits}} {name}" for number, name in zip(numbers, names, strict=True)]
+        first = min(first + digits + 1, width * 3 // 4)
+        step = max(1, (width - first - 2) // (max(widest, digits) + 3))
+        parts = [slice(start, start + step) for start in range(0, len(names), step)]
+        return Group(*(_grid(corner, labels, numbers[part], [row[part] for row in rows]) for part in parts))
 
     def _cell(self, source: str, destination: str, expected: Mapping[str, Mapping[str, bool]] | None) -> Text:
-        result = self.cells[source].get(destination)
+        result = self.cells.get(source, {}).get(destination)
         if result is None:
             return Text("·", style="dim")
         sign, style, _ = _look(result)
@@ -101,6 +109,16 @@ class Matrix:
                 text.append(f"{meaning}   ", style="dim")
         text.rstrip()
         return text
+
+
+def _grid(corner: str, labels: list[str], headings: list[str], rows: list[list[Text]]) -> Table:
+    table = Table(pad_edge=False)
+    table.add_column(corner, style="cyan", overflow="fold")
+    for heading in headings:
+        table.add_column(heading, justify="center", header_style="cyan", no_wrap=True)
+    for label, row in zip(labels, rows, strict=True):
+        table.add_row(label, *row)
+    return table
 
 
 def measure(

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+
+import pytest
 from rich.console import Console
 
 from lab.matrix import Matrix
@@ -62,3 +65,16 @@ def test_only_an_answer_of_the_right_pod_counts_as_allowed_and_anything_that_cam
     outcomes = {outcome: result("a", "b", outcome) for outcome in Outcome}
     assert {o for o, r in outcomes.items() if r.allowed} == {Outcome.ALLOWED}
     assert {o for o, r in outcomes.items() if r.passed} == {Outcome.ALLOWED, Outcome.STRANGER, Outcome.MUTE}
+
+
+@pytest.mark.parametrize(("count", "length"), [(2, 3), (6, 4), (6, 12), (25, 30), (3, 120)])
+def test_no_name_and_no_cell_is_cut_at_80_columns(count: int, length: int) -> None:
+    names = [f"shop/{'w' * length}-{number}x" for number in range(count)]
+    cells = {s: {d: result(s, d, Outcome.ALLOWED) for d in names} for s in names}
+    console = Console(width=80)
+    with console.capture() as printed:
+        console.print(Matrix(80, "TCP", cells, 0.5).table(width=80))
+    text = printed.get()
+    assert "…" not in text
+    assert text.count("●") == count * count
+    assert all(name in re.sub(r"[\s│●]", "", text) for name in names)
