@@ -9,9 +9,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+import msgspec
+
 from agent.interfaces import InterfaceStore
 from agent.model import NodeConfig
 from agent.policies.controller import PolicyController
+from apis.antrea import sourcenat
 from client.errors import ApiError, ConnectionFailed
 from client.resources import AGENT_INFOS
 from client.rest import RestClient
@@ -111,10 +114,18 @@ class InfoWriter:
     Without that kind (404 on the collection) it goes on trying, rarely: it may be installed later.
     """
 
-    def __init__(self, client: RestClient, info: AgentInfo, node: str, ca: Callable[[], bytes]) -> None:
+    def __init__(
+        self,
+        client: RestClient,
+        info: AgentInfo,
+        node: str,
+        ca: Callable[[], bytes],
+        nat: sourcenat.SourceNAT,
+    ) -> None:
         self._client = client
         self._info = info
         self._node = node
+        self._annotations = {sourcenat.ANNOTATION: msgspec.json.encode(nat).decode()}
         self._ca = ca  # PEM of the local API's certificate
 
     async def run(self) -> None:
@@ -142,7 +153,7 @@ class InfoWriter:
         document = {
             "apiVersion": AGENT_INFOS.api_version,
             "kind": "AntreaAgentInfo",
-            "metadata": {"name": self._node},
+            "metadata": {"name": self._node, "annotations": self._annotations},
             **self._info.document(),
             "apiCABundle": base64.b64encode(self._ca()).decode(),
         }

@@ -14,6 +14,7 @@ from agent.localapi.ovstracing import OVSTracing
 from agent.localapi.paths import LocalPaths
 from agent.localapi.tracedpeers import PeerFinder
 from agent.shared import Agent
+from apis.antrea.sourcenat import SourceNAT
 from apiserver.diagnostics.endpoint import SupportBundleEndpoint
 from apiserver.diagnostics.paths import register_diagnostics
 from runtime.tasks import Supervisor
@@ -86,7 +87,11 @@ class LocalAPI(Feature):
     def start(self, supervisor: Supervisor) -> None:
         if self.agent.node.external:  # it reports in the status of its ExternalNode
             return
-        writer = InfoWriter(
-            self.agent.kube, self._info, self.agent.node.name, lambda: self.agent.api.certificate
+        node = self.agent.node
+        nat = SourceNAT(
+            None if node.traffic_mode.chained else not node.no_snat,
+            node.egress,
+            tuple(self.agent.settings.config.egress.except_cidrs),
         )
+        writer = InfoWriter(self.agent.kube, self._info, node.name, lambda: self.agent.api.certificate, nat)
         supervisor.start("agent-info", writer.run)

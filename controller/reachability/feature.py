@@ -17,5 +17,5 @@ class Reachability(Feature):
         policies = self.controller.find(NetworkPolicy)
         assert policies is not None  # it has no gate
         enforcement = Enforcement(self.controller.stores, policies.realization)
-        reviews = Reviews(self.controller.graph, self.controller.pump.ask, enforcement)
+        reviews = Reviews(self.controller.graph, self.controller.pump.ask, enforcement, self.controller.kube)
         server.register(RoutedEndpoint(resources.CONNECTION_REVIEWS, Functions(create=reviews.create)))

@@ -8,6 +8,7 @@ from apiserver.endpoints import Answer
 from apiserver.errors import bad_request
 from apiserver.request import Context
 from apiserver.resources import Object
+from client.rest import RestClient
 from computation.graph import Graph
 from computation.querying import Source
 from computation.reachability import words
@@ -18,7 +19,7 @@ from controller.api import resources
 from controller.api.queries import Ask
 from controller.informers.pump import in_slices
 from controller.reachability import arrival, places, question
-from controller.reachability.arrival import Arrivals
+from controller.reachability.arrival import Arrivals, Origin
 from controller.reachability.enforcement import Enforcement
 from controller.reachability.places import Place
 from controller.reachability.question import Question
@@ -27,14 +28,19 @@ ALLOWED, DENIED, UNKNOWN = (words.VERDICTS[each] for each in (True, False, None)
 
 
 class Reviews:
-    def __init__(self, graph: Graph, ask: Ask, enforcement: Enforcement) -> None:
+    def __init__(self, graph: Graph, ask: Ask, enforcement: Enforcement, kube: RestClient) -> None:
+        self._kube = kube
         self._graph = graph
         self._ask = ask
         self._enforcement = enforcement
 
     async def create(self, ctx: Context, namespace: str, body: Object) -> Answer:
         asked = question.read(body)
-        source, destination, arrivals = await self._ask(self._places(asked))
+        source, destination, origin = await self._ask(self._places(asked))
+        arrivals: Arrivals = {}
+        if origin is not None:
+            arrivals = await arrival.look_up(self._kube, origin, destination.side.end.addresses[0])
+            arrivals = await self._ask(arrival.with_owners(self._graph, arrivals))
         info = resources.CONNECTION_REVIEWS
         return {
             "kind": info.kind,
@@ -44,15 +50,15 @@ class Reviews:
             "status": await self._status(asked, source, destination, arrivals),
         }
 
-    def _places(self, asked: Question) -> Generator[None, None, tuple[Place, Place, Arrivals]]:
+    def _places(self, asked: Question) -> Generator[None, None, tuple[Place, Place, Origin | None]]:
         source = yield from places.find(self._graph, asked.source, "spec.source")
         destination = yield from places.find(self._graph, asked.destination, "spec.destination")
-        arrivals: Arrivals = {}
+        origin = None
         if source.text != destination.text:
             source, destination = _of_one_family(source, destination)
         if source.pod is not None and destination.entity:
-            arrivals = yield from arrival.possible(self._graph, source.pod, source.side.end)
-        return source, destination, arrivals
+            origin = yield from arrival.origin(self._graph, source.pod, source.side.end)
+        return source, destination, origin
 
     async def _status(self, asked: Question, source: Place, destination: Place, arrivals: Arrivals) -> Object:
         if source.text == destination.text:
@@ -69,15 +75,19 @@ class Reviews:
             return outward, inward
 
         staged = await in_slices(directions(staged=True))
-        answer = self._answer(*staged, source, destination)
+        answer = self._answer(*staged, source, destination, arrivals)
         if not any(look.rule.staged for found in staged for look in found.looks):
             return answer
         enforced = await in_slices(directions(staged=False))
-        return {**self._answer(*enforced, source, destination), "staged": answer}
+        return {**self._answer(*enforced, source, destination, arrivals), "staged": answer}
 
-    def _answer(self, outward: Direction, inward: Direction, source: Place, destination: Place) -> Object:
+    def _answer(
+        self, outward: Direction, inward: Direction, source: Place, destination: Place, arrivals: Arrivals
+    ) -> Object:
         egress = self._direction(outward, source)
         ingress = self._direction(inward, destination)
+        if arrivals and inward.allowed is not None and inward.looks:
+            ingress["reason"] += f" (the Pod arrives with {' or '.join(arrivals)})"
         if source.is_node and source.node == destination.node:
             ingress = {"verdict": ALLOWED, "reason": f"{source.text} always reaches its own Pods"}
         verdicts = (egress["verdict"], ingress["verdict"])

@@ -168,18 +168,21 @@ async def test_pods_select_machines_and_machines_know_pods_by_their_nodes(site: 
         return json.loads(await site.client.create(REVIEWS, {"spec": spec}))["status"]["ingress"]
 
     assert (await ingress(5432))["verdict"] == "Allowed"
-    for port, seen, untranslated in ((80, "Denied", "Allowed"), (22, "Allowed", "Denied")):
+    for port, seen in ((80, "Denied"), (22, "Allowed")):
         answer = await ingress(port)
-        assert answer["verdict"] == "Unknown"
-        assert f"arrives: {seen} from 172.31.0.1 of Node node-1" in answer["reason"]
-        assert f"{untranslated} from its own address" in answer["reason"]
+        assert answer["verdict"] == seen
+        assert answer["reason"].endswith("(the Pod arrives with 172.31.0.1 of Node node-1)")
 
     async def names_the_egress() -> bool:
-        return "Unknown from the IP of Egress out" in (await ingress(80))["reason"]
+        return "(the Pod arrives with 172.31.0.99 of Egress out)" in (await ingress(80))["reason"]
 
-    egress = {"appliedTo": {"podSelector": {}}, "egressIP": "172.31.0.1"}
+    pool = {"ipRanges": [{"start": "172.31.0.99", "end": "172.31.0.99"}], "nodeSelector": {}}
+    egress = {"appliedTo": {"podSelector": {}}, "externalIPPool": "out"}
+    await site.enforce(sets.manifest("ExternalIPPool", "out", pool))
     await site.enforce(sets.manifest("Egress", "out", egress))
     await eventually(names_the_egress, "the Egress counts", PATIENCE)
+    assert (await ingress(80))["verdict"] == "Allowed"
+    await site.packets({probe(pod, site.vm, 80): "Allow"})
 
 
 async def test_oracle_explanations_and_packets_agree(site: Site) -> None:

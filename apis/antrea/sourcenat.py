@@ -1,0 +1,15 @@
+"""How a node translates pods' packets to the outside: an annotation of its AntreaAgentInfo."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+ANNOTATION: Final = "node.antrea.io/source-nat"
+
+
+class SourceNAT(msgspec.Struct, frozen=True):
+    masquerade: bool | None = None  # None: not known, or left to another CNI plugin
+    egress: bool | None = None  # whether Egresses have an effect
+    except_cidrs: tuple[str, ...] = msgspec.field(name="exceptCIDRs", default=())
