@@ -88,7 +88,10 @@ def leaf(
             for key, value in values.items()
             if value not in ("", False)
         }
-        click.echo(run(session, flags, list(words), form), nl=False)
+        printed = run(session, flags, list(words), form)
+        if (spec.group, form) == ("get", "table") and printed.isspace():
+            click.echo(f"No {spec.name} found.", err=True)
+        click.echo(printed, nl=False)
 
     params: list[click.Parameter] = list(options)
     if output is not None:

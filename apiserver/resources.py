@@ -70,6 +70,8 @@ class ResourceInfo:
     categories: tuple[str, ...] = ()
     verbs: tuple[str, ...] = READ_VERBS
     columns: tuple[Column, ...] | None = None  # None: Name and Created At
+    # Follows those two in the table of a get or list where some object has a value. It reads metadata only.
+    optional_column: Column | None = None
     has_table: bool = True
     media: frozenset[Media] = frozenset({Media.JSON})
     store: str = ""  # the name under which changes are published; default: plural[.group]

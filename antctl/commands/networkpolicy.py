@@ -63,7 +63,14 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
 
 
 def table(policies: list[dict[str, Any]]) -> str:
+    if any(map(_is_staged, policies)):
+        rows = [(*_row(policy), "audit" if _is_staged(policy) else "enforce") for policy in policies]
+        return render((*HEADER, "ENFORCEMENT"), rows)
     return render(HEADER, [_row(policy) for policy in policies])
+
+
+def _is_staged(policy: dict[str, Any]) -> bool:
+    return bool(policy["metadata"].get("generation", 0) < 0)
 
 
 def _row(policy: dict[str, Any]) -> tuple[str, ...]:

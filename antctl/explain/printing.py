@@ -7,6 +7,7 @@ from typing import Any
 from antctl.commands.networkpolicy import source
 from antctl.explain.flows import Flows
 from antctl.output.table import render
+from antctl.output.terminal import wrapped
 from antctl.output.text import visible
 
 Document = dict[str, Any]
@@ -32,7 +33,7 @@ def lines(
 ) -> str:
     """``ends`` and ``flows`` by direction (egress, ingress)."""
     status = review["status"]
-    found = [f"{title}: {status['verdict']}", *(f"({note})" for note in notes)]
+    found = [wrapped(f"{title}: {status['verdict']}"), *(wrapped(f"({note})") for note in notes)]
     for direction, words in SIDES:
         found += ["", *_side(f"{words} {ends[direction]}", status[direction], flows.get(direction))]
     if staged := status.get("staged"):
@@ -45,9 +46,9 @@ def lines(
 
 
 def _side(head: str, answer: Document, flows: Flows | None) -> list[str]:
-    found = [f"{head}: {answer['verdict']}, {answer['reason']}"]
+    found = [wrapped(f"{head}: {answer['verdict']}, {answer['reason']}")]
     if answer.get("rules"):
-        table = render(HEADER, [_row(rule) for rule in answer["rules"]])
+        table = render(HEADER, [_row(rule) for rule in answer["rules"]], indent=2)
         found += [f"  {line}".rstrip() for line in table.splitlines()]
     enforcement = answer.get("enforcement")
     if enforcement:

@@ -4,18 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from antctl.output import terminal
+
 LIMIT = 50  # characters of a list in one cell
 
 
-def render(header: Sequence[str], rows: Iterable[Sequence[str]], sort: bool = False) -> str:
+def render(header: Sequence[str], rows: Iterable[Sequence[str]], sort: bool = False, indent: int = 0) -> str:
     """Every cell is padded to its column's width, the last one too. With one column: neither padding nor
-    ``<NONE>``. ``sort`` orders the rows by their cells, compared as text."""
+    ``<NONE>``. ``sort`` orders the rows by their cells, compared as text.
+
+    In a terminal that is too narrow for that, less the caller's ``indent``, each row is a paragraph."""
     body = [list(row) for row in rows]
     if sort:
         body.sort()
     if len(header) > 1:
         body = [[cell or "<NONE>" for cell in row] for row in body]
         widths = [max(len(row[column]) for row in [list(header), *body]) for column in range(len(header))]
+        room = terminal.columns() - indent
+        if body and sum(widths) + len(widths) - 1 > room:
+            return "".join(_paragraph(header, row, room) for row in body)
     else:
         widths = [0]
     lines = [
@@ -23,6 +30,11 @@ def render(header: Sequence[str], rows: Iterable[Sequence[str]], sort: bool = Fa
         for row in [list(header), *body]
     ]
     return "\n".join(lines) + "\n"
+
+
+def _paragraph(header: Sequence[str], row: Sequence[str], width: int) -> str:
+    cells = [f"{name}: {cell}" for name, cell in zip(header, row, strict=True)]
+    return "\n".join(terminal.filled(cells, width, "    ", gap="  ")) + "\n"
 
 
 def summarize(items: Iterable[str], limit: int = LIMIT) -> str:

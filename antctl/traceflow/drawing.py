@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from antctl.output.terminal import wrapped
 from antctl.traceflow.ends import end_text
 
 BEGIN, WAY, ARRIVED, STOPPED = "●", "│", "▼", "✗"
@@ -39,11 +40,11 @@ def drawn(trace: Document) -> str:
             mark = MARKS.get(step.get("action", ""), WAY)
             if not number and not place and mark == WAY:
                 mark = BEGIN
-            lines.append(f"  {name:{width}}  {mark} {_step(step, ends[0])}")
+            lines.append(wrapped(f"  {name:{width}}  {mark} {_step(step, ends[0])}", width + 6))
             name = ""
     reason = status.get("reason")
     phase = status.get("phase") or "Pending"
-    return "\n".join([*lines, "", f"{phase}: {reason}" if reason else phase]) + "\n"
+    return "\n".join([*lines, "", wrapped(f"{phase}: {reason}", 0) if reason else phase]) + "\n"
 
 
 def _step(step: Document, source: str) -> str:

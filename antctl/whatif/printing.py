@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Final
 
+from antctl.output.terminal import wrapped
 from antctl.output.text import visible
 from computation.reachability import words
 from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPENS, Difference, Key, State
@@ -50,7 +51,9 @@ def table(differences: Iterable[tuple[Difference, str]], pods: int) -> str:
     if not lines:
         return f"nothing opens or closes between the {pods} Pods\n"
     found = ", ".join(f"{count} {_verb(change, count)}" for change, count in counts.items() if count)
-    return visible("\n".join([*lines, "", f"connections between the {pods} Pods: {found}"])) + "\n"
+    return (
+        visible("\n".join([*map(wrapped, lines), "", f"connections between the {pods} Pods: {found}"])) + "\n"
+    )
 
 
 def _verb(change: str, count: int) -> str:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
+from dataclasses import replace
 from functools import partial
 
 import msgspec
@@ -19,7 +20,7 @@ from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render, table
 from apiserver.responses.framecache import SharedFrames
 from apiserver.responses.incremental import Long, Makers, steps_of
-from apiserver.storage.objects import Stored
+from apiserver.storage.objects import Stored, metadata_of
 
 PIECE = 256 * 1024  # bytes of an answer that are encrypted at once
 MANY = 2000  # objects, from which on a list is put together in a thread: joining bytes releases the GIL
@@ -40,7 +41,8 @@ class Answers:
         if not render.data_form(ctx.form):
             return render.encoded_object(ctx, self._info, await self._body(_media(ctx), stored), 200)
         document = await self._document(ctx, stored)
-        return await _made(ctx, 1, partial(render.plain_object, ctx, self._info, document))
+        info = await self._with_columns(ctx, [stored])
+        return await _made(ctx, 1, partial(render.plain_object, ctx, info, document))
 
     async def many(
         self,
@@ -52,7 +54,7 @@ class Answers:
         node: str,
     ) -> web.Response:
         """``node``: as that node sees the objects."""
-        info, form = self._info, ctx.form
+        info, form = await self._with_columns(ctx, items), ctx.form
         metadata = render.list_metadata(str(version), token, remaining)
         if not render.data_form(form):
             media, bodies = _media(ctx), []
@@ -69,6 +71,13 @@ class Answers:
             documents = [await self._document(ctx, stored) async for stored in paced(items)]
             finish = partial(render.plain_list, ctx, info, documents, str(version), token, remaining)
         return await _made(ctx, len(items), finish)
+
+    async def _with_columns(self, ctx: Context, items: Sequence[Stored]) -> ResourceInfo:
+        if ctx.form.transform == "Table" and (column := self._info.optional_column):
+            async for stored in paced(items):
+                if column.value(metadata_of(stored.record)):
+                    return replace(self._info, columns=(*table.DEFAULT_COLUMNS, column))
+        return self._info
 
     async def _body(self, media: Media, stored: Stored, view: str | None = None) -> bytes:
         """The object as it is stored, without kind and apiVersion."""

@@ -53,6 +53,10 @@ NETWORK_POLICIES = _watched(
     "networkpolicies",
     "NetworkPolicy",
     subresources=(Subresource("status", "NetworkPolicyStatus", ("create", "get")),),
+    # The generation of a staged policy is negative.
+    optional_column=Column(
+        "Enforcement", lambda policy: "audit" if policy["metadata"].get("generation", 0) < 0 else ""
+    ),
 )
 EGRESS_GROUPS = _watched("egressgroups", "EgressGroup")
 SUPPORT_BUNDLE_COLLECTIONS = _watched(

@@ -148,6 +148,7 @@ def test_output_is_as_recorded(
     printed = capsys.readouterr()
     stderr = ELSEWHERE.sub("", printed.err.replace(str(tmp_path), "HOME"))
     assert code == case["exitCode"], stderr
+    assert bool(re.fullmatch(r"No \w+ found.\n", printed.err)) == (printed.out == "\n\n")
     if case.get("stdoutIsHelpText"):
         assert printed.out.startswith("Usage:")
     else:

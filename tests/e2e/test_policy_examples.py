@@ -68,8 +68,11 @@ class Shop:
         return self.prober.probe(probe, seconds).outcome in PASSED
 
     def explain(self, *words: str) -> str:
+        return self.antctl("explain", *words)
+
+    def antctl(self, *words: str) -> str:
         with contextlib.redirect_stdout(io.StringIO()) as printed:
-            assert main.run(["antctl", "explain", *words, "--kubeconfig", str(self.lab.kubeconfig)]) == 0
+            assert main.run(["antctl", *words, "--kubeconfig", str(self.lab.kubeconfig)]) == 0
         return printed.getvalue()
 
     def kubectl(self, words: str) -> list[list[str]]:
@@ -159,6 +162,9 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
         )
         assert table("networkpolicystats -n shop", 2) == [["db", "0"]]
         assert shop.kubectl("get acnp nodes")[1][-1] == "audit"
+        assert [row[-1] for row in table("networkpolicies.controlplane.antrea.io", 3)] == ["audit"] * 2
+        listed = shop.antctl("get", "networkpolicy").splitlines()
+        assert [line.split()[-1] for line in listed] == ["ENFORCEMENT", "audit", "audit"]
         status = "{.status.observedGeneration},{.status.phase},{.status.conditions[1].type}"
         await eventually(
             lambda: shop.kubectl(f"get acnp nodes -o jsonpath={status}"), [["1,Realized,Staged"]]
@@ -174,6 +180,7 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
             await eventually(lambda: any(shop.passes(*ends) for ends in denied), False)
             assert shop.passes(*web, 5)
             assert table("staged -A", 1) == []
+            assert "ENFORCEMENT" not in shop.kubectl("get networkpolicies.controlplane.antrea.io")[0]
             await eventually(
                 lambda: [row[0] for row in table("clusternetworkpolicystats", 2) if row[1] != "0"],
                 ["acnp:nodes", "cnp:strangers"],

@@ -20,8 +20,8 @@ DATA = Path(__file__).parents[1] / "data" / "antctl"
 VERSION = "v2.7.0-unknown"  # of the recorded binaries
 _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _TIME = re.compile(r"20\d\d-\d\d-\d\dT\d\d:\d\d:\d\dZ")
-# A line that upstream does not have: where a command works that does not work here.
-ELSEWHERE = re.compile(r"^Only in .*: kubectl exec .*\n", re.MULTILINE)
+# Lines that upstream does not have: where a command works that does not work here; that a list is empty.
+ELSEWHERE = re.compile(r"^(Only in .*: kubectl exec .*|No \w+ found\.)\n", re.MULTILINE)
 
 Case = dict[str, Any]
 
