@@ -7,7 +7,6 @@ table, priority and match, which is what identifies a flow in OVS.
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -25,7 +24,7 @@ from agent.pipeline.service_flows import ServiceFlows
 from agent.policies.controller import PolicyController
 from agent.policies.objects import Policy
 from agent.policies.wire import rule_of
-from runtime import log
+from runtime import log, subprocesses
 
 logger = log.get(__name__)
 
@@ -197,30 +196,21 @@ class OVSFlows:
 
     async def _ofctl(self, command: str) -> list[str]:
         """The lines of an answer without its headings. Raises Refused."""
+        argv = ["ovs-ofctl", "-O", "OpenFlow15", "--names", command, f"unix:{self._socket}"]
         try:
-            process = await asyncio.create_subprocess_exec(
-                "ovs-ofctl", "-O", "OpenFlow15", "--names", command, f"unix:{self._socket}",
-                stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-            )  # fmt: skip
+            process = await subprocesses.run(argv, timeout=TIMEOUT)
+        except TimeoutError as error:
+            logger.error("ovs-ofctl %s %s did not end within %.0f s", command, self._bridge, TIMEOUT)
+            raise Refused(500, "OVS flow dumping failed") from error
         except OSError as error:
             logger.error("ovs-ofctl cannot be started: %s", error)
             raise Refused(500, "OVS flow dumping failed") from error
-        try:
-            output, complaint = await asyncio.wait_for(process.communicate(), TIMEOUT)
-        except BaseException as error:
-            if process.returncode is None:
-                process.kill()
-                await process.wait()
-            if isinstance(error, TimeoutError):
-                logger.error("ovs-ofctl %s %s did not end within %.0f s", command, self._bridge, TIMEOUT)
-                raise Refused(500, "OVS flow dumping failed") from error
-            raise
         if process.returncode:
             logger.error(
-                "ovs-ofctl %s %s: %s", command, self._bridge, complaint.decode(errors="replace").strip()
+                "ovs-ofctl %s %s: %s", command, self._bridge, process.stderr.decode(errors="replace").strip()
             )
             raise Refused(500, "OVS flow dumping failed")
-        lines = map(str.strip, output.decode(errors="replace").splitlines())
+        lines = map(str.strip, process.stdout.decode(errors="replace").splitlines())
         return [line for line in lines if line and "OFPST_" not in line]
 
 

@@ -3,10 +3,11 @@ transaction."""
 
 from __future__ import annotations
 
-import asyncio
 import re
 import shutil
 from collections.abc import Callable
+
+from runtime import subprocesses
 
 TIMEOUT = 10.0  # seconds
 _COUNTER = re.compile(rb'^[^"\n]*\bcounter packets (\d+) bytes (\d+)', re.MULTILINE)  # not in a comment
@@ -127,25 +128,13 @@ async def _run(text: str, *arguments: str, writers: list[int] | None = None) -> 
     program = shutil.which("nft") or shutil.which("nft", path="/usr/sbin:/sbin")
     if program is None:
         raise NftMissing("the command nft is missing (Debian's package nftables)")
-    process = await asyncio.create_subprocess_exec(
-        program,
-        *arguments,
-        # Without rules nft may end before anything is written to it, and uvloop raises RuntimeError then.
-        stdin=asyncio.subprocess.PIPE if text else asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-    )
-    if writers is not None:
-        writers.append(process.pid)
+    started = None if writers is None else writers.append
     try:
-        async with asyncio.timeout(TIMEOUT):
-            output, complaint = await process.communicate(text.encode() or None)
-    except BaseException as error:
-        if process.returncode is None:
-            process.kill()
-        if isinstance(error, TimeoutError):
-            raise TimeoutError(f"nft has not finished within {TIMEOUT:g} s") from None
-        raise
+        process = await subprocesses.run(
+            [program, *arguments], stdin=text.encode(), timeout=TIMEOUT, started=started
+        )
+    except TimeoutError:
+        raise TimeoutError(f"nft has not finished within {TIMEOUT:g} s") from None
     if process.returncode != 0 and text:
-        raise NftError(complaint.decode(errors="replace").strip().replace("\n", " ")[:500])
-    return output if process.returncode == 0 else b""
+        raise NftError(process.stderr.decode(errors="replace").strip().replace("\n", " ")[:500])
+    return process.stdout if process.returncode == 0 else b""

@@ -23,6 +23,7 @@ from lab.errors import LabError
 from lab.journal import Journal
 from lab.nodes import netns
 from lab.nodes.kubelet.config import CNI_PATH, KubeletConfig
+from runtime import subprocesses
 
 CNI_TIMEOUT = 60.0
 
@@ -155,23 +156,13 @@ class Sandboxes:
                 )
             ),
         }
-        process = await asyncio.create_subprocess_exec(
-            *program,
-            stdin=asyncio.subprocess.PIPE,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
-            env=environment,
-        )
         try:
-            out, err = await asyncio.wait_for(
-                process.communicate(json.dumps(configuration).encode()), CNI_TIMEOUT
+            process = await subprocesses.run(
+                program, stdin=json.dumps(configuration).encode(), env=environment, timeout=CNI_TIMEOUT
             )
         except TimeoutError:
             raise CniError(11, f"the CNI plugin did not end within {CNI_TIMEOUT:g} s") from None
-        finally:
-            if process.returncode is None:
-                process.kill()
-                await process.wait()
+        out, err = process.stdout, process.stderr
         try:
             answer = json.loads(out) if out.strip() else {}
         except ValueError:
