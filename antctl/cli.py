@@ -22,6 +22,7 @@ from antctl.session import Session
 _SWITCHES = {
     "-v", "--verbose", "-h", "--help", "--insecure", "--table-names-only", "--controller", "--disable-filter",
     "--controller-only", "-L", "--live-traffic", "--dropped-only", "--nowait",
+    "--follow", "--denied", "--allowed", "--suggest-policy", "--audit",
 }  # fmt: skip
 FORMATS = ("json", "table", "yaml", "raw")
 

@@ -96,6 +96,7 @@ COMMANDS = (
         "Show what becomes of a packet, node by node",
     ),
     Spec("", "explain", (), "R", "explain", "Print whether policies let a connection pass, and why"),
+    Spec("", "flows", (), "R", "flows", "Print who talked to whom, and what policies did about it"),
     Spec("", "what-if", (), "R", "whatif", "Print which connections a change would open or close"),
     Spec("", "supportbundle", (), "ACR", "supportbundle", "Collect support bundles of controller and agents"),
     Spec("check", "cluster", (), "R", "check", "Runs pre installation checks"),

@@ -1,22 +1,72 @@
-"""A question about flows, as ``antctl flows`` asks it of the aggregator."""
+"""A question about flows, as ``antctl flows`` asks it of the aggregator, and the answer."""
 
 from __future__ import annotations
 
+from urllib.parse import quote
+
 import msgspec
+
+from apis.flow.record import Flow
 
 GROUP = "flow.antrea.io"
 VERSION = "v1alpha1"
+MAX_LIMIT = 10_000
+TOP = ("bytes", "packets", "connections")
 
 
 class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """All conditions hold at once; an empty one holds for every flow."""
 
     namespace: str = ""  # of either end
-    source: str = ""  # namespace/pod, an address, a CIDR, or "outside"
+    source: str = ""  # namespace/pod (a * at the end for any rest), an address, a CIDR, or "outside"
     destination: str = ""  # the same, or service/namespace/name
     denied: bool = False
+    allowed: bool = False
     policy: str = ""  # name, or namespace/name
+    isolation: bool = False  # with ``policy``: also what was dropped for want of a rule, which names none
     egress: str = ""
     since: int = 0  # seconds before now
-    top: str = ""  # "bytes", "packets" or "connections": sums, the largest first; else the newest flows
+    top: str = ""  # one of TOP: sums, the largest first; else the newest records, the newest last
     limit: int = 100
+
+    def path(self) -> str:
+        """The Namespace is a part of it, so that a Role there is enough."""
+        place = f"/namespaces/{quote(self.namespace, safe='')}" if self.namespace else ""
+        return f"/apis/{GROUP}/{VERSION}{place}/flows"
+
+    def parameters(self) -> dict[str, str]:
+        given = msgspec.to_builtins(self)
+        given.pop("namespace", None)
+        return {key: "true" if value is True else str(value) for key, value in given.items()}
+
+
+class FlowSum(Flow):
+    """What two ends exchanged on one port under the same policies: their last record, without a source port,
+    and with the sums in totals and deltas. In a record that is no sum ``connections`` is 0."""
+
+    connections: int = 0
+
+
+class Position(msgspec.Struct, rename="camel"):
+    resource_version: str = ""  # a watch from here has the records that came later
+
+
+class FlowList(msgspec.Struct):
+    metadata: Position
+    items: list[FlowSum]
+    more: bool = False  # the limit has left some out
+    problem: str = ""  # why recent flows may be missing
+
+
+def unserved(status: int, message: str) -> str:
+    """What it means for the user that the Kubernetes API answers a question about flows so."""
+    if status == 404:
+        return (
+            "no flow aggregator is installed in this cluster, or its flowStore is off, so no flows are kept: "
+            "docs/flows.md says how to install one (in a lab: antrea-lab up --flows)"
+        )
+    if status == 403:
+        return f"{message}: with rights in one Namespace only, name it (--namespace)"
+    if status == 503 and "flow store" not in message:
+        return f"the flow aggregator does not answer (yet): see `kubectl get apiservice {VERSION}.{GROUP}`"
+    return message

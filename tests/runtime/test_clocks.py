@@ -61,6 +61,7 @@ TOLD = {
     "agent/packets/auditfile.py": "the time in a file's name, and the ages of files",
     "agent/statistics/totals.py": "which of a node's beginnings is the oldest",
     "agent/supportbundles/collector.py": "ages of log files",
+    "aggregator/store/sink.py": "when a record was received, for later processes",
     "apiserver/authentication.py": "tokens say themselves when they end",
     "apiserver/certificates.py": "when certificates begin and end, and the number in their names",
     "apiserver/documents/clock.py": "timestamps of objects",

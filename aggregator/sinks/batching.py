@@ -1,0 +1,152 @@
+"""What sinks have in common whose libraries block: a bounded queue, and a thread that empties it in batches.
+
+Records wait as lines of JSON. So the queue's bound is one of bytes however long a record's texts are, and
+DuckDB and ClickHouse read a batch as it is, without the interpreter.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from typing import TypeVar
+
+import msgspec
+
+from aggregator.sink import Sink
+from apis.flow.record import Flow
+from runtime import log
+from runtime.backoff import Backoff
+
+logger = log.get(__name__)
+
+CHUNK = 500  # records; decoding them keeps the interpreter's lock from the event loop for a millisecond
+_encode = msgspec.json.Encoder().encode_lines
+_decode = msgspec.json.Decoder(Flow).decode_lines
+T = TypeVar("T")
+
+
+class Unavailable(Exception):
+    """Nothing can be written now; the batch is tried again."""
+
+
+class Refused(Exception):
+    """This batch will never be taken; it is dropped."""
+
+
+def flows_in(chunks: Sequence[bytes]) -> Iterator[Flow]:
+    for chunk in chunks:
+        yield from _decode(chunk)
+
+
+class BatchingSink(Sink):
+    """Subclasses implement ``write`` and, if they need them, ``tend`` and ``close``, all for one thread."""
+
+    queue_bytes = 64 << 20  # beyond it the oldest records are dropped
+    batch_bytes = 16 << 20  # with so much waiting the interval is not waited for
+    batch_records = 1 << 20
+
+    def __init__(self, name: str, interval: float) -> None:
+        self.name = name
+        self.sent = self.dropped = 0
+        self.problem = ""
+        self._interval = interval
+        self._queue: deque[tuple[bytes, int]] = deque()
+        self._bytes = self._records = 0
+        self._overflowing = False
+        self._due = asyncio.Event()
+        self._thread = ThreadPoolExecutor(1, name)
+
+    def write(self, chunks: Sequence[bytes]) -> None:
+        """Raises Unavailable, OSError or Refused."""
+        raise NotImplementedError
+
+    def tend(self) -> None:
+        """Called at the start, and in each interval without records. Raises as ``write`` does."""
+
+    def close(self) -> None:
+        pass
+
+    async def in_thread(self, work: Callable[..., T], *arguments: object) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._thread, work, *arguments)
+
+    def take(self, flows: Sequence[Flow]) -> None:
+        step = min(CHUNK, self.batch_records)
+        for start in range(0, len(flows), step):
+            part = flows[start : start + step]
+            chunk = _encode(part)
+            self._queue.append((chunk, len(part)))
+            self._bytes += len(chunk)
+            self._records += len(part)
+            while self._bytes > self.queue_bytes:
+                self.dropped += self._pop()[1]
+                if not self._overflowing:
+                    logger.warning("%s does not keep up: the oldest records that wait are dropped", self.name)
+                self._overflowing = True
+        if self._has_batch():
+            self._due.set()
+
+    async def run(self) -> None:
+        backoff = Backoff(initial=min(1.0, self._interval))
+        try:
+            while True:
+                if not await self.flush():
+                    await backoff.wait()
+                    continue
+                backoff.reset()
+                if not self._has_batch():
+                    self._due.clear()
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(self._interval):
+                            await self._due.wait()
+        except asyncio.CancelledError:
+            while self._queue and not self.problem:
+                await self.flush()
+            if self._records:
+                logger.warning("%s ends with %d records unwritten", self.name, self._records)
+            raise
+        finally:
+            await self.in_thread(self.close)
+
+    async def flush(self) -> bool:
+        """Writes one batch; False if it has to be tried again."""
+        batch: list[tuple[bytes, int]] = []
+        size = count = 0
+        while self._queue and size < self.batch_bytes and count + self._queue[0][1] <= self.batch_records:
+            batch.append(self._pop())
+            size, count = size + len(batch[-1][0]), count + batch[-1][1]
+        chunks = [chunk for chunk, _ in batch]
+        try:
+            await (self.in_thread(self.write, chunks) if chunks else self.in_thread(self.tend))
+        except Refused as error:
+            self.dropped += count
+            self._report(str(error))
+        except (Unavailable, OSError) as error:
+            self._queue.extendleft(reversed(batch))
+            self._bytes += size
+            self._records += count
+            self._report(str(error))
+            return False
+        else:
+            self.sent += count
+            self._overflowing &= self._has_batch()
+            self._report("")
+        return True
+
+    def _has_batch(self) -> bool:
+        return self._bytes >= self.batch_bytes or self._records >= self.batch_records
+
+    def _pop(self) -> tuple[bytes, int]:
+        chunk, count = self._queue.popleft()
+        self._bytes -= len(chunk)
+        self._records -= count
+        return chunk, count
+
+    def _report(self, problem: str) -> None:
+        if problem and not self.problem:
+            logger.error("%s takes no records: %s", self.name, problem)
+        elif self.problem and not problem:
+            logger.info("%s works again; %d records were dropped so far", self.name, self.dropped)
+        self.problem = problem

@@ -1,0 +1,52 @@
+"""Flow records as a table of DuckDB, for the store and for Parquet."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+import duckdb
+import msgspec
+
+from apis.flow.record import Flow
+
+COLUMNS = {
+    field.encode_name: "VARCHAR" if field.type is str else "UBIGINT" for field in msgspec.structs.fields(Flow)
+}
+DEFAULTS = {field.encode_name: repr(field.default) for field in msgspec.structs.fields(Flow)}
+
+
+def connect(path: str = ":memory:") -> duckdb.DuckDBPyConnection:
+    """By itself DuckDB would take most of the node's memory, all its processors, and download extensions."""
+    database = duckdb.connect(
+        path,
+        config={
+            "memory_limit": "384MiB",
+            "threads": 2,
+            "autoinstall_known_extensions": False,
+            "autoload_known_extensions": False,
+        },
+    )
+    database.execute("SET enable_progress_bar = false")
+    return database
+
+
+@contextmanager
+def memory_file() -> Iterator[str]:
+    """The path of an empty file that needs no disk."""
+    descriptor = os.memfd_create("flows")
+    try:
+        yield f"/proc/self/fd/{descriptor}"
+    finally:
+        os.close(descriptor)
+
+
+@contextmanager
+def selection(chunks: Sequence[bytes]) -> Iterator[str]:
+    """A SELECT that yields these lines of JSON. A number that no column can hold becomes 0."""
+    values = ", ".join(f"coalesce({name}, {default}) AS {name}" for name, default in DEFAULTS.items())
+    with memory_file() as path:
+        with open(path, "wb") as file:
+            file.writelines(chunks)
+        yield f"SELECT {values} FROM read_ndjson('{path}', columns={COLUMNS}, ignore_errors=true)"

@@ -1,0 +1,176 @@
+"""The store's file: opened when it is needed, kept within its bounds, put aside when it is damaged.
+
+Every record has a sequence number, which only grows, and the second in which it was received. Age goes by
+that, so a node with a wrong clock neither hides its flows nor keeps them for ever. Everything here blocks.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import duckdb
+
+from aggregator.sinks import columnar
+from aggregator.sinks.batching import Refused, Unavailable
+from aggregator.store.questions import Question
+from apis.flow.query import FlowSum
+from runtime import log
+
+logger = log.get(__name__)
+
+FORMAT = 1  # a new column needs no new format
+SMALLEST = 64 << 20  # bytes; less leaves no room beside HEADROOM
+HEADROOM = (
+    40 << 20
+)  # for the write-ahead log with one batch, and for what a checkpoint writes before it frees
+LOG_BYTES = 16 << 20  # of the write-ahead log, before a checkpoint
+ANSWER_BYTES = 16 << 20  # of the texts in an answer that have no bound of their own
+# DuckDB has one exception for a damaged file, a locked one and a full disk.
+_DAMAGE = re.compile(
+    r"corrupt|checksum|not a valid DuckDB|could not read enough|version number|replaying WAL|serializ", re.I
+)
+
+
+class _OtherFormat(Exception):
+    pass
+
+
+@dataclass(slots=True)
+class Answer:
+    rows: list[tuple[int, FlowSum]]  # with their sequence numbers
+    more: bool
+    newest: int  # the store's last number at that moment
+
+
+class Database:
+    """All methods but ``interrupt`` are for one thread; they raise Unavailable."""
+
+    def __init__(self, path: Path, max_bytes: int, retention: float) -> None:
+        self.path = path
+        self.newest = 0
+        self._log = Path(f"{path}.wal")
+        self._max_bytes = max(max_bytes, SMALLEST)
+        self._retention = retention
+        self._trimmed = float("-inf")
+        self._connection: duckdb.DuckDBPyConnection | None = None
+
+    def append(self, chunks: Sequence[bytes], now: float) -> None:
+        self.trim(now)
+        with self._open() as database, columnar.selection(chunks) as records:
+            # From the clock, so that followers miss nothing when the file has been lost.
+            base = max(self.newest, int(now * 1e6))
+            added = f"{base} + row_number() OVER () AS sequence, {int(now)} AS received"
+            try:
+                count = _one(database, f"INSERT INTO flows BY NAME SELECT {added}, * FROM ({records})")
+            except duckdb.InvalidInputException as error:
+                raise Refused(f"the flow store cannot read a batch: {_brief(error)}") from error
+            self.newest = base + count
+
+    def trim(self, now: float) -> None:
+        """When it is due: removes what is too old, and the oldest of the rest while room is short."""
+        with self._open() as database:
+            if abs(now - self._trimmed) < min(60, self._retention) and _size(self._log) < LOG_BYTES:
+                return
+            database.execute(f"DELETE FROM flows WHERE received < {int(now - self._retention)}")
+            while True:
+                database.execute("CHECKPOINT")
+                used = _one(database, "SELECT used_blocks * block_size FROM pragma_database_size()")
+                disk = _size(self.path) + shutil.disk_usage(self.path.parent).free
+                room = max(SMALLEST, min(self._max_bytes, disk)) - HEADROOM
+                count = _one(database, "SELECT count(*) FROM flows") if used > room else 0
+                if not count:
+                    break
+                surplus = int(count * (1 - 0.9 * room / used))
+                # Rows are read in the order in which they were added.
+                last = _one(database, f"SELECT sequence FROM flows LIMIT 1 OFFSET {surplus}")
+                database.execute(f"DELETE FROM flows WHERE sequence <= {last}")
+            self._trimmed = now
+
+    def ask(self, question: Question) -> Answer:
+        rows: list[tuple[int, FlowSum]] = []
+        size = 0
+        with self._open() as database:
+            database.execute(question.sql, question.parameters)
+            while (row := database.fetchone()) and len(rows) < question.limit and size < ANSWER_BYTES:
+                flow = FlowSum(*row[1:])
+                size += len(flow.http_vals) + len(flow.source_pod_labels) + len(flow.destination_pod_labels)
+                rows.append((row[0], flow))
+        return Answer(rows, row is not None, self.newest)
+
+    def interrupt(self) -> None:
+        if connection := self._connection:
+            with suppress(duckdb.Error):
+                connection.interrupt()
+
+    def close(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            with suppress(duckdb.Error):
+                connection.close()
+
+    @contextmanager
+    def _open(self) -> Iterator[duckdb.DuckDBPyConnection]:
+        try:
+            yield self._connection or self._connect()
+        except (duckdb.InterruptException, duckdb.OutOfMemoryException) as error:
+            raise Unavailable(
+                "that takes the flow store too much time or memory: ask for less (--since, --namespace)"
+            ) from error
+        except (duckdb.Error, OSError, UnicodeDecodeError, _OtherFormat) as error:
+            self.close()  # after a failed write DuckDB answers nothing until it is opened again
+            said = _brief(error).replace(str(self.path), "the file")
+            # Not for errors that can quote a question: nobody may talk the store into giving its file up.
+            of_file = not isinstance(error, duckdb.DataError | duckdb.ProgrammingError)
+            if isinstance(error, _OtherFormat | UnicodeDecodeError) or (of_file and _DAMAGE.search(said)):
+                self._put_aside(said)
+            raise Unavailable(f"the flow store {self.path} cannot be used: {said}") from error
+
+    def _connect(self) -> duckdb.DuckDBPyConnection:
+        self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        database = self._connection = columnar.connect(str(self.path))
+        self.path.chmod(0o600)
+        # Checkpoints are trim's: one that fails inside an INSERT leaves open whether the rows are there.
+        database.execute("SET checkpoint_threshold = '1TB'; SET max_temp_directory_size = '0B'")
+        tables = {name for (name,) in database.execute("SHOW TABLES").fetchall()}
+        if not tables:
+            columns = ", ".join(f"{name} {kind}" for name, kind in columnar.COLUMNS.items())
+            database.execute(
+                f"BEGIN; CREATE TABLE format AS SELECT {FORMAT} AS version;"
+                f"CREATE TABLE flows (sequence BIGINT, received BIGINT, {columns}); COMMIT"
+            )
+        elif not {"format", "flows"} <= tables:
+            raise _OtherFormat("it is a database of something else")
+        if (version := _one(database, "SELECT max(version) FROM format")) != FORMAT:
+            raise _OtherFormat(f"it has format {version}, and this aggregator reads format {FORMAT}")
+        present = {row[0] for row in database.execute("DESCRIBE flows").fetchall()}
+        for name, kind in columnar.COLUMNS.items():
+            if name not in present:
+                database.execute(f"ALTER TABLE flows ADD {name} {kind} DEFAULT {columnar.DEFAULTS[name]}")
+        self.newest = max(self.newest, _one(database, "SELECT max(sequence) FROM flows") or 0)
+        return database
+
+    def _put_aside(self, reason: str) -> None:
+        aside = f"{self.path}.unreadable"  # one name, so that they do not pile up
+        logger.error("The flow store begins anew, and its file is now %s: %s", aside, reason)
+        with suppress(OSError):
+            self.path.replace(aside)
+            Path(f"{aside}.wal").unlink(missing_ok=True)
+            self._log.replace(f"{aside}.wal")
+
+
+def _one(database: duckdb.DuckDBPyConnection, sql: str) -> Any:
+    return database.execute(sql).fetchall()[0][0]
+
+
+def _size(path: Path) -> int:
+    return path.stat().st_size if path.exists() else 0
+
+
+def _brief(error: Exception) -> str:
+    return " ".join(str(error).split())[:500]

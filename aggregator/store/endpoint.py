@@ -1,0 +1,166 @@
+"""flows.flow.antrea.io: list and watch, with the fields of a FlowQuery as parameters.
+
+A flow is in the Namespaces of both its ends. The Namespace is taken from the path alone, which is what the
+request was authorized for. A watch reads from the store, too: nothing queues up for a slow client.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+import msgspec
+from aiohttp import web
+
+from aggregator.sinks.batching import Unavailable
+from aggregator.store.database import Answer
+from aggregator.store.sink import FlowStore
+from apis.flow import words
+from apis.flow.query import GROUP, VERSION, FlowQuery
+from apis.flow.record import Flow
+from apiserver import errors
+from apiserver.endpoints import Endpoint, aborter
+from apiserver.parsing.options import read_options
+from apiserver.request import JSON, Context, truthy
+from apiserver.resources import Column, Object, ResourceInfo
+from apiserver.responses import render, table
+from apiserver.watch.stream import STUCK_SECONDS
+
+AT_ONCE = 32  # lists, and watches; one user gets half of them
+BOOKMARK_SECONDS = 15.0
+STEP = 1000  # records that a watch sends at a time
+_END = 2**63 - 1
+
+
+def _flow(document: Object) -> Flow:
+    return msgspec.convert(document, Flow)
+
+
+FLOWS = ResourceInfo(
+    group=GROUP,
+    version=VERSION,
+    plural="flows",
+    kind="Flow",
+    namespaced=True,
+    verbs=("list", "watch"),
+    columns=(
+        Column("Source", lambda document: words.source(_flow(document))),
+        Column("Destination", lambda document: words.destination(_flow(document))),
+        Column("Port", lambda document: words.port(_flow(document))),
+        Column("Verdict", lambda document: words.verdict(_flow(document))),
+    ),
+)
+_TYPE = {"kind": FLOWS.kind, "apiVersion": FLOWS.api_version}
+
+
+class FlowEndpoint(Endpoint):
+    def __init__(self, store: FlowStore) -> None:
+        super().__init__(FLOWS)
+        self._store = store
+        self._users: dict[str, Counter[str]] = {"list": Counter(), "watch": Counter()}
+
+    def served_media(self) -> tuple[str, ...]:
+        return (JSON,)
+
+    async def list(self, ctx: Context) -> web.StreamResponse:
+        query = _query(ctx)
+        with self._place(ctx):
+            answer = await self._ask(query)
+            if not query.top:
+                answer.rows.reverse()
+            return await render.compressed(ctx, await asyncio.to_thread(self._listed, ctx, answer))
+
+    def _listed(self, ctx: Context, answer: Answer) -> web.Response:
+        documents = (_document(ctx, *row) for row in answer.rows)
+        if problem := self._store.problem:
+            ctx.warnings.append(problem)
+        if ctx.form.transform:
+            return render.plain_list(ctx, FLOWS, [*documents], str(answer.newest))
+        whole = {
+            **_TYPE,
+            "kind": FLOWS.list_kind,
+            "metadata": {"resourceVersion": str(answer.newest)},
+            "more": answer.more,
+            "problem": problem,
+            "items": [msgspec.Raw(msgspec.json.encode(document)) for document in documents],
+        }
+        return render.respond(ctx, msgspec.json.encode(whole), JSON)
+
+    async def watch(self, ctx: Context) -> web.StreamResponse:
+        query = msgspec.structs.replace(_query(ctx), limit=STEP, since=0)
+        if query.top:
+            raise errors.bad_request("sums cannot be watched: leave top out")
+        options = read_options(FLOWS, ctx.query, ctx.info.namespace, watch=True)
+        # The number of an empty store is 0, and what follows it is everything.
+        after = min(options.version or 0, _END) if ctx.query.get("resourceVersion") else _END
+        with self._place(ctx):
+            answer = await self._ask(query, after)
+            response = web.StreamResponse(headers={**render.HEADERS, "Content-Type": JSON})
+            try:
+                await response.prepare(ctx.http)
+                async with asyncio.timeout(options.timeout):
+                    await self._stream(ctx, response, query, answer)
+            except (TimeoutError, ConnectionError, Unavailable):
+                aborter(ctx.http)()
+            return response
+
+    async def _stream(
+        self, ctx: Context, response: web.StreamResponse, query: FlowQuery, answer: Answer
+    ) -> None:
+        while ctx.http.transport is not None:
+            after = answer.rows[-1][0] if answer.more else answer.newest
+            events = await asyncio.to_thread(self._events, ctx, answer, after)
+            async with asyncio.timeout(STUCK_SECONDS):
+                await response.write(events)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(BOOKMARK_SECONDS):
+                    await self._store.wait(after)
+            answer = await self._store.ask(query, after)
+
+    def _events(self, ctx: Context, answer: Answer, after: int) -> bytes:
+        documents = [_document(ctx, *row) for row in answer.rows]
+        if ctx.form.transform == "Table":
+            documents = [table.table(FLOWS, [each], "Metadata", {}) for each in documents]
+        elif ctx.form.transform:
+            documents = [table.partial(each) for each in documents]
+        events = [{"type": "ADDED", "object": document} for document in documents]
+        if truthy(ctx.query, "allowWatchBookmarks") and not ctx.form.transform:
+            mark = {**_TYPE, "metadata": {"resourceVersion": str(after)}, "problem": self._store.problem}
+            events.append({"type": "BOOKMARK", "object": mark})
+        return msgspec.json.Encoder().encode_lines(events)
+
+    async def _ask(self, query: FlowQuery, after: int | None = None) -> Answer:
+        try:
+            return await self._store.ask(query, after)
+        except ValueError as error:
+            raise errors.bad_request(str(error)) from error
+        except Unavailable as error:
+            raise errors.unavailable(str(error)) from error
+
+    @contextmanager
+    def _place(self, ctx: Context) -> Iterator[None]:
+        users, one = self._users[ctx.info.verb], Counter([ctx.user.name])
+        if users.total() >= AT_ONCE or users[ctx.user.name] >= AT_ONCE // 2:
+            raise errors.too_many_requests()
+        users += one
+        try:
+            yield
+        finally:
+            users -= one
+
+
+def _query(ctx: Context) -> FlowQuery:
+    if ctx.info.name or ctx.query.get("fieldSelector") or ctx.query.get("labelSelector"):
+        raise errors.bad_request("flows are not selected by name, fields or labels: use `antctl flows`")
+    try:
+        return msgspec.convert({**ctx.query, "namespace": ctx.info.namespace}, FlowQuery, strict=False)
+    except (msgspec.ValidationError, UnicodeError) as error:
+        raise errors.bad_request(f"the parameters are no question about flows: {error}") from error
+
+
+def _document(ctx: Context, sequence: int, flow: Flow) -> Object:
+    namespace = ctx.info.namespace or flow.source_pod_namespace or flow.destination_pod_namespace
+    metadata = {"name": str(sequence), "namespace": namespace, "resourceVersion": str(sequence)}
+    return {**_TYPE, "metadata": metadata, **msgspec.to_builtins(flow)}

@@ -1,0 +1,146 @@
+"""A FlowQuery as SQL. What a user wrote reaches the database as parameters only."""
+
+from __future__ import annotations
+
+import ipaddress
+
+from aggregator.sinks.columnar import COLUMNS
+from apis.flow.query import MAX_LIMIT, TOP, FlowQuery
+from apis.flow.record import FlowType, RuleAction
+
+LONGEST_TEXT = 1024
+LONGEST_SINCE = 10 * 366 * 86400
+
+_SIDES = {"ingress": "destination", "egress": "source"}
+_DENIED = f"greatest(ingressNetworkPolicyRuleAction, egressNetworkPolicyRuleAction) >= {RuleAction.DROP:d}"
+_COUNTS = ("packet", "octet", "reversePacket", "reverseOctet")
+_ORDER = {"bytes": "octet + reverseOctet", "packets": "packet + reversePacket", "connections": "connections"}
+# Records that agree in these are summed up. Grouping by their hash takes a tenth of the memory.
+_PAIR = ", ".join(
+    [f"{end}{what}" for end in _SIDES.values() for what in ("IP", "PodNamespace", "PodName")]
+    + [f"{side}NetworkPolicy{what}" for side in _SIDES for what in ("Name", "RuleName", "RuleAction")]
+    + ["destinationTransportPort", "protocolIdentifier", "destinationServicePortName"]
+    + ["egressName", "proxySnatIP"]
+)
+
+
+class Question:
+    """``sql`` yields each record's sequence number, then the fields of a FlowSum; one row more than the limit
+    if there is one. With ``after`` it is about the oldest records behind that number. Raises ValueError."""
+
+    def __init__(self, query: FlowQuery, now: float, after: int | None = None) -> None:
+        _check(query)
+        self.limit = query.limit
+        self.parameters: list[object] = []
+        self._query = query
+        conditions = [*self._conditions(now), f"sequence > {after or 0:d}"]
+        where = " AND ".join(f"({each})" for each in conditions)
+        if query.top:
+            self.sql = self._sums(where)
+            return
+        order = "ORDER BY sequence" + (" DESC" if after is None else "")
+        # In two steps, so that only the rows of the answer are read whole.
+        chosen = f"SELECT sequence FROM flows WHERE {where} {order} LIMIT {self.limit + 1}"
+        self.sql = f"SELECT sequence, {', '.join(COLUMNS)} FROM flows WHERE sequence IN ({chosen}) {order}"
+
+    def _sums(self, where: str) -> str:
+        summed = {f"{count}{kind}Count": count for count in _COUNTS for kind in ("Total", "Delta")}
+        summed |= {"flowStartSeconds": "began", "sourceTransportPort": "0"}
+        summed |= {"httpVals": "''", "tcpState": "''"}
+        order = f"ORDER BY {_ORDER[self._query.top]} DESC, newest DESC"
+        return f"""
+            SELECT sequence, {", ".join(summed.get(name, name) for name in COLUMNS)}, connections
+            FROM flows JOIN (
+                SELECT max(sequence) AS newest, min(flowStartSeconds) AS began,
+                    count(DISTINCT hash(flowStartSeconds, sourceTransportPort)) AS connections,
+                    {", ".join(f"sum({count}DeltaCount) AS {count}" for count in _COUNTS)}
+                FROM flows WHERE {where} GROUP BY hash({_PAIR}) {order} LIMIT {self.limit + 1}
+            ) ON sequence = newest {order}"""
+
+    def _value(self, value: object) -> str:
+        self.parameters.append(value)
+        return f"${len(self.parameters)}"
+
+    def _conditions(self, now: float) -> list[str]:
+        query, found = self._query, []
+        if query.namespace:
+            namespace = self._value(query.namespace)
+            found.append(f"sourcePodNamespace = {namespace} OR destinationPodNamespace = {namespace}")
+        if query.source:
+            found.append(self._end("source", query.source))
+        if query.destination:
+            found.append(self._end("destination", query.destination))
+        if query.denied:
+            found.append(_DENIED)
+        if query.allowed:
+            found.append(f"NOT {_DENIED}")
+        if query.policy:
+            found.append(" OR ".join(f"({self._policy(side)})" for side in _SIDES))
+        if query.egress:
+            found.append(f"egressName = {self._value(query.egress)}")
+        if query.since:
+            found.append(f"received >= {int(now) - query.since}")
+        return found
+
+    def _policy(self, side: str) -> str:
+        namespace, _, name = self._query.policy.rpartition("/")
+        stops = f"{side}NetworkPolicyRuleAction >= {RuleAction.DROP:d}"
+        named = f"{side}NetworkPolicyName = {self._value(name)}"
+        isolated = f"{side}NetworkPolicyName = '' AND {stops}"
+        if namespace:
+            place = self._value(namespace)
+            named += f" AND {side}NetworkPolicyNamespace = {place}"
+            isolated += f" AND {_SIDES[side]}PodNamespace = {place}"
+        if self._query.denied:  # not what it allowed and the other end's policy stopped
+            named += f" AND {stops}"
+        return f"{named} OR {isolated}" if self._query.isolation else named
+
+    def _end(self, end: str, text: str) -> str:
+        if text == "outside":
+            kind = FlowType.FROM_EXTERNAL if end == "source" else FlowType.TO_EXTERNAL
+            return f"{end}PodName = '' AND flowType IN (0, {kind:d})"
+        parts = text.split("/")
+        if len(parts) == 3 and parts[0] in ("service", "svc") and end == "destination":
+            return f"split_part(destinationServicePortName, ':', 1) = {self._value('/'.join(parts[1:]))}"
+        if ":" in text or ("." in parts[0] and parts[0].replace(".", "").isdigit()):
+            columns = [f"{end}IP"]
+            if end == "destination":
+                columns += ["destinationClusterIP", "destinationServiceIP"]
+            return " OR ".join(f"({self._within(column, text)})" for column in columns)
+        if len(parts) > 2 or not all(parts) or "*" in text[:-1]:
+            raise ValueError(
+                f"the {end} {text!r} is none of [NAMESPACE/]POD (* at the end for any rest), an address, "
+                "a CIDR, outside and, for a destination, service/NAMESPACE/NAME"
+            )
+        name = self._value(parts[-1].removesuffix("*"))
+        pod = f"starts_with({end}PodName, {name})" if text.endswith("*") else f"{end}PodName = {name}"
+        namespace = parts[0] if len(parts) == 2 else self._query.namespace
+        return f"{pod} AND {end}PodNamespace " + (f"= {self._value(namespace)}" if namespace else "<> ''")
+
+    def _within(self, column: str, cidr: str) -> str:
+        network = ipaddress.ip_network(cidr, strict=False)
+        first, last = network[0], network[-1]
+        if first == last:
+            return f"{column} = {self._value(str(first))}"
+        if network.version == 4:
+            octets = [
+                r"\d+" if high - low == 255 else f"({'|'.join(map(str, range(low, high + 1)))})"
+                for low, high in zip(first.packed, last.packed, strict=True)
+            ]
+            return f"regexp_full_match({column}, {self._value('[.]'.join(octets))})"
+        whole = f"replace({column}, '::', repeat(':0', 9 - len(split({column}, ':'))) || ':')"
+        digits = f"array_to_string([lpad(part, 4, '0') FOR part IN split({whole}, ':')], '')"
+        return f"contains({column}, ':') AND {digits} BETWEEN '{int(first):032x}' AND '{int(last):032x}'"
+
+
+def _check(query: FlowQuery) -> None:
+    if not 0 < query.limit <= MAX_LIMIT:
+        raise ValueError(f"limit must be from 1 to {MAX_LIMIT}")
+    if not 0 <= query.since <= LONGEST_SINCE:
+        raise ValueError("since must be from 0 seconds to ten years")
+    if query.top and query.top not in TOP:
+        raise ValueError(f"top must be one of {', '.join(TOP)}")
+    for name in ("namespace", "source", "destination", "policy", "egress"):
+        text = getattr(query, name)
+        if len(text) > LONGEST_TEXT or not text.isprintable():
+            raise ValueError(f"{name} must be at most {LONGEST_TEXT} printable characters")

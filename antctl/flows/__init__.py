@@ -1,0 +1,1 @@
+"""``antctl flows``: asking the aggregator's store, flows in words, and policies that allow what was seen."""

@@ -1,0 +1,84 @@
+"""Past and live flows, from the Kubernetes API to stdout."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+import msgspec
+from msgspec.structs import replace
+
+from antctl.errors import CommandError
+from antctl.flows.cluster import Cluster
+from antctl.flows.isolation import Isolation
+from antctl.flows.printing import Printer, note
+from antctl.session import Session, status_message
+from antctl.transport import finish
+from apis.flow.query import MAX_LIMIT, FlowList, FlowQuery, unserved
+from apis.flow.record import Flow
+
+SILENCE = 60.0  # seconds
+
+
+def ask(session: Session, query: FlowQuery) -> FlowList:
+    """Raises CommandError."""
+    answer = session.request(query.path(), query.parameters(), silence=SILENCE)
+    if answer.status >= 400:
+        raise CommandError(unserved(answer.status, status_message(answer)))
+    try:
+        found = msgspec.json.decode(answer.body, type=FlowList)
+    except (msgspec.DecodeError, UnicodeError) as error:
+        raise CommandError(f"the answer is no list of flows: {error}") from error
+    if found.problem:
+        note(f"recent flows are missing: {found.problem}")
+    return found
+
+
+def show(session: Session, query: FlowQuery, form: str, follow: bool) -> None:
+    """Raises CommandError."""
+    limit = query.limit
+    if not 0 < limit <= MAX_LIMIT:
+        raise CommandError(f"--limit must be from 1 to {MAX_LIMIT}")
+    isolation = Isolation(Cluster(session), query)
+    if isolation.policies:
+        query = replace(query, isolation=True, limit=MAX_LIMIT)
+    found = ask(session, query)
+    flows = isolation.sift(found.items)
+    printer = Printer(form, sums=bool(query.top))
+    printer.write(flows[:limit] if query.top else flows[-limit:])
+    if follow:
+        _follow(
+            session, query, found.metadata.resource_version, lambda new: printer.write(isolation.sift(new))
+        )
+    elif found.more or len(flows) > limit:
+        note(f"only the {'largest' if query.top else 'newest'}: there are more with a higher --limit")
+    elif not flows:
+        note("no flows match; agents with the FlowExporter on report them within a minute or two")
+
+
+def _follow(session: Session, query: FlowQuery, after: str, write: Callable[[Sequence[Flow]], None]) -> None:
+    import asyncio  # with aiohttp more than all the rest of the command
+
+    from client.errors import ApiError, ConnectionFailed
+    from client.flows import follow_flows
+    from client.rest import RestClient
+
+    endpoint = session.endpoint()
+
+    async def headers() -> dict[str, str]:
+        return await asyncio.to_thread(finish, endpoint.headers())  # a credential plugin blocks
+
+    async def run() -> None:
+        async with RestClient(dataclasses.replace(endpoint, headers=headers), "antctl") as rest:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(session.timeout or None):
+                    async for flows in follow_flows(rest, query, after, note):
+                        await asyncio.to_thread(write, flows)
+
+    try:
+        asyncio.run(run())
+    except ApiError as error:
+        raise CommandError(unserved(error.status, error.message)) from error
+    except ConnectionFailed as error:
+        raise CommandError(f"flows cannot be followed: {error}") from error

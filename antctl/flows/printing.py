@@ -1,0 +1,61 @@
+"""Flows on stdout, batch by batch: as sentences, as one JSON object a line, or as CSV."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from collections.abc import Iterable, Sequence
+from operator import attrgetter
+
+import click
+import msgspec
+
+from antctl.flows import sentences
+from apis.flow import csvtext
+from apis.flow.query import FlowSum
+from apis.flow.record import Flow
+from apis.flow.words import printable, verdict
+
+_connection = attrgetter(
+    "source_ip", "source_transport_port", "destination_ip", "destination_transport_port",
+    "protocol_identifier", "flow_start_seconds",
+)  # fmt: skip
+
+
+def note(text: str) -> None:
+    click.echo(f"({printable(text)})", err=True)
+
+
+class Printer:
+    def __init__(self, form: str, sums: bool) -> None:
+        self._form, self._sums = form, sums
+        fields = msgspec.structs.fields(FlowSum if sums else Flow)
+        self._values = attrgetter(*(field.name for field in fields))
+        if form == "csv":
+            click.echo(csvtext.line(field.encode_name for field in fields))
+
+    def write(self, flows: Sequence[Flow]) -> None:
+        if self._form == "csv":
+            lines = [csvtext.line(self._values(flow)) + "\n" for flow in flows]
+        elif self._form == "json":
+            lines = [printable(msgspec.json.encode(flow).decode()) + "\n" for flow in flows]
+        else:
+            width = _width()
+            lines = [sentences.lines(flow, width) for flow in (flows if self._sums else _latest(flows))]
+        click.echo("".join(lines), nl=False)
+
+
+def _latest(flows: Sequence[Flow]) -> Iterable[Flow]:
+    """Of a connection's records the last, which has the totals, and those that tell something else."""
+    kept: dict[object, Flow] = {}
+    for flow in reversed(flows):
+        kept.setdefault((_connection(flow), flow.http_vals, verdict(flow)), flow)
+    return reversed(kept.values())
+
+
+def _width() -> int | None:
+    """In a pipe a flow is one line, for grep."""
+    if sys.stdout.isatty() or "COLUMNS" in os.environ:
+        return max(20, shutil.get_terminal_size().columns)
+    return None

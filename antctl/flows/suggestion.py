@@ -1,0 +1,177 @@
+"""NetworkPolicies for one Namespace that allow what was seen and nothing else.
+
+One isolates all its Pods; one for each workload names its peers with their ports. Policies meet a packet
+after its Service has chosen an endpoint, and the next choice may be another: a flow through a Service stands
+for all Pods behind it.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections import defaultdict
+from copy import deepcopy
+from functools import cache
+
+from msgspec.structs import replace
+
+from antctl.errors import CommandError
+from antctl.flows.asking import ask
+from antctl.flows.cluster import Cluster, Object, labels_of
+from antctl.flows.isolation import STAGED
+from antctl.flows.printing import note
+from antctl.flows.workloads import Workload
+from antctl.session import Session
+from apis.flow import words
+from apis.flow.query import MAX_LIMIT, FlowQuery
+from apis.flow.record import Flow
+from runtime.yamlwriting import dump
+
+Peer = Workload | str  # or a CIDR
+Port = tuple[str, int]
+SUGGESTED = {"flow.antrea.io/suggested": "true"}
+
+
+def suggest(session: Session, query: FlowQuery, audit: bool) -> str:
+    """The manifests; what the user should know of them goes to stderr. Raises CommandError."""
+    found = ask(session, replace(query, allowed=True, top="packets", limit=MAX_LIMIT))
+    if found.more:
+        raise CommandError(
+            f"{query.namespace} has more than {len(found.items)} pairs of ends, and policies for a part of "
+            "them would stop the others: take a shorter time (--since)"
+        )
+    suggestion = Suggestion(Cluster(session), query.namespace)
+    for flow in found.items:
+        suggestion.add(flow)
+    policies = suggestion.policies(audit)
+    for text in suggestion.notes() if found.items else ():
+        note(text)
+    if len(policies) == 1:
+        raise CommandError(
+            f"no flow of {query.namespace} is known that a policy could allow, so it would stop everything: "
+            f"see `antctl flows --namespace {query.namespace}`"
+        )
+    return dump(*policies)
+
+
+class Suggestion:
+    def __init__(self, cluster: Cluster, namespace: str) -> None:
+        self._cluster = cluster
+        self._namespace = namespace
+        self._rules: dict[tuple[Workload, str], dict[Peer, set[Port]]] = defaultdict(lambda: defaultdict(set))
+        self._seen: set[Workload] = set()
+        self._notes: set[str] = set()
+        self._behind = cache(self._endpoints)
+        self._neighbours = cache(self._workloads)
+
+    def add(self, flow: Flow) -> None:
+        if flow.protocol_identifier not in words.WITH_PORTS or not flow.destination_transport_port:
+            self._notes.add(
+                f"{words.port(flow)} was seen and will be stopped: NetworkPolicies cannot name it"
+            )
+            return
+        source = self._peer(flow, "source")
+        if source is None:
+            return
+        sources = [source, *filter(None, [_cidr(flow.proxy_snat_ip)])]  # behind another node's NodePort
+        targets = {(self._peer(flow, "destination"), flow.destination_transport_port)}
+        if flow.destination_service_port_name:
+            targets |= self._behind(flow.destination_service_port_name)
+        for target, number in targets:
+            if target is not None:
+                port = words.PROTOCOLS[flow.protocol_identifier], number
+                self._allow(source, "egress", target, port)
+                for each in sources:
+                    self._allow(target, "ingress", each, port)
+
+    def policies(self, audit: bool) -> list[Object]:
+        specs: dict[str, Object] = {"default-deny": {"podSelector": {}}}
+        for (own, direction), peers in sorted(self._rules.items()):
+            by_ports = defaultdict(list)
+            for peer in sorted(peers, key=str):
+                by_ports[tuple(sorted(peers[peer]))].append(self._written(peer))
+            specs.setdefault(own.name, self._written(own))[direction] = [
+                {
+                    "from" if direction == "ingress" else "to": written,
+                    "ports": [{"protocol": protocol, "port": number} for protocol, number in ports],
+                }
+                for ports, written in sorted(by_ports.items())
+            ]
+        metadata = {"namespace": self._namespace, "labels": SUGGESTED}
+        if audit:
+            metadata["annotations"] = STAGED
+        return [
+            {
+                "apiVersion": "networking.k8s.io/v1",
+                "kind": "NetworkPolicy",
+                "metadata": {"name": f"suggested-{name}", **deepcopy(metadata)},
+                "spec": {**spec, "policyTypes": ["Ingress", "Egress"]},
+            }
+            for name, spec in specs.items()
+        ]
+
+    def notes(self) -> list[str]:
+        said = set(self._notes)
+        talking = {own for own, _ in self._rules}
+        pods = self._cluster.named("pods", self._namespace)
+        by_workload = {self._of(pod): name for name, pod in pods.items()}
+        for workload, name in by_workload.items():
+            if isinstance(workload, Workload) and workload not in talking:
+                said.add(f"no allowed flow of {self._namespace}/{name} was seen: it will be cut off")
+        for workload in self._seen:
+            if not workload.labels:
+                said.add(f"Pods without labels in {workload.namespace} cannot be told apart: label them")
+        outward = [peers for (_, direction), peers in self._rules.items() if direction == "egress"]
+        if not any(number == 53 for peers in outward for ports in peers.values() for _, number in ports):
+            said.add("nothing was seen on port 53, so DNS there is not allowed")
+        for what in self._cluster.forbidden:
+            said.add(f"you may not list {what}: peers there are as the records have them")
+        return sorted(said)
+
+    def _allow(self, own: Peer, direction: str, peer: Peer, port: Port) -> None:
+        if isinstance(own, Workload) and own.namespace == self._namespace:
+            self._rules[own, direction][peer].add(port)
+            self._seen.update(each for each in (own, peer) if isinstance(each, Workload))
+
+    def _peer(self, flow: Flow, end: str) -> Peer | None:
+        namespace, name = getattr(flow, f"{end}_pod_namespace"), getattr(flow, f"{end}_pod_name")
+        if not name:
+            return _cidr(getattr(flow, f"{end}_ip"))
+        labels = self._cluster.labels(flow, end)
+        if labels is None:
+            self._notes.add(
+                f"flows of {namespace}/{name} are left out: its labels are not known; "
+                "the aggregator keeps them with recordContents.podLabels"
+            )
+            return None
+        return Workload.of(namespace, labels)
+
+    def _endpoints(self, service_port: str) -> set[tuple[Peer | None, int]]:
+        return {(self._of(pod), number) for pod, number in self._cluster.endpoints(service_port)}
+
+    @staticmethod
+    def _of(pod: Object) -> Peer | None:
+        if pod["spec"].get("hostNetwork"):  # no selector finds it
+            return _cidr(pod.get("status", {}).get("podIP", ""))
+        return Workload.of(pod["metadata"]["namespace"], labels_of(pod))
+
+    def _workloads(self, namespace: str) -> set[Workload]:
+        present = {
+            Workload.of(namespace, labels_of(p)) for p in self._cluster.named("pods", namespace).values()
+        }
+        return present | {each for each in self._seen if each.namespace == namespace}
+
+    def _written(self, peer: Peer) -> Object:
+        if isinstance(peer, str):
+            return {"ipBlock": {"cidr": peer}}
+        pods = {"podSelector": peer.selector(self._neighbours(peer.namespace))}
+        if peer.namespace == self._namespace:
+            return pods
+        return {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": peer.namespace}}, **pods}
+
+
+def _cidr(address: str) -> str | None:
+    try:
+        parsed = ipaddress.ip_address(address)
+    except ValueError:
+        return None
+    return None if parsed.is_unspecified else f"{parsed}/{parsed.max_prefixlen}"

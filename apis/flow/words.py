@@ -1,0 +1,91 @@
+"""How the parts of a flow are named for people. A record's texts come from the network: whoever prints them
+makes them ``printable``."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from apis.flow.record import Flow, RuleAction
+
+PROTOCOLS = {1: "ICMP", 2: "IGMP", 6: "TCP", 17: "UDP", 58: "IPv6-ICMP", 132: "SCTP"}
+WITH_PORTS = (6, 17, 132)
+POLICY_TYPES = {
+    1: "K8sNetworkPolicy",
+    2: "AntreaNetworkPolicy",
+    3: "AntreaClusterNetworkPolicy",
+    4: "K8sClusterNetworkPolicy",
+}
+
+
+class Decision(NamedTuple):
+    """What the policies of one end did."""
+
+    direction: str
+    type: int
+    namespace: str
+    name: str
+    rule_name: str
+    rule_action: int
+
+    @property
+    def stops(self) -> bool:
+        return self.rule_action >= RuleAction.DROP
+
+    def __str__(self) -> str:
+        if not self.name:
+            return f"{self.direction} isolation (no NetworkPolicy allows it)"
+        name = f"{self.namespace}/{self.name}" if self.namespace else self.name
+        rule = f" rule {self.rule_name}" if self.rule_name else ""
+        return f"{POLICY_TYPES.get(self.type, 'policy')}:{name}{rule}"
+
+
+def decisions(flow: Flow) -> list[Decision]:
+    """The source's, then the destination's."""
+    return [
+        Decision(side, *(getattr(flow, f"{side}_network_policy_{field}") for field in Decision._fields[1:]))
+        for side in ("egress", "ingress")
+    ]
+
+
+def denied(flow: Flow) -> bool:
+    return any(each.stops for each in decisions(flow))
+
+
+def verdict(flow: Flow) -> str:
+    both = decisions(flow)
+    for each in both:
+        if each.stops:
+            return f"{'rejected' if each.rule_action == RuleAction.REJECT else 'dropped'} by {each}"
+    named = " and ".join(dict.fromkeys(str(each) for each in both if each.name))
+    return f"allowed by {named}" if named else "allowed"
+
+
+def source(flow: Flow) -> str:
+    return f"{flow.source_pod_namespace}/{flow.source_pod_name}" if flow.source_pod_name else flow.source_ip
+
+
+def destination(flow: Flow) -> str:
+    name = flow.destination_pod_name
+    return f"{flow.destination_pod_namespace}/{name}" if name else flow.destination_ip
+
+
+def service(flow: Flow) -> str:
+    """namespace/name, or empty."""
+    return flow.destination_service_port_name.partition(":")[0]
+
+
+def port(flow: Flow) -> str:
+    number = flow.protocol_identifier
+    name = PROTOCOLS.get(number, f"protocol {number}")
+    return f"{name}/{flow.destination_transport_port}" if number in WITH_PORTS else name
+
+
+def printable(text: str) -> str:
+    """With JSON's escapes for what a terminal would obey and for line breaks, so that JSON stays JSON."""
+    if text.isprintable():
+        return text
+    return "".join(sign if sign.isprintable() else _escape(sign) for sign in text)
+
+
+def _escape(sign: str) -> str:
+    return "\\u" + sign.encode("utf-16-be", "surrogatepass").hex(" ", 2).replace(" ", "\\u")

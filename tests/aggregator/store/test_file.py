@@ -1,0 +1,144 @@
+"""The store's file: it lasts, stays within its bounds, and neither damage nor a full disk ends the store."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from aggregator import config
+from aggregator.sinks import columnar
+from aggregator.sinks.batching import Unavailable
+from aggregator.store.sink import FlowStore
+from apis.flow.query import FlowQuery
+from apis.flow.record import Flow
+from tests.aggregator.store.shop import NASTY, NOW, flow, put
+from tests.support.smalldisk import small_disk
+
+
+def store_in(folder: Path, clock: Any = lambda: NOW, **settings: Any) -> FlowStore:
+    return FlowStore(config.FlowStore(path=str(folder), **settings), clock)
+
+
+async def ports(store: FlowStore, **query: Any) -> list[int]:
+    answer = await store.ask(FlowQuery(limit=10_000, **query))
+    return [each.destination_transport_port for _, each in reversed(answer.rows)]
+
+
+async def test_every_field_is_there_after_a_restart(tmp_path: Path) -> None:
+    fields = enumerate(msgspec.structs.fields(Flow))
+    full = Flow(*(f"{NASTY}\0{n}" if field.type is str else 2**64 - 1 - n for n, field in fields))
+    store = store_in(tmp_path)
+    task = asyncio.create_task(store.run())
+    await store.ask(FlowQuery())
+    store.take([Flow(octet_delta_count=-1), full])
+    task.cancel()
+    await asyncio.wait([task])
+    rows = (await store_in(tmp_path).ask(FlowQuery())).rows
+    assert [msgspec.to_builtins(each) for _, each in rows] == [msgspec.to_builtins(full), {}]
+    assert store.path.stat().st_mode & 0o077 == 0
+
+
+async def test_a_kill_in_the_middle_of_a_write_loses_that_write_alone(tmp_path: Path) -> None:
+    store = store_in(tmp_path / "alive")
+    await put(store, flow(port=1))
+    await put(store, flow(port=2))
+    log = shutil.copytree(tmp_path / "alive", tmp_path / "killed") / "flows.duckdb.wal"
+    os.truncate(log, log.stat().st_size - 100)
+    assert await ports(store_in(tmp_path / "killed")) == [1]
+
+
+async def test_age_goes_by_the_aggregators_clock_whatever_a_nodes_says(tmp_path: Path) -> None:
+    now = NOW
+    store = store_in(tmp_path, lambda: now, retention="1h")
+    await put(store, flow(port=1, flow_end_seconds=NOW + 10**6))
+    now += 1800
+    await put(store, flow(port=2, flow_end_seconds=5))
+    assert (await ports(store), await ports(store, since=600)) == ([1, 2], [2])
+    now += 1900
+    await store.flush()
+    assert await ports(store) == [2]
+
+
+@pytest.mark.soak
+async def test_the_oldest_go_so_that_the_files_stay_within_their_size(tmp_path: Path) -> None:
+    store, noise, largest = store_in(tmp_path, max_size=64), random.Random(1), 0
+    for batch in range(20):  # 160 MB of which half can be compressed away
+        await put(store, *(flow(port=batch, http_vals=noise.randbytes(8000).hex()) for _ in range(500)))
+        largest = max(largest, sum(path.stat().st_size for path in tmp_path.iterdir()))  # noqa: ASYNC240
+    assert largest <= 64 << 20
+    kept = sorted(await ports(store, top="bytes"))
+    assert 0 < kept[0] < 19
+    assert kept == list(range(kept[0], 20))
+
+
+@pytest.mark.parametrize("damage", ["not a database", "empty", "cut off", "overwritten", "later format"])
+async def test_an_unreadable_file_is_put_aside(tmp_path: Path, damage: str, caplog: Any) -> None:
+    store = store_in(tmp_path)
+    await put(store, flow(port=1))
+    store.close()
+    whole = store.path.read_bytes()
+    if damage == "later format":
+        with columnar.connect(str(store.path)) as database:
+            database.execute("UPDATE format SET version = 2")
+    else:
+        left = {"not a database": b"x" * 20000, "empty": b"", "cut off": whole[:20000]}
+        store.path.write_bytes(left.get(damage, whole[:20000].ljust(len(whole), b"x")))
+    store = store_in(tmp_path)
+    store.take([flow(port=2)])
+    assert await store.flush() or await store.flush(), store.problem
+    assert await ports(store) == [2]
+    assert (tmp_path / "flows.duckdb.unreadable").exists()
+    assert "begins anew" in caplog.text
+
+
+async def test_a_file_that_another_process_has_open_is_waited_for(tmp_path: Path) -> None:
+    store = store_in(tmp_path)
+    await put(store, flow(port=1))
+    store.close()
+    hold = "import fcntl, sys; fcntl.lockf(f := open(sys.argv[1], 'r+'), fcntl.LOCK_EX); print(); input()"
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    other = await asyncio.create_subprocess_exec(sys.executable, "-uSc", hold, store.path, **pipes)
+    await other.stdout.readline()
+    with pytest.raises(Unavailable, match="lock"):
+        await ports(store)
+    await other.communicate(b"\n")
+    assert await ports(store) == [1]
+
+
+async def test_a_file_from_before_a_column_opens_whole(tmp_path: Path) -> None:
+    store = store_in(tmp_path)
+    await put(store, flow(port=1))
+    store.close()
+    with columnar.connect(str(store.path)) as database:
+        database.execute("ALTER TABLE flows DROP egressName")
+    await put(store, flow(port=2, egress_name="out"))
+    assert (await ports(store), await ports(store, egress="out")) == ([1, 2], [2])
+
+
+@pytest.mark.lab  # for root
+@pytest.mark.parametrize("later", [0, 100], ids=["in a write", "in a checkpoint"])
+async def test_on_a_full_disk_it_answers_and_tells_and_later_catches_up(tmp_path: Path, later: int) -> None:
+    with small_disk(tmp_path / "disk", 2048) as disk:
+        now = NOW
+        store = store_in(disk.path, lambda: now)
+        await put(store, flow(port=1))
+        disk.fill()
+        now += later
+        store.take([flow(port=2)] * 100)
+        for _ in range(2):
+            assert not await store.flush()
+            assert "No space left" in store.problem
+            assert await ports(store) == [1]
+        disk.empty()
+        await put(store)
+        assert (await ports(store), store.problem, store.dropped) == ([1] + [2] * 100, "", 0)
+        store.close()

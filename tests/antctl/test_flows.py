@@ -1,0 +1,230 @@
+"""`antctl flows` against a store: sentences, formats, refusals, and the policies that it suggests."""
+
+from __future__ import annotations
+
+import asyncio
+import csv
+import itertools
+import json
+import re
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from aiohttp import web
+from msgspec.structs import replace
+
+from antctl import main
+from apis.flow.query import GROUP, VERSION
+from apiserver.request import Context
+from runtime.yamlwriting import dump
+from tests.aggregator.store.shop import HTTP, NASTY, Served, decided, flow, put, serving
+
+PORTS = [("TCP", 8080), ("TCP", 8081), ("TCP", 5432), ("UDP", 53), ("TCP", 53)]
+
+
+def thing(kind: str, name: str, spec: dict[str, Any], **labels: str) -> dict[str, Any]:
+    metadata = dict(zip(("namespace", "name"), name.split("/"), strict=True), labels=labels)
+    return {"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec}
+
+
+def pod(name: str, http: int = 8080, **labels: str) -> dict[str, Any]:
+    ports = [{"protocol": p, "containerPort": n, **({"name": "http"} if n == http else {})} for p, n in PORTS]
+    return thing("Pod", name, {"containers": [{"name": "c", "ports": ports}]}, **labels)
+
+
+PODS = [
+    pod("shop/web-1", app="web", **{"pod-template-hash": "old"}),
+    pod("shop/web-2", app="web", **{"pod-template-hash": "new"}),
+    pod("shop/canary", 8081, app="web", track="canary"),
+    pod("shop/db", app="db"),
+    pod("shop/bare"),
+    pod("shop/idle", app="idle"),
+    pod("office/pc", app="y"),
+    pod("office/web", app="web"),
+    pod("kube-system/dns-1", **{"k8s-app": "kube-dns"}),
+    pod("kube-system/dns-2", **{"k8s-app": "kube-dns"}),
+]
+CLUSTER = {
+    "pods": PODS,
+    "services": [
+        thing(
+            "Service", "shop/web", {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}]}
+        )
+    ],
+    "networkpolicies": [
+        thing(
+            "NetworkPolicy",
+            "shop/db",
+            {"podSelector": {"matchLabels": {"app": "db"}}, "policyTypes": ["Ingress"]},
+        )
+    ],
+}
+
+
+class Antctl:
+    def __init__(self, served: Served, capsys: pytest.CaptureFixture[str]) -> None:
+        self.store, self.server, self._capsys = served.store, served.server, capsys
+        self.server.fallback = self._cluster
+        self.told = ""
+
+    async def __call__(self, words: str, status: int = 0) -> str:
+        ended = await asyncio.to_thread(main.run, ["antctl", *words.split()])
+        printed, self.told = self._capsys.readouterr()
+        assert ended == status, self.told
+        return re.sub(r"(?m)^\d\d:\d\d:\d\d", "12:00:00", printed)
+
+    async def _cluster(self, ctx: Context) -> web.Response | None:
+        if ctx.info.resource not in CLUSTER:
+            return None
+        if ctx.info.namespace == "secret":
+            return web.Response(status=403)
+        items = [
+            o for o in CLUSTER[ctx.info.resource] if ctx.info.namespace in ("", o["metadata"]["namespace"])
+        ]
+        return web.json_response({"items": items})
+
+
+@pytest.fixture
+async def antctl(tmp_path: Path, capsys: Any, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Antctl]:
+    async with serving(tmp_path) as served:
+        (tmp_path / "kubeconfig").write_text(
+            "{current-context: a, contexts: [{name: a, context: {cluster: a, user: a}}], users: [{name: a, "
+            f"user: {{token: t}}}}], clusters: [{{name: a, cluster: {{server: '{served.url}'}}}}]}}"
+        )
+        monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
+        monkeypatch.delenv("COLUMNS", raising=False)
+        yield Antctl(served, capsys)
+
+
+async def test_sentences(antctl: Antctl, monkeypatch: pytest.MonkeyPatch) -> None:
+    long = flow(port=5432, destination_service_port_name="shop/db:sql", **decided("ingress", 1, "shop/db"))
+    await put(
+        antctl.store,
+        long,
+        replace(long, octet_total_count=2400),
+        flow("office/pc", **decided("egress", 3, "walls", 3, "no-db")),
+        flow(to="192.0.2.9", egress_name="out", egress_ip="192.0.2.40", http_vals=HTTP),
+    )
+    assert len((await antctl("flows --since 10m")).splitlines()) == 3, "one line each in a pipe"
+    assert await antctl("flows -n shop --from web --to outside --egress out --top bytes") == (
+        "12:00:00 shop/web → 192.0.2.9 TCP/80 via Egress out as 192.0.2.40: allowed, 1 connection, "
+        "7 packets, 1.2 kB sent, 300 B back\n"
+    )
+    monkeypatch.setenv("COLUMNS", "80")
+    assert (await antctl("flows")).splitlines() == [
+        "12:00:00 shop/web → shop/db TCP/5432 via Service shop/db:",
+        "    allowed by K8sNetworkPolicy:shop/db, 2.4 kB sent, 300 B back",
+        "12:00:00 office/pc → shop/db TCP/80:",
+        "    rejected by AntreaClusterNetworkPolicy:walls rule no-db, 7 packets",
+        "12:00:00 shop/web → 192.0.2.9 TCP/80 via Egress out as 192.0.2.40: allowed,",
+        "    1.2 kB sent, 300 B back, GET www.example.com/ (301)",
+    ]
+    await antctl("flows --limit 1")
+    assert "only the newest" in antctl.told
+
+
+async def test_what_came_from_the_network_stays_text(antctl: Antctl, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    huge = json.dumps({"0": {"url": NASTY + "x" * 2**20}})
+    await put(antctl.store, flow("shop/" + "w" * 253, http_vals=huge, flow_end_seconds=2**63))
+    await put(antctl.store, flow(egress_name=NASTY, http_vals="@SUM(1)"))
+    text, lines, table = [await antctl(f"flows {rest}") for rest in ("", "-o json", "-o csv --limit 1")]
+    assert (text + lines + table).replace("\n", "").isprintable()
+    assert max(map(len, text.splitlines())) <= 80
+    assert len(text) < 1000
+    first, second = map(json.loads, lines.splitlines())
+    assert (first["httpVals"], second["egressName"]) == (huge, NASTY)
+    (row,) = csv.DictReader(table.splitlines())
+    assert (row["httpVals"], row["octetTotalCount"]) == ("'@SUM(1)", "1200")
+    assert row["egressName"].startswith("'=cmd|\"/c calc\"!A1,'x';\\u000d\\u000a\\u001b")
+
+
+async def test_a_networkpolicy_stops_what_is_dropped_at_the_pods_it_isolates(antctl: Antctl) -> None:
+    await put(
+        antctl.store,
+        flow("office/pc", "shop/db", 1, **decided("ingress", 2)),
+        flow("office/pc", "shop/idle", 2, **decided("ingress", 2)),
+        flow("shop/db", "office/pc", 3, **decided("egress", 2)),
+        flow("shop/web-1", "shop/db", 4, **decided("ingress", 1, "shop/db")),
+    )
+    assert re.findall(r"TCP/(\d)", await antctl("flows --policy db")) == ["1", "4"]
+    assert await antctl("--denied flows --policy shop/db --since 1h") == (
+        "12:00:00 office/pc → shop/db TCP/1: dropped by ingress isolation (no NetworkPolicy allows it), "
+        "7 packets\n"
+    )
+
+
+async def test_refusals_say_what_to_do(antctl: Antctl) -> None:
+    for words, said in {
+        "--since 10": "missing unit",
+        "--top size": "one of bytes, packets, connections",
+        "--top bytes -f": "cannot be followed",
+        "--to a/b/c": "service/NAMESPACE/NAME",
+        "--limit 0": "from 1 to 10000",
+        "-o yaml": "text, json, csv",
+        "--suggest-policy": "say --namespace",
+        "--suggest-policy -n shop --denied": "all flows of the Namespace",
+        "--suggest-policy -n shop": "would stop everything",
+    }.items():
+        assert await antctl(f"flows {words}", 1) == ""
+        assert said in antctl.told
+    antctl.server.unregister(GROUP, VERSION, "flows")
+    await antctl("flows -f", 1)
+    assert antctl.told.startswith("Error: no flow aggregator is installed in this cluster")
+
+
+async def test_suggested_policies_allow_what_was_seen_and_nothing_else(
+    antctl: Antctl, tmp_path: Path
+) -> None:
+    dns = {"protocol_identifier": 17, "destination_service_port_name": "kube-system/kube-dns:dns"}
+    await put(
+        antctl.store,
+        flow("office/pc", "shop/web-1", 8080, destination_service_port_name="shop/web"),
+        flow("shop/web-gone", "shop/db", 5432, source_pod_labels='{"app":"web"}'),
+        flow("shop/web-1", "kube-system/dns-1", 53, **dns),
+        flow("shop/bare", "shop/db", 8081),
+        flow("office/web", "shop/db", 5432, **decided("ingress", 2)),
+    )
+    (tmp_path / "policies.yaml").write_text(await antctl("flows -n shop --suggest-policy"))
+    assert "shop/idle was seen: it will be cut off" in antctl.told
+    (tmp_path / "pods.yaml").write_text(dump(*PODS))
+    answer = await antctl(f"what-if --from {tmp_path}/pods.yaml -f {tmp_path}/policies.yaml -o json", 2)
+    closed = {
+        (*pair, change["protocol"], change["port"])
+        for change in json.loads(answer)["changes"]
+        for pair in itertools.product(change["sources"], change["destinations"])
+        if change["change"] == "Closes"
+    }
+    pairs = itertools.permutations(["{namespace}/{name}".format(**each["metadata"]) for each in PODS], 2)
+    possible = {(a, b, *port) for a, b in pairs for port in PORTS if "shop/" in a + b}
+    webs = ("shop/web-1", "shop/web-2")
+    assert possible - closed == {
+        *(("office/pc", web, "TCP", 8080) for web in webs),
+        ("office/pc", "shop/canary", "TCP", 8081),  # behind the same Service
+        *((web, "shop/db", "TCP", 5432) for web in webs),
+        *((web, f"kube-system/dns-{n}", "UDP", 53) for web in webs for n in (1, 2)),
+        ("shop/bare", "shop/db", "TCP", 8081),
+    }
+
+
+async def test_a_suggestion_names_addresses_and_tells_what_it_leaves_out(antctl: Antctl) -> None:
+    await put(
+        antctl.store,
+        flow("shop/db", "192.0.2.9", 443),
+        flow("2001:db8::1", "shop/db", 5432),
+        flow("shop/db", "192.0.2.10", 0, protocol_identifier=1),
+        flow("secret/vault", "shop/db"),
+    )
+    policies = list(yaml.safe_load_all(await antctl("flows -n shop --suggest-policy --audit")))
+    assert [p["metadata"]["annotations"] for p in policies] == [{"policy.antrea.io/enforcement": "audit"}] * 2
+    assert policies[1]["spec"] == yaml.safe_load("""
+        podSelector: {matchLabels: {app: db}}
+        policyTypes: [Ingress, Egress]
+        ingress: [{from: [{ipBlock: {cidr: "2001:db8::1/128"}}], ports: [{protocol: TCP, port: 5432}]}]
+        egress: [{to: [{ipBlock: {cidr: 192.0.2.9/32}}], ports: [{protocol: TCP, port: 443}]}]
+    """)
+    for said in ("ICMP was seen", "secret/vault are left out", "may not list pods in secret", "DNS"):
+        assert said in antctl.told
