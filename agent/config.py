@@ -19,6 +19,7 @@ from msgspec import field
 from agent.egress.config import Egress, Memberlist
 from agent.encryption.guard import PORTS
 from agent.externalnode.config import ExternalNode
+from agent.flowexport.config import OLD_KEYS, FlowExporter
 from agent.ipsec.config import IPsec
 from agent.model import IPNetwork, TrafficMode
 from agent.nodeportlocal.config import NodePortLocal
@@ -45,15 +46,6 @@ class ClientConnection(Section):
     content_type: Inert[str] = ""
     qps: Inert[float] = 0
     burst: Inert[int] = 0
-
-
-class FlowExporter(Section):
-    enable: bool = False
-    flow_collector_addr: str = ""
-    flow_poll_interval: str = ""
-    active_flow_export_timeout: str = ""
-    idle_flow_export_timeout: str = ""
-    protocol_filter: list[str] | None = None
 
 
 class Multicast(Section):
@@ -115,11 +107,12 @@ class AgentConfig(DaemonConfig):
     enable_bridging_mode: Inert[bool] = False
     cluster_port: int = 10351
     memberlist: Memberlist = field(default_factory=Memberlist)
-    flow_exporter: Inert[FlowExporter] = field(default_factory=FlowExporter)
-    flow_collector_addr: Inert[str] = ""
-    flow_poll_interval: Inert[str] = ""
-    active_flow_export_timeout: Inert[str] = ""
-    idle_flow_export_timeout: Inert[str] = ""
+    flow_exporter: FlowExporter = field(default_factory=FlowExporter)
+    flow_collector_addr: str = ""  # these four: of Antrea 1.x
+    flow_poll_interval: str = ""
+    active_flow_export_timeout: str = ""
+    idle_flow_export_timeout: str = ""
+    l7_flow_exporter: bool = field(name="L7FlowExporter", default=False)  # the gate, as guides show it
     node_port_local: NodePortLocal = field(default_factory=NodePortLocal)
     npl_port_range: Inert[str] = ""
     dns_server_override: str = ""
@@ -312,6 +305,9 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
     check(minimum >= 0, "fqdnCacheMinTTL", source, minimum, "write 0 or more")
     if value.api_address:
         check_address(value.api_address, "apiAddress", source)
+    value.flow_exporter.inherit({key: getattr(value, key) for key in OLD_KEYS})
+    if value.l7_flow_exporter:
+        value.feature_gates = {"L7FlowExporter": True, **value.feature_gates}
     gates = FeatureGates("A", value.feature_gates, source)
     if value.node_type == "externalNode":
         value.external_node.check(source, gates)
@@ -319,7 +315,9 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
     for name in value.__struct_fields__:
         if isinstance(section := getattr(value, name), FeatureSection):
             section.check(source, gates, TrafficMode.parse(value.traffic_encap_mode))
-    remarks = notes(loaded, gates, heeded, source, "antrea-agent")
+    remarks = notes(loaded, gates, heeded, source, "antrea-agent") + value.flow_exporter.remarks(
+        source, gates
+    )
     if value.encryption != "none" and not value.pod_cidrs:
         remarks += (
             f"podCIDRs is not set in {source}: packets for pods of a node that this agent has not heard of "

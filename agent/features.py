@@ -12,6 +12,7 @@ from agent.config import Settings
 from agent.egress.feature import Egress
 from agent.externalnode.feature import ExternalNode
 from agent.feature import Feature
+from agent.flowexport.feature import FlowExporter
 from agent.ipsec.feature import IPsec
 from agent.layer7.feature import Layer7
 from agent.localapi.feature import LocalAPI
@@ -38,6 +39,7 @@ FEATURES: tuple[type[Feature], ...] = (
     Traceflow,
     NodePortLocal,
     PolicyStatistics,
+    FlowExporter,
     SupportBundleCollections,
 )
 

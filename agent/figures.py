@@ -12,7 +12,7 @@ from agent.model import Direction
 from agent.openflow.packetins import Category
 from agent.packets.handling import PacketHandling
 from agent.pipeline.programmer import FlowProgrammer
-from agent.pipeline.telling import DNS_METER, POLICY_METER, STAGED_METER, TRACEFLOW_METER
+from agent.pipeline.telling import DENIED_METER, DNS_METER, POLICY_METER, STAGED_METER, TRACEFLOW_METER
 from agent.policies.controller import PolicyController
 from runtime import metrics
 
@@ -20,6 +20,7 @@ METER_NAMES = {
     POLICY_METER: "PacketInMeterNetworkPolicy",
     TRACEFLOW_METER: "PacketInMeterTraceflow",
     STAGED_METER: "PacketInMeterStagedPolicy",
+    DENIED_METER: "PacketInMeterFlowExporter",
     DNS_METER: "PacketInMeterDNSInterception",
 }
 

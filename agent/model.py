@@ -100,6 +100,7 @@ class NodeConfig:
     dsr: bool = False  # whether answers may go to outside clients directly (gate LoadBalancerModeDSR)
     egress: bool = False  # whether pods may leave the cluster with Egress IPs (gate Egress, and a tunnel)
     traffic_shaping: bool = False  # whether their bandwidth is limited (gate EgressTrafficShaping)
+    flow_export: bool = False  # the agent gets a copy of each denied packet (gate FlowExporter)
     mtu: int = 1450  # of the gateway and of pods' interfaces, tunnel overhead already taken off
     traffic_mode: TrafficMode = TrafficMode.ENCAP
     transport_subnets: tuple[IPNetwork, ...] = ()  # those of transport_ips: who is in them is a neighbour

@@ -1,7 +1,7 @@
 """Feature gates: what each is called, when it came, and which are on in this process.
 
 The table is the contract of Antrea v2.7 (34 gates), plus those that v1.15 to v2.6 knew and v2.7 no longer
-does: they are accepted, have no effect, and are named once at start. Any other name ends the start.
+does: they are on only by name, and are listed only then. Any other name ends the start.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ AntreaNodeConfig              A  on   BETA       beta 2.7
 """)
 
 REMOVED: Mapping[str, Gate] = _table("""
-L7FlowExporter                A  off  REMOVED    alpha 1.15, deprecated 2.5, removed 2.6
+L7FlowExporter                A  off  ALPHA      alpha 1.15, deprecated 2.5, removed 2.6
 """)
 
 # A gate on the left does nothing without those on the right.
@@ -89,6 +89,7 @@ REQUIRES: Mapping[str, tuple[str, ...]] = {
     "AdminNetworkPolicy": ("AntreaPolicy",),
 }
 
+_KNOWN = {**GATES, **REMOVED}
 _GROUPS = {"AllAlpha": Stage.ALPHA, "AllBeta": Stage.BETA}
 
 
@@ -103,7 +104,7 @@ class FeatureGates:
         overrides = overrides or {}
         where = f" in {source}" if source else ""
         self.component = component
-        self._enabled = {name: gate.default for name, gate in GATES.items()}
+        self._enabled = {name: gate.default for name, gate in _KNOWN.items()}
         for group, stage in _GROUPS.items():
             if group in overrides:
                 for name, gate in GATES.items():
@@ -114,9 +115,9 @@ class FeatureGates:
                 raise ConfigurationError(
                     f"The value of featureGates.{name}{where} is {value!r}: write true or false."
                 )
-            if name in _GROUPS or name in REMOVED:
+            if name in _GROUPS:
                 continue
-            known = GATES.get(name)
+            known = _KNOWN.get(name)
             if known is None:
                 raise ConfigurationError(
                     f"featureGates{where} names {name!r}, which is no feature gate of Antrea: "
@@ -150,7 +151,9 @@ class FeatureGates:
         """The gates of a component, sorted by name, with their state."""
         wanted = component or self.component
         return [
-            (gate, self._enabled[name]) for name, gate in sorted(GATES.items()) if wanted in gate.components
+            (gate, self._enabled[name])
+            for name, gate in sorted(_KNOWN.items())
+            if wanted in gate.components and (name in GATES or self._enabled[name])
         ]
 
 

@@ -22,10 +22,13 @@ from agent.ovs.ports import TYPE
 
 VLAN_HEADER = 4
 
+Pairs = tuple[tuple[str, str, int], ...]  # of each: the bridge's end, Suricata's, the port's number
+INLINE: Pairs = ((TARGET, INLET, TARGET_OFPORT), (RETURN, OUTLET, RETURN_OFPORT))
 
-async def ensure(bridge: OVSBridge, host: Netlink, mtu: int) -> None:
+
+async def ensure(bridge: OVSBridge, host: Netlink, mtu: int, pairs: Pairs = INLINE) -> None:
     """``mtu`` is that of pods. Raises OSError and DatabaseError."""
-    for port, peer, number in ((TARGET, INLET, TARGET_OFPORT), (RETURN, OUTLET, RETURN_OFPORT)):
+    for port, peer, number in pairs:
         if await host.run(functools.partial(_pair, port, peer, mtu + VLAN_HEADER)):
             await close_port(bridge, port)
         columns = {"type": "", "ofport_request": [number]}
@@ -34,23 +37,23 @@ async def ensure(bridge: OVSBridge, host: Netlink, mtu: int) -> None:
         await bridge.wait_ofport(port, timeout=30)
 
 
-async def intact(bridge: OVSBridge, host: Netlink) -> bool:
+async def intact(bridge: OVSBridge, host: Netlink, pairs: Pairs = INLINE) -> bool:
     """Whether ports and links are still there, and up. Raises OSError."""
-    return all(map(bridge.port, (TARGET, RETURN))) and await host.run(_carry)
+    ports = [port for port, _, _ in pairs]
+    return all(map(bridge.port, ports)) and await host.run(functools.partial(_carry, ports))
 
 
-async def remove(bridge: OVSBridge, host: Netlink) -> None:
-    for port in (TARGET, RETURN):
+async def remove(bridge: OVSBridge, host: Netlink, pairs: Pairs = INLINE) -> None:
+    for port, _, _ in pairs:
         if bridge.port(port) is not None:
             await host.run(functools.partial(veth.delete, host_name=port))
             await bridge.delete_port(port)
 
 
-def _carry(ipr: IPRoute) -> bool:
+def _carry(ports: list[str], ipr: IPRoute) -> bool:
     """A veth has a carrier while both of its ends are up."""
     return all(
-        ipr.link_lookup(ifname=name) and ipr.link("get", ifname=name)[0].get("carrier")
-        for name in (TARGET, RETURN)
+        ipr.link_lookup(ifname=name) and ipr.link("get", ifname=name)[0].get("carrier") for name in ports
     )
 
 

@@ -67,6 +67,31 @@ def main(rules: str, tenants: dict[int, str]) -> str:
     )
 
 
+def listening(link: str, events: str) -> str:
+    """For one that gets copies at a link, decides nothing, and writes HTTP requests to ``events``."""
+    capture = {"threads": 1, "use-mmap": True, "checksum-checks": False, "ring-size": 8192, "cluster-id": 82}
+    output = {"enabled": True, "filetype": "regular", "filename": events}
+    return _yaml(
+        {
+            "runmode": "workers",
+            "af-packet": [{"interface": link, **capture}],
+            "unix-command": {"enabled": True, "filename": f"{HOME}/{SOCKET}"},
+            "exception-policy": "ignore",
+            "stream": {
+                "inline": True,
+                "midstream": True,
+                "checksum-validation": False,
+                "reassembly": {"depth": 0},
+            },
+            "app-layer": {"protocols": {"http": {"enabled": True, "memcap": "64mb"}}},
+            "coredump": {"max-dump": 0},
+            "stats": {"enabled": False},
+            "logging": {"default-log-level": "error", "outputs": [{"console": {"enabled": True}}]},
+            "outputs": [{"eve-log": {**output, "types": [{"http": {"extended": True}}]}}],
+        }
+    )
+
+
 def _detection(rules: str) -> dict[str, Any]:
     unused = ("classification-file", "reference-config-file", "threshold-file")
     return {"default-rule-path": HOME, "rule-files": [rules], **dict.fromkeys(unused, os.devnull)}

@@ -15,6 +15,7 @@ from asyncio.subprocess import DEVNULL, PIPE, STDOUT, Process
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 from agent.layer7 import OUTLET, settings
 from agent.layer7.signatures import NOTHING
@@ -77,10 +78,10 @@ class Suricata:
         for name in _files(vlan):
             (self._directory / name).unlink(missing_ok=True)
 
-    async def command(self, name: str, **arguments: object) -> None:
-        await self.ask({"command": name, "arguments": arguments})
+    async def command(self, name: str, **arguments: object) -> Any:
+        return await self.ask({"command": name, "arguments": arguments})
 
-    async def ask(self, message: dict[str, object]) -> None:
+    async def ask(self, message: dict[str, object]) -> Any:
         try:
             if self._writer.is_closing():
                 raise ConnectionResetError
@@ -93,6 +94,7 @@ class Suricata:
             raise SuricataError("Suricata has ended and is started again; see the agent's log") from None
         if answer.get("return") != "OK":
             raise Refusal(f"Suricata refuses it ({answer.get('message')}); see the agent's log")
+        return answer.get("message")
 
 
 @asynccontextmanager
@@ -103,9 +105,17 @@ async def running(
 
     Raises SuricataError and OSError."""
     await asyncio.to_thread(_furnish, directory, logs, tenants)
+    async with started(executable, directory, logs, "--reject-dev", OUTLET) as suricata:
+        suricata.tenants.update(tenants)
+        yield suricata
+
+
+@asynccontextmanager
+async def started(executable: str, directory: Path, logs: Path, *more: str) -> AsyncIterator[Suricata]:
+    """In a directory that ``furnish`` has made. Raises SuricataError and OSError."""
     async with AsyncExitStack() as stack:
         home, events = (_opened(stack, path) for path in (directory, logs))
-        options = ("-c", "suricata.yaml", "-l", f"/proc/self/fd/{events}", "--reject-dev", OUTLET)
+        options = ("-c", "suricata.yaml", "-l", f"/proc/self/fd/{events}", *more)
         process = await stack.enter_async_context(
             _process(*_UNPRIVILEGED, executable, *options, "--af-packet", cwd=directory, keep=(events,))
         )
@@ -115,7 +125,6 @@ async def running(
         reader, writer = await _connect(f"/proc/self/fd/{home}/{settings.SOCKET}", relay)
         stack.callback(writer.close)
         suricata = Suricata(directory, reader, writer)
-        suricata.tenants.update(tenants)
         await suricata.ask({"version": "0.2"})
         logger.info("Suricata runs as process %d", process.pid)
         yield suricata
@@ -165,14 +174,19 @@ def _files(vlan: int) -> tuple[str, str]:
     return f"antrea-l7-networkpolicy-{vlan}.rules", f"antrea-tenant-{vlan}.yaml"
 
 
-def _furnish(directory: Path, logs: Path, tenants: dict[int, str]) -> None:
+def furnish(directory: Path, logs: Path, files: dict[str, str]) -> None:
     shutil.rmtree(directory, ignore_errors=True)
     for writable in ((directory / settings.SOCKET).parent, logs):
         writable.mkdir(mode=0o750, parents=True, exist_ok=True)
         os.chown(writable, NOBODY, -1)
     directory.chmod(0o755)
+    _write(directory, files)
+
+
+def _furnish(directory: Path, logs: Path, tenants: dict[int, str]) -> None:
+    furnish(directory, logs, {"default.rules": NOTHING})
     names = {vlan: _write_tenant(directory, vlan, signatures) for vlan, signatures in tenants.items()}
-    _write(directory, {"suricata.yaml": settings.main("default.rules", names), "default.rules": NOTHING})
+    _write(directory, {"suricata.yaml": settings.main("default.rules", names)})
 
 
 def _write_tenant(directory: Path, vlan: int, signatures: str) -> str:

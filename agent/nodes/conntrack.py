@@ -20,8 +20,9 @@ _NETFILTER = 12  # netlink's family
 _GET, _DELETE = 0x0101, 0x0102  # of connections
 _REQUEST, _ACK, _DUMP = 0x01, 0x04, 0x300
 _ERROR = 2
-_NESTED = 0x8000
+NESTED = 0x8000
 _HEAD = struct.Struct("=IHHII")  # length, type, flags, sequence, port
+HEADERS = _HEAD.size + 4  # before the attributes
 _SEQUENCE = 0x616E7472
 _DONE_LENGTH = 20
 _DONE = 3
@@ -33,15 +34,35 @@ Attributes = dict[int, bytes]
 
 def connections(version: int, signs: Collection[bytes]) -> list[Attributes]:
     """Those of an IP version in whose message one of the ``signs`` stands. Blocks. Raises OSError."""
-    with _open() as sock:
-        return [
-            attributes(message[_HEAD.size + 4 :]) for message in _messages(sock, _FAMILIES[version], signs)
-        ]
+    with connect() as sock:
+        return [attributes(message[HEADERS:]) for message in _messages(sock, _FAMILIES[version], signs)]
+
+
+def dump(sock: socket.socket, family: int = socket.AF_UNSPEC) -> Iterator[bytes]:
+    """The messages of all connections, about a hundred at a time. Blocks. Raises OSError."""
+    sock.send(_message(_GET, _REQUEST | _DUMP, family))
+    while True:
+        data = sock.recv(1 << 16)
+        if _HEAD.unpack_from(data)[1] == _ERROR:
+            _check(data)
+        elif _is_end(data[-_DONE_LENGTH:]):  # which can stand behind connections
+            yield data[:-_DONE_LENGTH]
+            return
+        else:
+            yield data
+
+
+def find(sock: socket.socket, version: int, way: bytes, zone: int) -> Attributes | None:
+    """The connection that has this tuple in either direction. Does not wait. Raises OSError."""
+    named = attribute(ORIGINAL | NESTED, way) + (attribute(ZONE, zone.to_bytes(2)) if zone else b"")
+    sock.send(_message(_GET, _REQUEST, _FAMILIES[version], named))
+    data = sock.recv(1 << 12)
+    return None if _HEAD.unpack_from(data)[1] == _ERROR else attributes(data[HEADERS:])
 
 
 def forget(version: int, found: Iterable[Attributes]) -> int:
     """These connections; how many were still there. Blocks. Raises OSError."""
-    with _open() as sock:
+    with connect() as sock:
         return sum(_forget(sock, _FAMILIES[version], one) for one in found)
 
 
@@ -54,12 +75,12 @@ def attributes(data: bytes) -> Attributes:
     found, offset = {}, 0
     while offset < len(data):
         length, kind = _ATTRIBUTE.unpack_from(data, offset)
-        found[kind & ~_NESTED] = data[offset + 4 : offset + length]
+        found[kind & ~NESTED] = data[offset + 4 : offset + length]
         offset += length + -length % 4
     return found
 
 
-def _open() -> socket.socket:
+def connect() -> socket.socket:
     sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETFILTER)
     sock.settimeout(5)
     sock.bind((0, 0))
@@ -67,14 +88,8 @@ def _open() -> socket.socket:
 
 
 def _messages(sock: socket.socket, family: int, signs: Collection[bytes]) -> Iterator[bytes]:
-    sock.send(_message(_GET, _REQUEST | _DUMP, family))
-    over = False
-    while not over:
-        data = sock.recv(1 << 18)
-        over = _is_end(data[-_DONE_LENGTH:])  # which can stand behind connections
-        if _HEAD.unpack_from(data)[1] == _ERROR:
-            _check(data)
-        elif any(sign in data for sign in signs):
+    for data in dump(sock, family):
+        if any(sign in data for sign in signs):
             for message in _split(data):
                 if any(sign in message for sign in signs):
                     yield message
@@ -95,7 +110,7 @@ def _split(data: bytes) -> Iterator[bytes]:
 
 def _forget(sock: socket.socket, family: int, found: Attributes) -> bool:
     """Whether it was still there."""
-    named = attribute(ORIGINAL | _NESTED, found[ORIGINAL])
+    named = attribute(ORIGINAL | NESTED, found[ORIGINAL])
     if ZONE in found:
         named += attribute(ZONE, found[ZONE])
     sock.send(_message(_DELETE, _REQUEST | _ACK, family, named))

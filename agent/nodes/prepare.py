@@ -54,6 +54,7 @@ class NodeSettings:
     dsr: bool = False  # featureGates: LoadBalancerModeDSR
     egress: bool = False  # featureGates: Egress
     traffic_shaping: bool = False  # featureGates: EgressTrafficShaping
+    flow_export: bool = False  # featureGates: FlowExporter
 
 
 async def prepare_node(
@@ -147,6 +148,7 @@ async def prepare_node(
         dsr=settings.proxy and settings.dsr and settings.traffic_mode is TrafficMode.ENCAP,
         egress=egress,
         traffic_shaping=egress and settings.traffic_shaping and meters,
+        flow_export=settings.flow_export,
     )
 
 

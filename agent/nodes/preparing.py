@@ -75,4 +75,5 @@ def node_settings(settings: Settings, bridge: OVSBridge) -> NodeSettings:
         dsr=enabled("LoadBalancerModeDSR"),
         egress=enabled("Egress"),
         traffic_shaping=enabled("EgressTrafficShaping"),
+        flow_export=enabled("FlowExporter"),
     )

@@ -45,6 +45,7 @@ class Category(enum.IntEnum):
     SERVICE_REJECT = 4
     FRAGMENT = 5  # ours
     STAGED = 6  # ours
+    DENIED = 7  # ours
 
 
 class _Queue:

@@ -29,6 +29,7 @@ class Category(enum.IntEnum):
     MULTICLUSTER = 6
     TRACEFLOW = 7
     EXTERNAL_NODE_CONNECTIVITY = 8
+    FLOW_EXPORT = 32  # ours
 
 
 ROUND_SHIFT = 48

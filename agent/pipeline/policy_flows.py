@@ -63,6 +63,8 @@ class PolicyFlows:
         self.told = ToldRules()
         # Told of each enforced layer 7 rule that has flows; None: it has ended, or is one no more.
         self.on_layer7: Callable[[str, PolicyRule | None], None] = lambda *_: None
+        # Told of each rule that gets flows, with its conjunction id if it has one; None: it has ended.
+        self.on_rule: Callable[[str, PolicyRule | None, int | None], None] = lambda *_: None
         self.staged = StagedFlows(programmer, node, self._rules, self._parts, packet_in_rate)
         self.whole: asyncio.Event | None = None  # while it is not set, a policy lacks some of its rules
         programmer.interchangeable(self._rules.isolations)
@@ -115,6 +117,7 @@ class PolicyFlows:
         else:
             self._parts.want(_owner(rule.id), rule, lambda part: self._rules.rule(part, number, priority))
             self.staged.enforced(rule, number, priority)
+        self.on_rule(rule.id, rule, number)
         if number is not None and (rule.enable_logging or rule.staged):
             self.told.put(number, ToldRule.of(rule, priority or LOW))
 
@@ -126,6 +129,7 @@ class PolicyFlows:
     def _end(self, rule_id: str) -> None:
         self._parts.drop(_owner(rule_id))
         self.staged.delete(rule_id)
+        self.on_rule(rule_id, None, None)
         self._release(rule_id)
         self._priorities.release(rule_id)
         self._remember(rule_id, None)

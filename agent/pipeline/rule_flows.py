@@ -44,9 +44,9 @@ MAX_BLOCKS = 1 << 16
 class _Side:
     """What the rules of one direction have in common."""
 
-    def __init__(self, build: Builder, direction: Direction, stateless_sctp: bool) -> None:
+    def __init__(self, build: Builder, direction: Direction, node: NodeConfig) -> None:
         self.tables = TABLES[direction]
-        self.verdicts = Verdicts(build, direction, stateless_sctp)
+        self.verdicts = Verdicts(build, direction, node)
         self.head = build.flow(self.tables.kubernetes, NORMAL).key  # table and priority begin a flow's key
         self.default_head = build.flow(self.tables.default, NORMAL).key
 
@@ -62,7 +62,7 @@ class RuleFlows:
         self._sees_fragments = node.userspace_datapath
         self._cookie = build.cookie
         self._families = families(build.layout)
-        self._sides = {direction: _Side(build, direction, node.userspace_datapath) for direction in Direction}
+        self._sides = {direction: _Side(build, direction, node) for direction in Direction}
         self._sources = AddressClause(f.IPV4_SRC, f.IPV6_SRC, self._families, source=True)
         self._beginners = AddressClause(
             f.CT_NW_SRC, f.CT_IPV6_SRC, self._families, source=True, state=m.ct_state("+new")

@@ -178,6 +178,10 @@ STAGED: tuple[Table, ...] = tuple(
 )
 STAGED_METRIC = _table("StagedMetric", Stage.OUTPUT, _IP)
 _FIXED = {table: number for number, table in enumerate((*STAGED, STAGED_METRIC), start=240)}
+# So do those in which the userspace datapath counts for the flow exporter (see agent.flowexport.counters).
+COUNTERS = _table("ConnectionCounters", Stage.OUTPUT, PipelineKind.LEARNED, learned=True)
+COUNTER_LEARNING = _table("CounterLearning", Stage.OUTPUT, _IP)
+_FIXED |= {COUNTERS: 238, COUNTER_LEARNING: 239}
 
 
 class Layout:
@@ -231,7 +235,7 @@ class Layout:
     def learned(self) -> frozenset[int]:
         """The numbers of the tables in which packets write flows. Of the agent's own there is at most one in
         each, for packets that match nothing else."""
-        return frozenset(number for number, table in enumerate(self.tables) if table.learned)
+        return frozenset(number for table, number in self._numbers.items() if table.learned)
 
     def first(self, stage: Stage, pipeline: PipelineKind = PipelineKind.IP) -> Table:
         """The first table of a stage: where "go to stage" goes."""

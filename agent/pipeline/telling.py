@@ -28,6 +28,7 @@ from agent.pipeline.tables import Layout, Table
 
 POLICY_METER, TRACEFLOW_METER, DNS_METER = 256, 257, 258
 STAGED_METER = 259  # ours: what would be dropped takes nothing away from what is
+DENIED_METER = 260  # ours: nor does what is exported
 
 DNS_CONJUNCTION = 1  # no rule gets this id
 DNS_PRIORITY = ESTABLISHED + 1

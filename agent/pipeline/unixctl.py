@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+from collections.abc import AsyncGenerator
 from pathlib import Path
 
 # For commands of dpctl. Without a name vswitchd looks for datapaths of the kernel, and warns of finding none.
@@ -46,6 +47,36 @@ async def call(socket: str | Path, command: str, *arguments: str, timeout: float
         reason = str(reply["error"]).strip()
         raise Refusal(f"{socket} refused {command}: {reason}", reason)
     return str(reply.get("result") or "")
+
+
+async def lines(
+    socket: str | Path, command: str, *arguments: str, timeout: float = 30.0
+) -> AsyncGenerator[list[bytes], None]:
+    """A long output without quotes or backslashes, some hundred lines at a time. Raises UnixctlError."""
+    begin, rest = b'"result":"', b""
+    try:
+        reader, writer = await asyncio.open_unix_connection(str(socket))
+        try:
+            writer.write(json.dumps({"method": command, "params": list(arguments), "id": 0}).encode())
+            while not rest.endswith(b"}"):
+                async with asyncio.timeout(timeout):
+                    chunk = await reader.read(1 << 15)
+                if not chunk:
+                    raise UnixctlError(f"{socket} was closed in the middle of the answer to {command}")
+                rest += chunk
+                if begin and begin in rest:
+                    begin, rest = b"", rest.partition(begin)[2]
+                if not begin:
+                    *whole, rest = rest.split(b"\\n")
+                    yield whole
+        finally:
+            writer.close()
+    except TimeoutError:
+        raise UnixctlError(f"{socket} did not answer to {command} within {timeout} s") from None
+    except OSError as error:
+        raise UnixctlError(f"cannot give {command} to {socket}: {error.strerror or error}") from None
+    if begin:
+        raise UnixctlError(f"{socket} refused {command}: {rest.decode(errors='replace')}")
 
 
 async def _reply(reader: asyncio.StreamReader) -> dict[str, object]:

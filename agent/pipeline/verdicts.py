@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from agent.model import Action, Direction
+from agent.model import Action, Direction, NodeConfig
 from agent.openflow.codec import actions as a
 from agent.openflow.codec import fields as f
 from agent.openflow.codec import match as m
@@ -29,15 +29,23 @@ _SENTINEL = 0xA5C3F00D
 
 
 def onward(
-    build: Builder, action: Action | None, decided: Table, following: Table | None, logged: bool
+    build: Builder,
+    action: Action | None,
+    decided: Table,
+    following: Table | None,
+    logged: bool,
+    exported: bool = False,
 ) -> tuple[tuple[bytes, ...], Table | None]:
     """The last actions for a packet that is decided on, and the table in which it goes on.
 
     ``action`` None: nothing lets the packet into or out of an isolated pod. ``decided`` is the table of the
     rule, ``following`` where the packet goes when the agent has no part in it (None: nowhere, or connection
     tracking takes it there). ``logged``: the rule asks for a log entry. The rule's id is in its register.
+    ``exported``: the packet is denied, and the flow exporter wants to know.
     """
     reason = (Reason.LOG if logged else Reason(0)) | (Reason.REJECT if action is Action.REJECT else Reason(0))
+    if exported:
+        reason |= Reason.STORE_DENIED
     if not reason:
         return (), following
     disposition = _DISPOSITIONS[action] if logged else None
@@ -83,10 +91,11 @@ class _Template:
 class Verdicts:
     """The flows that carry out what rules of one direction decide."""
 
-    def __init__(self, build: Builder, direction: Direction, stateless_sctp: bool) -> None:
+    def __init__(self, build: Builder, direction: Direction, node: NodeConfig) -> None:
         ingress = direction is Direction.INGRESS
         self._build = build
-        self._stateless_sctp = stateless_sctp
+        self._stateless_sctp = node.userspace_datapath
+        self._exported = node.flow_export
         self._tables = TABLES[direction]
         self._register = r.INGRESS_CONJUNCTION if ingress else r.EGRESS_CONJUNCTION
         self._label = r.INGRESS_LABEL if ingress else r.EGRESS_LABEL
@@ -116,7 +125,7 @@ class Verdicts:
     def isolation(self, logged: bool) -> bytes:
         """The body of flows that keep out of an isolated pod, or in it, what no rule has let through."""
         if logged not in self._isolation:
-            do, goto = onward(self._build, None, self._tables.default, None, logged)
+            do, goto = onward(self._build, None, self._tables.default, None, logged, self._exported)
             flow = self._build.flow(self._tables.default, NORMAL, do=do, goto=goto)
             self._isolation[logged] = flow.body
         return self._isolation[logged]
@@ -157,7 +166,7 @@ class Verdicts:
 
     def _deny(self, table: Table, action: Action, logged: bool) -> Iterator[_Template]:
         build, metric = self._build, self._tables.metric
-        do, goto = onward(build, action, table, metric, logged)
+        do, goto = onward(build, action, table, metric, logged, self._exported)
         noted = (r.DENIED_CONJUNCTION.load(_SENTINEL), r.DENIED.load(1))
         yield _Template(build.flow(table, LOW, m.conj_id(_SENTINEL), do=(*noted, *do), goto=goto), 0)
         match = (r.DENIED.match(1), r.DENIED_CONJUNCTION.match(_SENTINEL))

@@ -67,6 +67,11 @@ class Sender(ABC):
                 await self._write(flows[start : start + BATCH], int(time.time()))
             await asyncio.sleep(0)
 
+    async def check(self) -> None:
+        """Raises CollectorError if the connection is known to have ended, at the cost of no record."""
+        async with self._failing("takes no records"):
+            await self._write((), int(time.time()))
+
     @abstractmethod
     async def close(self) -> None:
         """Gives what is under way a moment to leave. Raises nothing."""

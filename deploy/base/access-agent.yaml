@@ -31,6 +31,9 @@ rules:
   - {apiGroups: [crd.antrea.io], resources: [traceflows/status], verbs: [patch]}
   # `antctl traceflow` in its Pod makes one, looks at it and deletes it.
   - {apiGroups: [crd.antrea.io], resources: [traceflows], verbs: [create, get, delete]}
+  # Where records of connections go, and in which Namespaces they have HTTP requests.
+  - {apiGroups: [crd.antrea.io], resources: [flowexporterdestinations], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
   # Who asks its own API, and may they.
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
   - {apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create]}

@@ -219,7 +219,7 @@ webhooks:
       - operations: [CREATE, UPDATE]
         apiGroups: [crd.antrea.io]
         apiVersions: [v1alpha1, v1alpha2]
-        resources: [bgppolicies, flowexporterdestinations, nodelatencymonitors, trafficcontrols]
+        resources: [bgppolicies, nodelatencymonitors, trafficcontrols]
         scope: "*"
     admissionReviewVersions: [v1, v1beta1]
     sideEffects: None

@@ -27,7 +27,7 @@ ELSEWHERE = {
         "tunnelName", "policyWaitTimeout", "nodeType", "externalNode",
         # The spellings of older releases.
         "multicastInterfaces", "flowCollectorAddr", "flowPollInterval", "activeFlowExportTimeout",
-        "idleFlowExportTimeout", "enableIPSecTunnel", "nplPortRange",
+        "idleFlowExportTimeout", "enableIPSecTunnel", "nplPortRange", "L7FlowExporter",
     },
     "ControllerConfig": {"clientConnection", "apiAddress", "runDir", "legacyCRDMirroring"},
 }  # fmt: skip

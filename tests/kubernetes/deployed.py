@@ -66,7 +66,8 @@ GATES = (
 )
 SETTINGS = {
     # Some rights of agent and controller are for these features alone.
-    "antrea-agent.conf": f"ovsDatapathType: netdev\nnodePortLocal: {{enable: true}}\n{GATES}",
+    "antrea-agent.conf": "ovsDatapathType: netdev\nnodePortLocal: {enable: true}\n"
+    + GATES.replace("{", "{FlowExporter: true, L7FlowExporter: true, "),
     "antrea-controller.conf": GATES.replace("{", "{ExternalNode: true, "),
 }
 

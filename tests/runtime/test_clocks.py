@@ -51,6 +51,7 @@ TOLD = {
     "agent/egress/status.py": "the times of conditions",
     "agent/encryption/guard.py": "when a node has left, for later processes",
     "agent/externalnode/controller.py": "the times of conditions",
+    "agent/flowexport/clock.py": "the times of flow records, and of the kernel's connections",
     "agent/ipsec/certificates.py": "certificates say themselves when they begin and end",
     "agent/wireguard/feature.py": "the kernel dates handshakes by it",
     "controller/ipsec/signer.py": "when certificates begin and end",

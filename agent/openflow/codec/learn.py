@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import struct
 
-from agent.openflow.codec.actions import NX_LEARN, _experimenter
+from agent.openflow.codec.actions import NX_LEARN, NX_LEARN2, _experimenter
 from agent.openflow.codec.errors import CodecError
 from agent.openflow.codec.fields import OLDER_HEADERS, Field
 
@@ -34,6 +34,13 @@ def match_value(field: Field, value: int) -> bytes:
     """The learned flow matches the field with a constant."""
     bits = field.bits
     return struct.pack("!H", _CONSTANT | bits) + _constant(value, bits) + _header(field) + b"\0\0"
+
+
+def match_bits(field: Field, value: int, first: int, last: int) -> bytes:
+    """The learned flow matches bits first..last of the field with a constant."""
+    bits = last - first + 1
+    head = struct.pack("!H", _CONSTANT | bits)
+    return head + _constant(value, bits) + _header(field) + struct.pack("!H", first)
 
 
 def match_field(field: Field, source: Field) -> bytes:
@@ -69,10 +76,13 @@ def learn(
     hard_timeout: int = 0,
     fin_idle_timeout: int = 0,
     flags: int = 0,
+    limit: int = 0,
 ) -> bytes:
     """Adds the described flow to ``table``. Time-outs in seconds; 0 is none. ``fin_idle_timeout`` is the idle
-    time-out from the end of a TCP connection on."""
+    time-out from the end of a TCP connection on. ``limit``: of flows with this cookie in the table."""
     head = struct.pack(
         "!HHHQHBxHH", idle_timeout, hard_timeout, priority, cookie, flags, table, fin_idle_timeout, 0
     )
+    if limit:
+        return _experimenter(NX_LEARN2, head + struct.pack("!I4x", limit) + b"".join(specs))
     return _experimenter(NX_LEARN, head + b"".join(specs))

@@ -301,7 +301,11 @@ class _Printer:
         parts += [word for bit, word in ((1, "send_flow_rem"), (2, "delete_learned")) if flags & bit]
         if cookie:
             parts.append(f"cookie={cookie:#x}")
-        return f"learn({','.join(parts + _learn_specs(raw[32:]))})"
+        specs = raw[32:]
+        if int.from_bytes(raw[8:10], "big") == a.NX_LEARN2:
+            parts.append(f"limit={int.from_bytes(specs[:4], 'big')}")
+            specs = specs[8:]
+        return f"learn({','.join(parts + _learn_specs(specs))})"
 
 
 def _learn_specs(data: bytes) -> list[str]:
@@ -330,6 +334,8 @@ def _learn_specs(data: bytes) -> list[str]:
         target = _bits(header, first, bits)
         if kind == 1:
             parts.append(f"load:{source}->{target}")
+        elif constant and first:
+            parts.append(f"{target}={source}")
         elif constant:
             field = _field(header)
             parts.append(f"{field.name}={_value(field, value, None)}")
@@ -369,6 +375,7 @@ _EXTENSIONS: dict[int, Callable[[_Printer, bytes], str]] = {
     a.NX_RESUBMIT_TABLE: _Printer.resubmit,
     a.NX_OUTPUT_REG: _Printer.output_reg,
     a.NX_LEARN: _Printer.learn,
+    a.NX_LEARN2: _Printer.learn,
     a.NX_CONJUNCTION: _Printer.conjunction,
     a.NX_CT: _Printer.ct,
     a.NX_NAT: _Printer.nat,

@@ -272,7 +272,7 @@ async def test_flows_of_another_round_stay_only_if_the_tables_are_the_same(
 async def test_flows_that_packets_wrote_are_left_alone(
     programmer: FlowProgrammer, bridge: OpenVSwitch
 ) -> None:
-    number = next(iter(programmer.layout.learned))
+    number = min(programmer.layout.learned)
     learned = f"table={number},cookie={1 << 48},idle_timeout=60,sctp,tp_src=80,actions=set_field:1->reg10"
     old = f"table={number},cookie={7 << 48},udp,actions=drop"  # from when the tables had other numbers
     bridge.ofctl("add-flow", bridge.bridge(BRIDGE), learned)

@@ -1,0 +1,144 @@
+"""The connections of which one collector has yet to hear, and their records when these are due.
+
+Records are made only as fast as the collector takes them. Meanwhile a connection has one place here, however
+long that lasts, and its next record has all that it has carried.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections import deque
+from collections.abc import Collection, Iterator, Sized
+
+import msgspec
+
+from agent.flowexport import clock
+from agent.flowexport.connection import CLOSED, Connection, Counts
+from agent.flowexport.figures import Loss, Losses
+from apis.flow.record import EndReason, Flow
+
+SPARE = 100_000  # connections that may wait, beyond as many as conntrack has
+HTTP_BYTES = 16 << 20  # of all requests that wait
+HTTP_RECORD = 16_000  # of those in one record
+BATCH = 256
+
+_IDLE, _ACTIVE, _END = map(int, EndReason)
+_ICMP = (1, 58)  # Open vSwitch has type and code in the place of ports
+
+
+class _Waiting(msgspec.Struct, gc=False):
+    sent: Counts
+    since: float  # of its oldest change that has not been sent; 0: there is none
+    requests: list[str] | None = None
+
+
+class Backlog:
+    def __init__(self, active: float, idle: float, protocols: Collection[int], losses: Losses) -> None:
+        """``active``, ``idle``: the timeouts in seconds. ``protocols``: none means all."""
+        self.living: Sized = ()  # what conntrack has
+        self._active, self._idle = active, idle
+        self._protocols = protocols
+        self._losses = losses
+        self._waiting: dict[Connection, _Waiting] = {}
+        self._turns: deque[Connection] = deque()  # the same; this can be gone through while it changes
+        self._http_bytes = 0
+
+    def __len__(self) -> int:
+        return len(self._waiting)
+
+    def touch(self, connection: Connection) -> None:
+        """It has changed, and still has its earlier counts."""
+        waiting = self._waiting.get(connection)
+        if waiting is not None:
+            waiting.since = waiting.since or connection.changed
+        elif self._protocols and connection.asked[0] not in self._protocols:
+            return
+        elif len(self._waiting) < SPARE + len(self.living):
+            self._waiting[connection] = _Waiting(connection.counts, connection.changed)
+            self._turns.append(connection)
+        else:
+            self._losses.count(Loss.BACKLOG)
+
+    def add_request(self, connection: Connection, request: str) -> None:
+        """``request``: a member of the JSON object httpVals."""
+        self.touch(connection)
+        if (waiting := self._waiting.get(connection)) is None:
+            return
+        if self._http_bytes + len(request) > HTTP_BYTES:
+            self._losses.count(Loss.HTTP)
+            return
+        self._http_bytes += len(request)
+        waiting.requests = waiting.requests or []
+        waiting.requests.append(request)
+
+    def due(self, polled: float, interval: float) -> Iterator[list[Flow]]:
+        """The records after the poll that began at ``polled``, in batches, some of them empty."""
+        epoch = clock.epoch()
+        # A change is up to one interval old when it is noticed, and polls are not punctual.
+        active = polled - self._active + 1.5 * interval
+        idle = polled - max(self._idle, interval) + 0.5 * interval
+        batch: list[Flow] = []
+        for turn in range(1, len(self._turns) + 1):
+            connection = self._turns.popleft()
+            waiting, reason = self._waiting[connection], 0
+            if connection.gone:
+                reason = _END
+            elif connection.state in CLOSED and (connection.changed < polled or waiting.since >= polled):
+                if connection.changed < polled:  # its last counts and requests have had time to come
+                    reason = _END
+            elif connection.changed <= idle:
+                reason = _IDLE
+            elif 0 < waiting.since <= active:
+                reason = _ACTIVE
+            if reason:
+                batch.append(_record(connection, waiting.sent, reason, epoch))
+                if waiting.requests:
+                    batch[-1:] = self._with_requests(batch[-1], waiting.requests)
+                waiting.sent, waiting.since, waiting.requests = connection.counts, 0.0, None
+            if reason in (_END, _IDLE):
+                del self._waiting[connection]
+            else:
+                self._turns.append(connection)
+            if turn % BATCH == 0:
+                yield batch
+                batch = []
+        yield batch
+
+    def _with_requests(self, flow: Flow, requests: list[str]) -> list[Flow]:
+        """What does not fit goes into more records, which count nothing."""
+        self._http_bytes -= sum(map(len, requests))
+        parts, size = [list[str]()], 0
+        for request in requests:
+            if size and size + len(request) > HTTP_RECORD:
+                parts.append([])
+                size = 0
+            parts[-1].append(request)
+            size += len(request) + 1
+        flow.app_protocol_name = "http"
+        flows = [msgspec.structs.replace(flow, http_vals="{" + ",".join(part) + "}") for part in parts]
+        for earlier, later in itertools.pairwise(flows):
+            earlier.flow_end_reason = _ACTIVE
+            later.packet_delta_count = later.reverse_packet_delta_count = 0
+            later.octet_delta_count = later.reverse_octet_delta_count = 0
+        return flows
+
+
+def _record(connection: Connection, sent: Counts, reason: int, epoch: float) -> Flow:
+    assert connection.names is not None
+    flow = msgspec.structs.replace(connection.names)
+    if flow.protocol_identifier in _ICMP:
+        flow.destination_transport_port = 0
+    elif not flow.source_transport_port:
+        flow.source_transport_port = connection.asked[2]
+    flow.flow_start_seconds = int(connection.start + epoch)
+    flow.flow_end_seconds = int(max(connection.start, connection.changed) + epoch)
+    flow.flow_end_reason, flow.tcp_state = reason, connection.state
+    packets, octets, reverse_packets, reverse_octets = connection.counts
+    flow.packet_total_count, flow.octet_total_count = packets, octets
+    flow.reverse_packet_total_count, flow.reverse_octet_total_count = reverse_packets, reverse_octets
+    if packets >= sent[0] and octets >= sent[1]:  # somebody may have set the counters to zero
+        flow.packet_delta_count, flow.octet_delta_count = packets - sent[0], octets - sent[1]
+    if reverse_packets >= sent[2] and reverse_octets >= sent[3]:
+        flow.reverse_packet_delta_count = reverse_packets - sent[2]
+        flow.reverse_octet_delta_count = reverse_octets - sent[3]
+    return flow

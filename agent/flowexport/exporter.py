@@ -1,0 +1,183 @@
+"""Joins the parts, and polls while there is a destination."""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+import time
+from contextlib import suppress
+from typing import Any
+
+from agent.egress.feature import Egress
+from agent.egress.model import UsedEgress
+from agent.flowexport import figures, flows, targets
+from agent.flowexport.counters import Counters
+from agent.flowexport.denied import Denied
+from agent.flowexport.describing import Describer
+from agent.flowexport.destination import Destination
+from agent.flowexport.history import Pods, Rules
+from agent.flowexport.http.listener import Listener
+from agent.flowexport.http.mirror import Mirror
+from agent.flowexport.http.requests import Requests
+from agent.flowexport.kernel import KernelConntrack, Lookups
+from agent.flowexport.places import Places
+from agent.flowexport.tracker import Tracker
+from agent.flowexport.userspace import UserspaceConntrack
+from agent.openflow import packetins
+from agent.openflow.connection import OpenFlowError
+from agent.pipeline.client import ProgrammerError
+from agent.pipeline.cookies import Category
+from agent.pipeline.telling import DENIED_METER, meter
+from agent.pipeline.unixctl import UnixctlError
+from agent.shared import Agent
+from client.reflector import Reflector
+from client.resources import FLOW_EXPORTER_DESTINATIONS, NAMESPACES, PODS
+from client.table import Table
+from runtime import log
+from runtime.tasks import Supervisor
+
+logger = log.get(__name__)
+
+CONFIGURED = "flowCollectorAddr"  # the name of that destination; no object can have it
+PATIENCE = 10.0  # seconds for which the last agent's flows are kept while the API does not answer
+
+
+class Exporter:
+    def __init__(self, agent: Agent) -> None:
+        node, switch = agent.node, agent.switch
+        self._agent, self._section = agent, agent.settings.config.flow_exporter
+        self._programmer = switch.programmer
+        self._losses, self._lookups = figures.Losses(), Lookups()
+        pods, rules, self._places = Pods(), Rules(), Places(node, agent.settings.pod_cidrs)
+        agent.interfaces.subscribe(pods.follow)
+        agent.services.services.on_object(self._places.follow_service)
+        switch.policies.on_rule = rules.follow
+        self._nodes_changed = asyncio.Event()
+        agent.nodes.on_change(self._nodes_changed.set)
+        egress = agent.find(Egress)
+        self._egresses = egress.ips.egress if egress is not None else None
+        self._no_egress = tuple(agent.settings.config.egress.exceptions) if self._egresses else ()
+
+        self._tracker = Tracker(
+            Describer(node.name, pods, self._places, self._lookups.find, self._egress), rules
+        )
+        self._denied = Denied(self._tracker, self._programmer.layout, self._losses)
+        self._tracker.denied = self._denied.known
+        switch.packet_ins.on(packetins.Category.DENIED, self._denied.handle)
+        self._counters = Counters(self._programmer, self._section.max_counted_connections)
+        self._conntrack: KernelConntrack | UserspaceConntrack = (
+            UserspaceConntrack(self._tracker, self._programmer.restoration.control, self._counters)
+            if node.userspace_datapath
+            else KernelConntrack(self._tracker, self._lookups)
+        )
+        self._requests: Requests | None = None
+
+        self._dialer = targets.Dialer(agent.kube, agent.services, node.name)
+        self._configured = {CONFIGURED: targets.configured(self._section)} if self._section.enable else {}
+        self._objects = Table("FlowExporterDestination", targets.read_destination)
+        self._tables: list[Table[Any]] = [self._objects]
+        self._running: dict[str, tuple[Destination, asyncio.Task[None]]] = {}
+        self._wake = asyncio.Event()
+        self._objects.on_change(self._want)
+        self._complaint = ""
+        if node.meters:
+            self._programmer.want_meter("flow-export", meter(DENIED_METER, switch.packet_ins.rate))
+        self._want()
+
+    def start(self, supervisor: Supervisor) -> None:
+        path = FLOW_EXPORTER_DESTINATIONS.path()
+        supervisor.start("destinations", Reflector(self._agent.kube, path, self._objects, optional=True).run)
+        supervisor.start("polls", lambda: self._run(supervisor))
+        if self._agent.settings.gates.enabled("L7FlowExporter"):
+            self._start_http(supervisor)
+
+    def _start_http(self, supervisor: Supervisor) -> None:
+        agent, here = self._agent, f"spec.nodeName={self._agent.node.name}"
+        mirror, self._requests = (
+            Mirror(self._programmer, agent.interfaces),
+            Requests(self._tracker, self._losses),
+        )
+        self._tables += mirror.pods, mirror.namespaces
+        supervisor.start("pods", Reflector(agent.kube, PODS.path(), mirror.pods, field_selector=here).run)
+        supervisor.start("namespaces", Reflector(agent.kube, NAMESPACES.path(), mirror.namespaces).run)
+        supervisor.start("mirror", mirror.run)
+        supervisor.start("suricata", Listener(agent, mirror.needed, self._requests.take, self._losses).run)
+
+    async def known(self) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PATIENCE):
+                while not all(table.synced for table in self._tables):
+                    await asyncio.sleep(0.1)
+
+    def _want(self) -> None:
+        node, on = self._agent.node, bool(self._configured or self._objects.objects)
+        build = self._programmer.builder(Category.FLOW_EXPORT)
+        self._programmer.want("flow-export", list(flows.static(build, node.meters, on)))
+        self._counters.want(on and node.userspace_datapath)
+        self._wake.set()
+
+    async def _run(self, supervisor: Supervisor) -> None:
+        self._wake.set()
+        while self._agent.nodes.known is None or not self._agent.services.services.synced:
+            await asyncio.sleep(0.1)
+        self._nodes_changed.set()
+        while True:
+            began = time.monotonic()
+            if self._nodes_changed.is_set():
+                self._nodes_changed.clear()
+                await self._places.set_nodes(list((self._agent.nodes.known or {}).values()))
+            if self._wake.is_set():
+                self._wake.clear()
+                await self._follow(supervisor)
+            if self._running:
+                await self._poll()
+                taken = time.monotonic() - began  # polls get half of the time at most
+                await asyncio.sleep(max(self._section.poll - taken, taken))
+            else:
+                await self._tracker.sweep(self._conntrack.known, -1)
+                self._lookups.close()
+                await self._wake.wait()
+                self._tracker.since = time.monotonic()
+
+    async def _follow(self, supervisor: Supervisor) -> None:
+        wanted = self._configured | self._objects.objects
+        for name, (destination, task) in list(self._running.items()):
+            if wanted.get(name) != destination.target:
+                del self._running[name]
+                task.cancel()
+                await asyncio.wait([task])
+        for name in wanted.keys() - self._running.keys():
+            target = wanted[name]
+            logger.info(
+                "Flows for %s go to %s, port %d, by %s", name, target.host, target.port, target.protocol
+            )
+            destination = Destination(name, target, self._dialer.connect, self._section.poll, self._losses)
+            destination.backlog.living = self._conntrack.known
+            self._running[name] = destination, supervisor.start("destination", destination.run)
+        self._tracker.backlogs = [destination.backlog for destination, _ in self._running.values()]
+        await self._programmer.commit()
+
+    async def _poll(self) -> None:
+        self._tracker.begin_poll()
+        try:
+            with figures.POLL.time():
+                await self._conntrack.poll()
+            self._complaint = ""
+        except (OSError, UnixctlError, ProgrammerError, OpenFlowError) as error:
+            if str(error) != self._complaint:
+                logger.warning("Connections cannot be read for export at the moment: %s", error)
+            self._complaint = str(error)
+        if self._requests is not None:
+            await self._requests.join()
+        await self._denied.expire()
+        figures.OURS.set(len(self._conntrack.known))
+        figures.DENIED.set(len(self._denied.known))
+        self._losses.tell()
+        for destination, _ in self._running.values():
+            destination.polled(self._tracker.now)
+
+    def _egress(self, source: bytes, destination: bytes) -> UsedEgress | None:
+        pod, outside = ipaddress.ip_address(source), ipaddress.ip_address(destination)
+        if self._egresses is None or any(outside in network for network in self._no_egress):
+            return None
+        return self._egresses.used_by(pod, 0)

@@ -1,0 +1,79 @@
+"""Keeps a Suricata running while packets are copied, and reads its events.
+
+They come through a named pipe. An agent that falls behind holds Suricata up, and then the kernel drops
+copies, and counts them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+from agent.flowexport.figures import Loss, Losses
+from agent.flowexport.http import LINKS, PEER
+from agent.layer7 import links, settings, suricata
+from agent.ovs.database import DatabaseError
+from agent.shared import Agent
+from runtime import log
+from runtime.backoff import Backoff
+
+logger = log.get(__name__)
+
+EVENTS = "events"
+LOOK = 3.0  # seconds between two questions whether it is alive
+LONGEST = 1 << 19  # bytes of an event
+
+
+class Listener:
+    def __init__(
+        self, agent: Agent, needed: asyncio.Event, take: Callable[[bytes], None], losses: Losses
+    ) -> None:
+        self._agent = agent
+        self._needed = needed
+        self._take = take
+        self._losses = losses
+        self._rest = b""
+        self._complaint = ""
+
+    async def run(self) -> None:
+        backoff = Backoff(initial=0.2, maximum=10.0, reset_after=60)
+        while await self._needed.wait():
+            try:
+                await self._listen()
+            except (suricata.SuricataError, OSError, DatabaseError) as error:
+                if str(error) != self._complaint:
+                    logger.error("Flow records have no HTTP requests: %s", error)
+                self._complaint = str(error)
+                await backoff.wait()
+
+    async def _listen(self) -> None:
+        agent, loop = self._agent, asyncio.get_running_loop()
+        home, executable = agent.settings.run_dir / "suricata-export", await suricata.find()
+        await links.ensure(agent.switch.bridge, agent.host, agent.node.mtu, LINKS)
+        await asyncio.to_thread(_furnish, home)
+        pipe, self._rest = os.open(home / "run" / EVENTS, os.O_RDWR | os.O_NONBLOCK | os.O_NOFOLLOW), b""
+        try:
+            loop.add_reader(pipe, self._read, pipe)
+            async with suricata.started(executable, home, home / "run", "--disable-detection") as process:
+                self._complaint, dropped = "", 0
+                while self._needed.is_set() and await links.intact(agent.switch.bridge, agent.host, LINKS):
+                    await asyncio.sleep(LOOK)
+                    before, dropped = dropped, (await process.command("iface-stat", iface=PEER))["drop"]
+                    self._losses.count(Loss.MIRROR, dropped - before)
+        finally:
+            loop.remove_reader(pipe)
+            os.close(pipe)
+
+    def _read(self, pipe: int) -> None:
+        *lines, rest = (self._rest + os.read(pipe, 1 << 16)).split(b"\n")
+        self._rest = rest if len(rest) < LONGEST else b""  # its end is then counted as unreadable
+        for line in lines:
+            self._take(line)
+
+
+def _furnish(home: Path) -> None:
+    suricata.furnish(home, home / "run", {"suricata.yaml": settings.listening(PEER, EVENTS)})
+    os.mkfifo(home / "run" / EVENTS, 0o600)
+    os.chown(home / "run" / EVENTS, suricata.NOBODY, -1, follow_symlinks=False)

@@ -1,0 +1,108 @@
+"""Suricata's events about HTTP, as members of ``httpVals``. They wait here for the poll that finds their
+connection."""
+
+from __future__ import annotations
+
+import functools
+import ipaddress
+import json
+import time
+from collections import deque
+
+import msgspec
+
+from agent.flowexport.connection import Connection, Way, reverse
+from agent.flowexport.figures import Loss, Losses
+from agent.flowexport.tracker import Tracker
+from agent.openflow.codec.fields import PROTO_TCP
+from apiserver.pace import Pace
+
+WAITING = 16 << 20  # bytes
+# Bytes of each text as JSON; what is longer ends in three dots.
+LIMITS = {
+    "hostname": 256,
+    "url": 1024,
+    "http_user_agent": 256,
+    "http_content_type": 128,
+    "http_method": 32,
+    "protocol": 32,
+}
+
+
+class _Request(msgspec.Struct):
+    hostname: str = ""
+    url: str = ""
+    http_user_agent: str = ""
+    http_content_type: str = ""
+    http_method: str = ""
+    protocol: str = ""
+    status: int = 0
+    length: int = 0
+
+
+class _Event(msgspec.Struct):
+    src_ip: str
+    src_port: int
+    dest_ip: str
+    dest_port: int
+    http: _Request
+    tx_id: int = 0
+
+
+_decode = msgspec.json.Decoder(_Event).decode
+_encode = json.JSONEncoder(separators=(",", ":")).encode  # to ASCII, so that characters are bytes
+
+
+class Requests:
+    def __init__(self, tracker: Tracker, losses: Losses) -> None:
+        self._tracker = tracker
+        self._losses = losses
+        self._connections: dict[Way, Connection] = {}
+        self._waiting: deque[tuple[float, Way, str]] = deque()
+        self._bytes = 0
+        tracker.by_way = self._connections
+
+    def take(self, line: bytes) -> None:
+        if not self._tracker.backlogs:
+            return
+        try:
+            event = _decode(line.decode(errors="replace"))
+            way = PROTO_TCP, _packed(event.src_ip), event.src_port, _packed(event.dest_ip), event.dest_port
+        except (msgspec.MsgspecError, ValueError):
+            self._losses.count(Loss.HTTP)
+            return
+        values = msgspec.structs.asdict(event.http)
+        for name, limit in LIMITS.items():
+            values[name] = _cut(values[name], limit)
+        request = f'"{event.tx_id}":{_encode(values)}'
+        if self._bytes + len(request) > WAITING:
+            self._losses.count(Loss.HTTP)
+            return
+        self._bytes += len(request)
+        self._waiting.append((time.monotonic(), way, request))
+
+    async def join(self) -> None:
+        """After a poll: those that came before it began go to their connections."""
+        pace = Pace()
+        while self._waiting and self._waiting[0][0] <= self._tracker.now:
+            _, way, request = self._waiting.popleft()
+            self._bytes -= len(request)
+            if connection := self._connections.get(way) or self._connections.get(reverse(way)):
+                for backlog in self._tracker.backlogs:
+                    backlog.add_request(connection, request)
+            else:
+                self._losses.count(Loss.HTTP)
+            if pace.due():
+                await pace.rest()
+
+
+def _cut(text: str, limit: int) -> str:
+    kept = text[:limit]
+    while (size := len(_encode(kept)) - 2) > limit:
+        kept = kept[: len(kept) * limit // size]
+    return text if kept == text else kept[:-3] + "..."
+
+
+@functools.lru_cache(4096)
+def _packed(address: str) -> bytes:
+    return ipaddress.ip_address(address).packed

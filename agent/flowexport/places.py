@@ -1,0 +1,85 @@
+"""What the cluster has at an address: pods, gateways, nodes, Services."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable, Iterator
+
+from agent.flowexport.config import PROTOCOLS
+from agent.model import IPNetwork, NodeConfig
+from agent.nodes.objects import NodeFacts
+from agent.proxy.model import VIRTUAL_NODE_IP
+from agent.services.objects import Service
+from apiserver.pace import paced
+
+_Ranges = dict[tuple[int, int], set[int]]  # prefixes, by length of addresses and host bits
+_Frontend = tuple[int, bytes, int]  # protocol, address (none for a NodePort), port
+
+
+class Place(enum.Enum):
+    POD = enum.auto()
+    GATEWAY = enum.auto()
+    NODE = enum.auto()
+    OUTSIDE = enum.auto()
+
+
+class Places:
+    def __init__(self, node: NodeConfig, pod_cidrs: Iterable[IPNetwork] = ()) -> None:
+        """``pod_cidrs``: the cluster's, as far as they are configured."""
+        self._node = node
+        self._configured = (*pod_cidrs, *node.pod_cidrs)
+        # With another CNI plugin's addresses nobody knows where the cluster ends.
+        self._elsewhere = Place.POD if node.traffic_mode.chained and not self._configured else Place.OUTSIDE
+        self._services: dict[_Frontend, str] = {}
+        self._hosts: dict[bytes, Place] = {}
+        self._ranges: _Ranges = {}
+
+    async def set_nodes(self, nodes: Iterable[NodeFacts]) -> None:
+        hosts = {ip.packed: Place.NODE for ip in VIRTUAL_NODE_IP.values()}
+        cidrs = list(self._configured)
+        async for node in paced(nodes):
+            hosts |= {
+                ip.packed: Place.NODE for ip in (*node.node_ips, *node.transport_ips, *node.external_ips)
+            }
+            if not self._node.traffic_mode.chained:
+                cidrs += node.pod_cidrs
+                hosts |= {(cidr.network_address + 1).packed: Place.GATEWAY for cidr in node.pod_cidrs}
+        hosts |= {ip.packed: Place.GATEWAY for ip in self._node.gateway_ips}
+        ranges: _Ranges = {}
+        async for cidr in paced(cidrs):
+            bits = cidr.max_prefixlen - cidr.prefixlen
+            ranges.setdefault((cidr.max_prefixlen // 8, bits), set()).add(int(cidr.network_address) >> bits)
+        self._hosts, self._ranges = hosts, ranges
+
+    def of(self, address: bytes) -> Place:
+        if address in self._hosts:
+            return self._hosts[address]
+        for (length, bits), prefixes in self._ranges.items():
+            if len(address) == length and int.from_bytes(address) >> bits in prefixes:
+                return Place.POD
+        return self._elsewhere
+
+    def follow_service(self, key: str, before: Service | None, now: Service | None) -> None:
+        for frontend, name in _frontends(before):
+            if self._services.get(frontend) == name:
+                del self._services[frontend]
+        self._services.update(_frontends(now))
+
+    def service(self, protocol: int, address: bytes, port: int) -> str:
+        """``namespace/name:port``, or nothing."""
+        found = self._services.get((protocol, address, port), "")
+        if not found and address in self._hosts:
+            return self._services.get((protocol, b"", port), "")
+        return found
+
+
+def _frontends(service: Service | None) -> Iterator[tuple[_Frontend, str]]:
+    if service is None:
+        return
+    for port in service.ports:
+        protocol = PROTOCOLS.get(port.protocol.lower(), 0)
+        name = f"{service.namespace}/{service.name}:{port.name}".removesuffix(":")
+        for ip in (*service.cluster_ips, *service.external_ips, *service.ingress_ips):
+            yield (protocol, ip.packed, port.port), name
+        if port.node_port:
+            yield (protocol, b"", port.node_port), name

@@ -1,0 +1,86 @@
+"""Takes what polls find, and tells the destinations of connections that have changed."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Container
+from itertools import islice
+from typing import TypeVar
+
+from agent.flowexport.backlog import Backlog
+from agent.flowexport.connection import CLOSED, Connection, Counts, Way
+from agent.flowexport.describing import Describer, Lookup
+from agent.flowexport.history import Rules
+from agent.pipeline import registers as r
+from apiserver.pace import Pace
+
+Key = TypeVar("Key")
+
+AT_ONCE = 2048
+_ALLOWED, _SNAT, _SOURCE = r.ALLOWED_MARK.mask, r.SNAT_MARK.mask, r.CONN_SOURCE.mask
+
+
+class Tracker:
+    def __init__(self, describer: Describer, rules: Rules) -> None:
+        self.describer = describer
+        self.rules = rules
+        self.backlogs: list[Backlog] = []
+        self.denied: Container[Way] = ()
+        self.by_way: dict[Way, Connection] | None = None  # kept if somebody puts one here
+        self.now = time.monotonic()  # when the present poll began
+        self.since = time.monotonic()  # what began earlier may have been exported by the last agent
+
+    def begin_poll(self) -> None:
+        self.now = time.monotonic()
+        self.describer.refresh()
+
+    def admit(self, connection: Connection, mark: int, label: int, established: bool, snat: Lookup) -> None:
+        """Describes it if it is allowed: Services and egress rules make entries for denied packets, too.
+
+        Those with source NAT, whose zone ``snat`` asks, do not pass the flow that marks the allowed."""
+        decided = connection.start if connection.allowed is None else time.monotonic()
+        asked = connection.asked
+        balanced = (*asked[:3], connection.endpoint, connection.port) if mark & _SNAT else None
+        undenied = balanced and balanced not in self.denied and asked not in self.denied
+        connection.allowed = bool(mark & _ALLOWED or established or undenied)
+        if not connection.allowed or not mark & _SOURCE:  # without a source: a second entry, made behind NAT
+            return
+        masked = snat(balanced) if balanced else None
+        connection.names = self.describer.describe(
+            connection,
+            self.rules.at(label & 0xFFFFFFFF, decided),
+            self.rules.at(label >> 32 & 0xFFFFFFFF, decided),
+            mark & _SOURCE == r.FROM_GATEWAY,
+            masked[1] if masked else None,
+        )
+        if self.by_way is not None and connection.names is not None:
+            self.by_way[asked] = connection
+
+    def update(self, connection: Connection, counts: Counts, state: str) -> None:
+        if connection.names is None:
+            return
+        old = not connection.changed and connection.start < self.since
+        if old:
+            connection.counts = counts
+        connection.changed = self.now
+        if not (old and state in CLOSED):
+            for backlog in self.backlogs:
+                backlog.touch(connection)
+        connection.counts, connection.state = counts, state
+
+    def end(self, connection: Connection) -> None:
+        connection.gone = True
+        if self.by_way is not None and self.by_way.get(connection.asked) is connection:
+            del self.by_way[connection.asked]
+
+    async def sweep(self, known: dict[Key, Connection], poll: int) -> None:
+        """Ends and removes those that this poll has not seen."""
+        pace, items, gone = Pace(), iter(known.items()), []
+        for _ in range(0, len(known), AT_ONCE):
+            gone += [key for key, one in islice(items, AT_ONCE) if one.poll != poll]
+            if pace.due():
+                await pace.rest()
+        while gone:
+            self.end(known.pop(gone.pop()))
+            if pace.due():
+                await pace.rest()

@@ -1,0 +1,129 @@
+"""Polls the conntrack table of the userspace datapath, which vswitchd gives as text:
+
+tcp,orig=(src=A,dst=B,sport=1,dport=2),reply=(…),zone=65520,mark=3,labels=0x2,protoinfo=(state=ESTABLISHED)
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+import socket
+import time
+from collections.abc import Callable
+from contextlib import aclosing
+from pathlib import Path
+
+from agent.flowexport import figures
+from agent.flowexport.connection import Connection, Way
+from agent.flowexport.counters import Counter, Counters
+from agent.flowexport.tracker import Tracker
+from agent.pipeline import unixctl
+from agent.pipeline.registers import SNAT_ZONE, ZONE
+from apiserver.pace import Pace
+
+_WAY = rb"\(src=([^,]+),dst=([^,]+),(?:sport|id=\d+,type)=(\d+),(?:dport|code)=(\d+)\)"
+_WAYS = re.compile(rb"(\w+),orig=" + _WAY + rb",reply=" + _WAY)
+_REST = re.compile(rb"\d+(?:,mark=(\d+))?(?:,labels=(\w+))?(?:,protoinfo=\(state=(\w+))?")
+_OURS, _SNAT = (tuple(b"%d" % zone for zone in zones.values()) for zones in (ZONE, SNAT_ZONE))
+_PROTOCOLS = {b"icmp": 1, b"igmp": 2, b"tcp": 6, b"udp": 17, b"dccp": 33, b"icmpv6": 58, b"udplite": 136}
+# vswitchd names the state of the end that is further behind.
+_STATES = {"CLOSED": "CLOSE", "CLOSING": "LAST_ACK", "FIN_WAIT_1": "FIN_WAIT", "FIN_WAIT_2": "TIME_WAIT"}
+
+_Change = tuple[Connection, bytes, Counter | None]  # with the rest of its line
+
+
+class UserspaceConntrack:
+    def __init__(self, tracker: Tracker, control: Callable[[], Path], counters: Counters) -> None:
+        self.known: dict[bytes, Connection] = {}  # by what stands before the zone
+        self._tracker = tracker
+        self._control = control
+        self._counters = counters
+        self._poll = 0
+
+    async def poll(self) -> None:
+        """Raises UnixctlError, ProgrammerError and OpenFlowError."""
+        self._poll += 1
+        # First: a counter that has no entry afterwards is over, not new.
+        counters = await self._counters.read()
+        changed: list[_Change] = []
+        masked: dict[Way, tuple[Way, Way]] = {}
+        total, pace = 0, Pace()
+        async with aclosing(
+            unixctl.lines(self._control(), "dpctl/dump-conntrack", unixctl.USERSPACE)
+        ) as dump:
+            async for lines in dump:
+                total += len(lines)
+                self._read(lines, counters, changed, masked)
+                if pace.due():
+                    await pace.rest()
+        while changed:
+            connection, rest, counter = changed.pop()
+            mark, label, state = _details(rest)
+            if not connection.allowed:
+                connection.start = counter.start if counter else connection.start
+                self._tracker.admit(connection, mark, label, state == "ESTABLISHED", masked.get)
+            connection.sign = rest
+            self._tracker.update(connection, counter.counts if counter else connection.counts, state)
+            if pace.due():
+                await pace.rest()
+        await self._counters.remove(counters)
+        await self._tracker.sweep(self.known, self._poll)
+        figures.TOTAL.set(total)
+        figures.MAXIMUM.set(
+            int(await unixctl.call(self._control(), "dpctl/ct-get-maxconns", unixctl.USERSPACE))
+        )
+
+    def _read(
+        self,
+        lines: list[bytes],
+        counters: dict[Way, Counter],
+        changed: list[_Change],
+        masked: dict[Way, tuple[Way, Way]],
+    ) -> None:
+        """Takes the counters of these entries out of ``counters``."""
+        known, poll = self.known, self._poll
+        for line in lines:
+            key, _, rest = line.partition(b",zone=")
+            if not rest.startswith(_OURS):
+                if rest.startswith(_SNAT) and (ways := _ways(key)):
+                    masked[ways[0]] = ways
+                continue
+            connection = known.get(key)
+            if connection is None and (connection := self._add(key)) is None:
+                continue
+            if connection.poll != poll:
+                connection.poll = poll
+                counter = counters.pop(connection.asked, None)
+                if rest != connection.sign or (counter is not None and counter.counts != connection.counts):
+                    changed.append((connection, rest, counter))
+
+    def _add(self, key: bytes) -> Connection | None:
+        if key.startswith(b"icmp"):  # flows cannot tell one ping from another, so they are one connection
+            key = re.sub(rb"id=\d+", b"id=0", key)
+        if key not in self.known and (ways := _ways(key)):
+            self.known[key] = Connection(ways[0], ways[1][1], ways[1][2], time.monotonic())
+        return self.known.get(key)
+
+
+def _ways(text: bytes) -> tuple[Way, Way] | None:
+    if (found := _WAYS.match(text)) is None:
+        return None
+    protocol = int(found[1]) if found[1].isdigit() else _PROTOCOLS.get(found[1], 0)
+    return (
+        (protocol, _packed(found[2]), int(found[4]), _packed(found[3]), int(found[5])),
+        (protocol, _packed(found[6]), int(found[8]), _packed(found[7]), int(found[9])),
+    )
+
+
+@functools.lru_cache(4096)
+def _packed(address: bytes) -> bytes:
+    return socket.inet_pton(socket.AF_INET6 if b":" in address else socket.AF_INET, address.decode())
+
+
+@functools.lru_cache(4096)
+def _details(rest: bytes) -> tuple[int, int, str]:
+    """Mark, label, state."""
+    found = _REST.match(rest)
+    assert found is not None
+    state = (found[3] or b"").decode()
+    return int(found[1] or 0), int(found[2] or b"0", 16), _STATES.get(state, state)

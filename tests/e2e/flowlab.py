@@ -1,0 +1,110 @@
+"""An IPFIX collector outside of a lab's cluster, and what tshark makes of the bytes that it got."""
+
+from __future__ import annotations
+
+import re
+import socket
+import socketserver
+import struct
+import subprocess
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from xml.etree import ElementTree
+
+import msgspec
+
+from agent.flowexport.targets import observation_domain
+from apis.flow.ipfix.decoder import Decoder
+from apis.flow.record import Flow
+from lab.addressing import OUTSIDE
+from lab.handle import Lab
+from tests.support.podnet import inside
+
+CONFIG = Path(__file__).parents[1] / "data" / "flow-export.conf"
+PATIENCE = 60.0
+
+
+class _Session(socketserver.StreamRequestHandler):
+    server: Collector
+
+    def handle(self) -> None:
+        decoder = Decoder()
+        while head := self.rfile.read(4):
+            self.server.heard.append(
+                (message := head + self.rfile.read(int.from_bytes(head[2:]) - 4), decoder.decode(message))
+            )
+
+
+class Collector(socketserver.ThreadingTCPServer):
+    daemon_threads = allow_reuse_address = True
+
+    def __init__(self, port: int) -> None:
+        super().__init__((OUTSIDE[4], port), _Session)
+        self.heard: list[tuple[bytes, list[Flow]]] = []
+        self.sessions = threading.Semaphore(0)
+
+    def verify_request(self, *_: Any) -> bool:
+        self.sessions.release()
+        return True
+
+    def records(self, node: str, port: int) -> list[Flow]:
+        """What a node has said about the connection from this port."""
+        domain = observation_domain(node).to_bytes(4)
+        flows = (flow for message, flows in self.heard if message[12:16] == domain for flow in flows)
+        return [flow for flow in flows if flow.source_transport_port == port]
+
+    def expect(self, node: str, port: int, **fields: object) -> Flow:
+        deadline = time.monotonic() + PATIENCE
+        while True:
+            for flow in self.records(node, port):
+                if all(getattr(flow, name) == value for name, value in fields.items()):
+                    return flow
+            assert time.monotonic() < deadline, (
+                f"{fields} is not in {msgspec.to_builtins(self.records(node, port))}"
+            )
+            time.sleep(0.05)
+
+
+@contextmanager
+def outside(lab: Lab) -> Iterator[None]:
+    with inside(f"/run/netns/{lab.name}-ctl"):
+        yield
+
+
+@contextmanager
+def collecting(lab: Lab, port: int = 0) -> Iterator[Collector]:
+    with outside(lab):
+        collector = Collector(port)
+    threading.Thread(target=collector.serve_forever, args=(0.05,), daemon=True).start()
+    with collector:
+        try:
+            yield collector
+        finally:
+            collector.shutdown()
+
+
+def by_tshark(messages: list[bytes]) -> list[dict[str, Any]]:
+    """Of each record: IANA's elements by tshark's names, the bytes of Antrea's by number."""
+    capture = struct.pack("=IHH8xII", 0xA1B2C3D4, 2, 4, 1 << 17, 101)
+    for message in messages:
+        size = len(message) + 28
+        headers = struct.pack("!BxH4xBB10xHHH2x", 0x45, size, 64, socket.IPPROTO_UDP, 4739, 4739, size - 20)
+        capture += struct.pack("=8xII", size, size) + headers + message
+    said = subprocess.run(
+        ["tshark", "-nr", "-", "-Tpdml"], input=capture, capture_output=True, check=True
+    ).stdout
+    assert b"_ws.malformed" not in said
+    records = []
+    for parent in ElementTree.fromstring(said).iterfind(".//field[@name='cflow.srcport']/.."):
+        record: dict[str, Any] = {}
+        for field in parent:
+            if number := re.search(r"Type (\d+):", field.get("showname", "")):
+                record[number[1]] = bytes.fromhex(field.get("value", ""))
+            else:
+                record.setdefault(field.attrib["name"].removeprefix("cflow."), field.get("show"))
+        records.append(record)
+    return records

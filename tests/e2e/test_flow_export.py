@@ -1,0 +1,362 @@
+"""Real packets, and their records. The pods x/a and x/c share node-1, x/b has node-2."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+import os
+import signal
+import socket
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+import pytest
+
+from apis.flow.record import EndReason, FlowType, PolicyType, RuleAction
+from client import resources
+from lab.addressing import OUTSIDE
+from lab.apply import Applier
+from lab.handle import Lab
+from lab.inventory import LabPod
+from tests.e2e.flowlab import PATIENCE, Collector, by_tshark, collecting, outside
+from tests.e2e.layer7lab import HTTP, answered, policy, status, suricata_of
+from tests.e2e.policysets import Manifest
+from tests.e2e.test_layer7 import World, world  # noqa: F401
+from tests.support.lab import running_lab
+from tests.support.podnet import inside
+
+# ruff: noqa: F811
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(400)]
+
+CONFIG = f"""
+L7FlowExporter: true
+flowCollectorAddr: {OUTSIDE[4]}:4739:tcp
+flowPollInterval: 1s
+flowExporter: {{activeFlowExportTimeout: 1s, protocolFilter: [udp]}}
+"""
+PORTS = itertools.count(21_000)
+PATHS = {
+    "FlowExporterDestination": resources.FLOW_EXPORTER_DESTINATIONS,
+    "ClusterNetworkPolicy": resources.CLUSTER_POLICIES,
+    "NetworkPolicy": resources.NETWORK_POLICIES,
+    "Egress": resources.EGRESSES,
+}
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    config = tmp_path_factory.mktemp("flows") / "agent.conf"
+    config.write_text(CONFIG)
+    gates = {"FlowExporter": True}
+    with running_lab("fe", family="dual", proxy_all=True, feature_gates=gates, agent_config=config) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def collector(lab: Lab, world: World) -> Iterator[Collector]:
+    with collecting(lab) as made:
+        spec = {
+            "address": f"{OUTSIDE[4]}:{made.server_address[1]}",
+            "protocol": {"ipfix": {"transport": "tcp"}},
+            "activeFlowExportTimeoutSeconds": 1,
+            "idleFlowExportTimeoutSeconds": 2,
+        }
+        with applied(lab, manifest("FlowExporterDestination", "tests", spec)):
+            assert all(made.sessions.acquire(timeout=PATIENCE) for _ in lab.directory.nodes())
+            yield made
+
+
+def manifest(kind: str, name: str, spec: Manifest, **metadata: str) -> Manifest:
+    return {
+        "apiVersion": PATHS[kind].api_version,
+        "kind": kind,
+        "metadata": {"name": name, **metadata},
+        "spec": spec,
+    }
+
+
+def call(lab: Lab, request: Callable[..., Any]) -> None:
+    async def run() -> None:
+        async with lab.client() as client:
+            await request(client)
+
+    asyncio.run(run())
+
+
+@contextmanager
+def applied(lab: Lab, given: Manifest) -> Iterator[None]:
+    call(lab, lambda client: Applier(client).apply(given))
+    try:
+        if given["kind"] == "ClusterNetworkPolicy":
+            call(lab, lambda client: status(client, given["metadata"]["name"], "Realized"))
+        yield
+    finally:
+        call(lab, lambda client: client.delete(PATHS[given["kind"]].path(**given["metadata"])))
+
+
+@contextmanager
+def annotated(lab: Lab, path: str, value: str) -> Iterator[None]:
+    def write(value: str | None) -> None:
+        patch = {"metadata": {"annotations": {"visibility.antrea.io/l7-export": value}}}
+        call(lab, lambda client: client.patch(f"/api/v1/namespaces/{path}", patch))
+
+    write(value)
+    try:
+        yield
+    finally:
+        write(None)
+
+
+def until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 2 * PATIENCE
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+
+
+def opened(pod: LabPod | None, address: str, kind: int = socket.SOCK_STREAM) -> socket.socket:
+    """With a port that no other has had."""
+    with inside(pod.netns if pod else None):
+        sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, kind)
+    sock.bind(("", next(PORTS)))
+    sock.settimeout(PATIENCE)
+    return sock
+
+
+def ask(pod: LabPod | None, address: str, port: int = HTTP, *requests: str, body: bytes = b"") -> int:
+    """Gives the client's port, as ``knock`` does."""
+    with opened(pod, address) as sock:
+        sock.connect((address, port))
+        for request in requests or ["POST /"]:
+            assert answered(sock, request, "shop.test", body)
+        return sock.getsockname()[1]
+
+
+def knock(pod: LabPod | None, address: str, port: int = HTTP, kind: int = socket.SOCK_STREAM) -> int:
+    """One packet."""
+    with opened(pod, address, kind) as sock:
+        sock.setblocking(False)
+        if sock.connect_ex((address, port)) == 0 and kind == socket.SOCK_DGRAM:
+            sock.send(b"?\n")
+        return sock.getsockname()[1]
+
+
+def decision(side: str, *values: object) -> dict[str, object]:
+    names = ("type", "namespace", "name", "rule_name", "rule_action")
+    return {f"{side}_network_policy_{name}": value for name, value in zip(names, values, strict=True)}
+
+
+def rules(direction: str, pods: str, **ports: tuple[str, int]) -> Manifest:
+    made = policy(direction, pods, [])
+    made["spec"][direction] = [
+        {"name": name, "action": action, "ports": [{"protocol": "TCP", "port": port}]}
+        for name, (action, port) in ports.items()
+    ]
+    return made
+
+
+def flows_of(lab: Lab, match: str) -> str:
+    return lab.run_on_node("node-1", ["ovs-ofctl", "-OOpenFlow15", "dump-flows", "br-int", match]).stdout
+
+
+def test_packets_and_bytes_are_counted_exactly(world: World, collector: Collector) -> None:
+    a, b, expected = world.pods["a"], world.pods["b"], {}
+    for address, headers in zip(b.ips, (28, 48), strict=True):
+        ask(a, address)  # neighbours and tunnels are found
+        with opened(a, address, socket.SOCK_DGRAM) as client, opened(b, address, socket.SOCK_DGRAM) as server:
+            for _ in range(5):
+                client.sendto(bytes(100), (address, server.getsockname()[1]))
+                server.sendto(bytes(700), server.recvfrom(999)[1])
+                client.recv(999)
+            expected[client.getsockname()[1]] = 5 * (100 + headers), 5 * (700 + headers)
+    for node, (port, (sent, received)) in itertools.product(("node-1", "node-2"), expected.items()):
+        last = collector.expect(
+            node, port, packet_total_count=5, octet_total_count=sent, flow_end_reason=EndReason.IDLE_TIMEOUT,
+            reverse_packet_total_count=5, reverse_octet_total_count=received, protocol_identifier=17,
+        )  # fmt: skip
+        assert sum(flow.octet_delta_count for flow in collector.records(node, port)) == sent
+        assert time.time() - 300 < last.flow_start_seconds <= last.flow_end_seconds <= time.time()
+
+
+def test_records_name_pods_services_and_rules(lab: Lab, world: World, collector: Collector) -> None:
+    a, b, c = (world.pods[name] for name in "abc")
+    ended = {"flow_end_reason": EndReason.END_OF_FLOW, "destination_transport_port": HTTP}
+    out, into = rules("egress", "a", out=("Allow", HTTP)), rules("ingress", "b", web=("Allow", HTTP))
+    with applied(lab, out), applied(lab, into):
+        services = world.services["b"]["clusterIPs"]
+        ports = [ask(a, service, 80, body=bytes(50_000)) for service in services]
+        near, itself = ask(a, c.ips[0]), ask(a, world.services["a"]["clusterIP"], 80, body=bytes(9000))
+    for port, service, source, endpoint in zip(ports, services, a.ips, b.ips, strict=True):
+        both = {"source_ip": source, "destination_ip": endpoint, "flow_type": FlowType.INTER_NODE, **ended}
+        sent = collector.expect(
+            "node-1", port, **both, source_pod_namespace="x", source_pod_name="a", source_node_name="node-1",
+            destination_service_ip=service, destination_service_port=80, destination_pod_name="",
+            destination_service_port_name="x/b:p8080", **decision("egress", 3, "", "egress", "out", 1),
+        )  # fmt: skip
+        assert 50_000 < sent.octet_total_count < 100_000 > sent.reverse_octet_total_count > 50_000
+        collector.expect(
+            "node-2", port, **both, destination_pod_name="b", destination_node_name="node-2",
+            source_pod_name="", **decision("ingress", 3, "", "ingress", "web", 1),
+        )  # fmt: skip
+    collector.expect("node-1", near, **ended, flow_type=FlowType.INTRA_NODE, destination_pod_name="c")
+    hairpin = collector.expect("node-1", itself, **ended, source_pod_name="a", destination_pod_name="a")
+    assert min(hairpin.octet_total_count, hairpin.reverse_octet_total_count) > 9000
+
+
+def test_clients_outside_are_known_behind_a_node_port(lab: Lab, world: World, collector: Collector) -> None:
+    node = "172.31.0.1"
+    node_ports = {name: world.services[name]["ports"][0]["nodePort"] for name in "ab"}
+    with outside(lab):
+        ports = {name: ask(None, node, port) for name, port in node_ports.items()}
+    for name, port in ports.items():
+        flow = collector.expect(
+            "node-1", port, flow_type=FlowType.FROM_EXTERNAL, source_ip=OUTSIDE[4],
+            destination_ip=world.pods[name].ips[0], destination_service_port_name=f"x/{name}:p8080",
+            destination_service_ip=node, destination_service_port=node_ports[name],
+        )  # fmt: skip
+    collector.expect("node-2", flow.proxy_snat_port, source_ip=flow.proxy_snat_ip, destination_pod_name="b")
+
+
+def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:
+    a, b, c = (world.pods[name] for name in "abc")
+
+    def requests(port: int) -> dict[str, Any]:
+        collector.expect("node-1", port, flow_end_reason=EndReason.END_OF_FLOW)
+        flows = [flow for flow in collector.records("node-1", port) if flow.app_protocol_name == "http"]
+        return {key: value for flow in flows for key, value in json.loads(flow.http_vals).items()}
+
+    with (
+        annotated(lab, "x/pods/b", "no"),
+        annotated(lab, "x/pods/a", "Egress"),
+        annotated(lab, "x", "ingress"),
+    ):
+        until(lambda: requests(ask(b, c.ips[0])))  # Suricata is there
+        with opened(a, b.ips[0]) as sock, suppress(ConnectionError):
+            sock.connect((b.ips[0], HTTP))
+            sock.sendall(b"GET / HTTP/1.1\r\nUser-Agent: " + b"x" * 1_000_000 + b"\r\n\r\n")
+        with opened(a, b.ips[0]) as sock:
+            sock.connect((b.ips[0], HTTP))
+            sock.sendall(b"GET /" + b"y" * 9000 + b' HTTP/1.1\r\nUser-Agent: =1+1,"\xff"\r\n\r\n')
+            assert sock.recv(999)
+            odd = sock.getsockname()[1]
+        ways = [(c.ips[0], HTTP), *((service, 80) for service in world.services["b"]["clusterIPs"])]
+        ports = [ask(a, *way, "PUT /one?q=1", "POST /two", body=b"12345") for way in ways]
+        unwanted = [ask(b, a.ips[0]), ask(c, b.ips[0])]
+        same = {
+            "hostname": "shop.test",
+            "http_user_agent": "",
+            "http_content_type": "",
+            "protocol": "HTTP/1.1",
+        }
+        for port in ports:
+            assert requests(port) == {
+                "0": {**same, "url": "/one?q=1", "http_method": "PUT", "status": 200, "length": 5},
+                "1": {**same, "url": "/two", "http_method": "POST", "status": 200, "length": 5},
+            }
+        assert [requests(port) for port in unwanted] == [{}, {}]
+        assert requests(odd)["0"]["url"] == "/" + "y" * 1020 + "..."
+        assert requests(odd)["0"]["http_user_agent"].startswith('=1+1,"')
+
+
+def test_denied_connections_name_who_denied(lab: Lab, world: World, collector: Collector) -> None:
+    a, b, c = (world.pods[name] for name in "abc")
+    spec = {"podSelector": {"matchLabels": {"pod": "c"}}, "policyTypes": ["Ingress", "Egress"]}
+    out = rules("egress", "a", web=("Allow", HTTP), quiet=("Drop", 81), loud=("Reject", 82))
+    isolated = (PolicyType.NETWORK_POLICY, "x", "closed", "", RuleAction.DROP)
+    with applied(lab, manifest("NetworkPolicy", "closed", spec, namespace="x")), applied(lab, out):
+        expected = {}
+        for service, address in zip(world.services["c"]["clusterIPs"], b.ips, strict=True):
+            ask(a, address)  # a knows its gateway
+            expected[knock(a, address, 81)] = decision("egress", 3, "", "egress", "quiet", RuleAction.DROP)
+            expected[knock(c, address)] = decision("egress", *isolated)
+            expected[knock(a, service, 80)] = {
+                "destination_service_port_name": "x/c:p8080",
+                **decision("egress", 3, "", "egress", "web", RuleAction.ALLOW),
+                **decision("ingress", *isolated),
+            }
+            with opened(a, address) as sock, pytest.raises(ConnectionRefusedError):
+                expected[sock.getsockname()[1]] = decision(
+                    "egress", 3, "", "egress", "loud", RuleAction.REJECT
+                )
+                sock.connect((address, 82))
+        for port, fields in expected.items():
+            assert collector.expect("node-1", port, flow_end_reason=EndReason.IDLE_TIMEOUT).octet_total_count
+            for flow in collector.records("node-1", port):  # none calls it allowed
+                assert {name: getattr(flow, name) for name in fields} == fields
+
+
+def test_egress_is_named_to_the_collector_of_the_configuration(lab: Lab, world: World) -> None:
+    """It has been away since the agents' start, and wants UDP only."""
+    a, ports = world.pods["a"], []
+    spec = {"appliedTo": {"podSelector": {"matchLabels": {"pod": "a"}}}, "egressIP": "172.31.0.2"}
+    filtered, before = knock(a, OUTSIDE[4], 80), knock(a, OUTSIDE[4], 80, socket.SOCK_DGRAM)
+    with collecting(lab, 4739) as late:
+        late.expect("node-1", before, flow_type=FlowType.TO_EXTERNAL, egress_name="")
+
+        def named() -> bool:
+            ports.append(knock(a, OUTSIDE[4], 80, socket.SOCK_DGRAM))
+            flow = late.expect("node-1", ports[-1])
+            return (flow.egress_name, flow.egress_ip, flow.egress_node_name) == (
+                "web",
+                spec["egressIP"],
+                "node-2",
+            )
+
+        with applied(lab, manifest("Egress", "web", spec)):
+            until(named)
+        assert not late.records("node-1", filtered)
+
+
+def test_tshark_reads_every_record(world: World, collector: Collector) -> None:
+    collector.expect("node-1", ask(world.pods["a"], world.services["b"]["clusterIP"], 80))
+    messages, flows = zip(*collector.heard, strict=True)
+    for theirs, flow in zip(by_tshark(list(messages)), itertools.chain(*flows), strict=True):
+        assert theirs.get("srcaddr", theirs.get("srcaddrv6")) == flow.source_ip
+        assert (int(theirs["srcport"]), int(theirs["octets"])) == (
+            flow.source_transport_port,
+            flow.octet_delta_count,
+        )
+        texts = {
+            "101": flow.source_pod_name,
+            "109": flow.destination_service_port_name,
+            "110": flow.ingress_network_policy_name,
+            "142": flow.egress_network_policy_rule_name,
+            "156": flow.http_vals,
+        }
+        assert {number: theirs.get(number, b"").decode() for number in texts} == texts
+
+
+def test_counters_go_with_their_connections(lab: Lab, world: World, collector: Collector) -> None:
+    port = ask(world.pods["a"], world.pods["b"].ips[0])
+    match = f"table=238,ip,ct_state=+trk-inv,ct_nw_proto=6,ct_tp_src={port}"
+    assert flows_of(lab, match).count("n_packets") == 2
+    lab.run_on_node("node-1", ["ovs-ofctl", "-OOpenFlow15", "ct-flush-zone", "br-int", "65520"])
+    until(lambda: "n_packets" not in flows_of(lab, match))
+
+
+@pytest.mark.soak
+def test_export_goes_on_after_restarts(lab: Lab, world: World, collector: Collector) -> None:
+    a, b = world.pods["a"], world.pods["b"].ips[0]
+
+    def with_request() -> bool:
+        collector.expect("node-1", port := ask(a, b), flow_end_reason=EndReason.END_OF_FLOW)
+        return any(flow.http_vals and flow.octet_total_count for flow in collector.records("node-1", port))
+
+    with annotated(lab, "x/pods/a", "both"), opened(a, b) as sock:
+        sock.connect((b, HTTP))
+        port = sock.getsockname()[1]
+        assert answered(sock, "PUT /", body=bytes(50_000))
+        collector.expect("node-1", port, flow_end_reason=EndReason.IDLE_TIMEOUT)
+        lab.kill("node-1/antrea-agent")
+        assert collector.sessions.acquire(timeout=PATIENCE)
+        assert answered(sock, "PUT /", body=bytes(10_000))
+        sock.close()
+        total = collector.expect("node-1", port, flow_end_reason=EndReason.END_OF_FLOW).octet_total_count
+        assert sum(flow.octet_delta_count for flow in collector.records("node-1", port)) == total > 60_000
+        until(with_request)
+        os.kill(suricata_of(lab, "node-1"), signal.SIGKILL)
+        lab.kill("node-1/ovs-vswitchd")
+        until(with_request)
