@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from apis.kubernetes.codec import NAMESPACES, NETWORK_POLICIES, PODS
+from apiserver.delegation import Access
 from apiserver.listener import Listener
 from apiserver.request import Context
 from apiserver.responses.render import respond
@@ -26,7 +27,6 @@ from client import kubeconfig
 from client.rest import RestClient
 from computation.graph import Graph
 from controller.api import policies
-from controller.authentication import Access
 from controller.certificates.publication import Publisher
 from controller.certificates.serving import Certificates
 from controller.status.realization import Realization
@@ -83,7 +83,7 @@ async def serve(supervisor: Supervisor, arguments: argparse.Namespace) -> None:
     tls = await certificates.start()
     access = Access(client, arguments.run_dir, "", tls.trust_clients)
     server = ApiServer(title="Antrea", version=version.document(), authenticators=access.authenticators)
-    server.authorizer = access.authorizer(lambda: True)
+    server.authorizer = access.authorizer
     stores = server.stores
     for endpoint in policies.endpoints(stores, Realization()):
         server.register(endpoint)

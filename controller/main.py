@@ -9,12 +9,13 @@ import asyncio
 import signal
 from collections.abc import Sequence
 
+from apiserver.delegation import Access
 from apiserver.health import Remark
 from apiserver.listener import Limits, Listener
 from client import kubernetes_asyncio_light
 from controller import config, features
-from controller.authentication import Access
 from controller.config import Environment, Settings
+from controller.readiness import UntilReady
 from controller.replicas.duties import Duties
 from controller.replicas.peers import Peers
 from controller.shared import Controller
@@ -50,7 +51,7 @@ async def _listen(controller: Controller) -> Access:
 
     access = Access(controller.kube, value.run_dir, value.client_ca_file, tls.trust_clients)
     server.authenticators = access.authenticators
-    server.authorizer = access.authorizer(controller.pump.synced.is_set)
+    server.authorizer = UntilReady(controller.pump.synced.is_set, access.authorizer)
     server.holding.known = access.is_proxy
 
     publisher.wanted = frozenset(f"{number}.{group}" for group, number in server.registry.group_versions())

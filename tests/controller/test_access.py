@@ -9,12 +9,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from apiserver import delegation
 from apiserver.certificates import create_authority
+from apiserver.delegation import Access
 from client.endpoint import Endpoint
 from client.rest import RestClient
 from client.watch import WatchFrame
-from controller import authentication
-from controller.authentication import Access
 from runtime.errors import ConfigurationError
 
 OLD, NEW = create_authority("old").certificate, create_authority("new").certificate
@@ -37,7 +37,7 @@ async def until(check: Callable[[], bool]) -> None:
 
 
 async def test_a_client_ca_file_is_followed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(authentication, "FILE_SECONDS", 0.01)
+    monkeypatch.setattr(delegation, "FILE_SECONDS", 0.01)
     path = tmp_path / "ca.crt"
     path.write_bytes(OLD)
     made = access(tmp_path, path)

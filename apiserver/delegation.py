@@ -1,4 +1,4 @@
-"""Who may use the controller's API: the cluster's own users and rules, asked through the Kubernetes API.
+"""Who may use an aggregated API: the cluster's own users and rules, asked through the Kubernetes API.
 
 Four ways to be somebody: a bearer token (agents come with their service account's), the headers of the
 cluster's front proxy (kube-apiserver, for everything that comes through aggregation), a client certificate of
@@ -14,7 +14,6 @@ from pathlib import Path
 
 import msgspec
 
-from apis.controlplane import reports
 from apiserver.auth import AllowMasters, Authenticator, Authorizer, Decision, User
 from apiserver.authentication import LOOPBACK, BearerTokens, StaticTokens
 from apiserver.authorization import ReviewedAccess, access_review_spec
@@ -31,7 +30,7 @@ from client.watch import WatchFrame
 from runtime import log
 from runtime.errors import ConfigurationError
 
-logger = log.get("controller.authentication")
+logger = log.get(__name__)
 
 LOOPBACK_TOKEN = "apiserver/loopback-client-token"  # below the run directory; antctl in the Pod reads it
 FILE_SECONDS = 60.0  # between two looks at clientCAFile
@@ -73,6 +72,7 @@ class Access:
             StaticTokens({self._token: LOOPBACK}),
             BearerTokens(self._review_token),
         ]
+        self.authorizer: Authorizer = AllowMasters(ReviewedAccess(self._review_access))
 
     def is_proxy(self, address: str) -> bool:
         """Whether a kube-apiserver has shown itself from this address."""
@@ -81,9 +81,6 @@ class Access:
     def write_token(self) -> None:
         """For antctl in the Pod. Once the port is held: a second copy must not spoil the first one's."""
         write_private(self._token_file, self._token.encode())
-
-    def authorizer(self, ready: Callable[[], bool]) -> Authorizer:
-        return UntilReady(ready, AllowMasters(ReviewedAccess(self._review_access)))
 
     async def _review_token(self, token: str) -> User | None:
         try:
@@ -203,25 +200,3 @@ def _names(data: dict[str, str], key: str) -> tuple[str, ...]:
         return msgspec.json.decode(data.get(key) or "[]", type=tuple[str, ...])
     except msgspec.MsgspecError as error:
         raise msgspec.MsgspecError(f"the key {key} is not a list of names ({error})") from error
-
-
-class UntilReady:
-    """Turns away what would be answered from an incomplete state: 503 until everything is computed.
-
-    An agent that is turned away keeps what it has and comes back; one that was shown half of the policies
-    would take the others out of force.
-    """
-
-    GROUPS = ("controlplane.antrea.io", "reachability.antrea.io", "stats.antrea.io")
-    PATHS = ("/agentwatch", reports.PATH, "/endpoint")
-
-    def __init__(self, ready: Callable[[], bool], then: Authorizer) -> None:
-        self._ready = ready
-        self._then = then
-
-    async def authorize(self, user: User, info: RequestInfo) -> Decision:
-        decision = await self._then.authorize(user, info)
-        concerned = info.group in self.GROUPS if info.is_resource else info.path in self.PATHS
-        if decision.allowed and concerned and not self._ready():
-            raise unavailable("antrea-controller is still computing its first state; try again.")
-        return decision
