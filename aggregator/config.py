@@ -14,8 +14,12 @@ from runtime.config import Section
 from runtime.settings import check_address
 
 DEFAULT_PATH = "/etc/flow-aggregator/flow-aggregator.conf"
+_READ_ONCE = (
+    "mode", "flowAggregatorAddress", "apiServer", "flowStore", "listen", "clientConnection", "runDir",
+    "certificateDir",
+)  # fmt: skip
 
-Port = Annotated[int, Meta(ge=1, le=65535)]
+Port = Annotated[int, Meta(ge=0, le=65535)]
 Count = Annotated[int, Meta(ge=0)]
 Positive = Annotated[int, Meta(ge=1)]
 Action = Literal["None", "Allow", "Drop", "Reject"]
@@ -162,6 +166,12 @@ def load(path: str) -> AggregatorConfig:
     _check(value, path)
     _check_sinks(value, path)
     return value
+
+
+def needing_restart(old: AggregatorConfig, new: AggregatorConfig) -> list[str]:
+    """The keys that differ and are read only at the start."""
+    before, now = msgspec.to_builtins(old), msgspec.to_builtins(new)
+    return [key for key in _READ_ONCE if before[key] != now[key]]
 
 
 def _fill_defaults(section: Section) -> None:

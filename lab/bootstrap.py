@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from client.resources import SERVICE_ACCOUNTS
@@ -48,12 +49,6 @@ def controller_service(facts: LabFacts) -> list[apply.Document]:
             }
         ]
     target = {"name": "https", "port": facts.controller_port, "protocol": "TCP"}
-    addresses = controller_addresses(facts.controllers)
-    labels = {
-        "app": "antrea",
-        "kubernetes.io/service-name": "antrea",
-        "endpointslice.kubernetes.io/managed-by": "lab",
-    }
     return [
         {
             "apiVersion": "v1",
@@ -66,19 +61,33 @@ def controller_service(facts: LabFacts) -> list[apply.Document]:
                 ]
             },
         },
+        *endpoints(metadata, controller_addresses(facts.controllers), [target]),
+    ]
+
+
+def endpoints(
+    metadata: apply.Document, addresses: Sequence[str], ports: list[apply.Document]
+) -> list[apply.Document]:
+    """For the Service with this metadata, whose servers are processes of the lab."""
+    labels = {
+        **metadata["labels"],
+        "kubernetes.io/service-name": metadata["name"],
+        "endpointslice.kubernetes.io/managed-by": "lab",
+    }
+    return [
         {
             "apiVersion": "v1",
             "kind": "Endpoints",
             "metadata": metadata,
-            "subsets": [{"addresses": [{"ip": address} for address in addresses], "ports": [target]}],
+            "subsets": [{"addresses": [{"ip": address} for address in addresses], "ports": ports}],
         },
         {
             "apiVersion": "discovery.k8s.io/v1",
             "kind": "EndpointSlice",
-            "metadata": {**metadata, "name": "antrea-lab", "labels": labels},
+            "metadata": {**metadata, "name": f"{metadata['name']}-lab", "labels": labels},
             "addressType": "IPv4",
             "endpoints": [{"addresses": [each], "conditions": {"ready": True}} for each in addresses],
-            "ports": [target],
+            "ports": ports,
         },
     ]
 

@@ -88,6 +88,7 @@ def feature_gates(text: str) -> dict[str, bool]:
     is_flag=True,
     help="Make Services reachable from nodes and from outside, including NodePorts.",
 )
+@click.option("--flows", is_flag=True, help="Record who talks to whom, for `antctl flows`.")
 @click.option(
     "--feature-gates",
     "gates",
@@ -120,6 +121,7 @@ def up(
     encryption: str,
     controllers: int,
     proxy_all: bool,
+    flows: bool,
     gates: str,
     agent_config: Path | None,
     files: tuple[Path, ...],
@@ -143,6 +145,7 @@ def up(
             feature_gates=chosen,
             agent_config=agent_config,
             external_nodes=external_nodes,
+            flows=flows,
         )
     except KeyboardInterrupt:
         _say_what_stays(lab)

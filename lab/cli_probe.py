@@ -21,6 +21,7 @@ from lab.nodes import external, netns
 from lab.probing import Probe, Prober
 from lab.probing.model import PROTOCOLS
 from lab.probing.prober import DEFAULT_TIMEOUT
+from lab.supervisor import flows
 
 WORLD = "outside"  # of the cluster: a host that says by which address it knows who asks
 
@@ -289,6 +290,10 @@ def exec_(name: str, namespace: str, target: str, command: tuple[str, ...]) -> N
     if target in (controllers := lab.controllers()):
         place, its_own = lab.controller_place(controllers.index(target))
         environment.update(its_own)
+        path = str(place) if place else None
+    elif target == flows.NAME and flows.wanted(lab.directory.facts()):
+        place, _ = lab.controller_place()
+        environment.update(flows.environment(lab.directory))
         path = str(place) if place else None
     elif target == WORLD:
         place, _ = lab.controller_place()

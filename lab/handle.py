@@ -24,6 +24,7 @@ from lab.nodes import ovs
 from lab.nodes.kubelet.config import CNI_PATH
 from lab.processes import TOKEN_VARIABLE
 from lab.supervisor import control, ipsec, plan
+from lab.supervisor.flows import exporting
 from runtime.errors import ConfigurationError
 from runtime.features import FeatureGates
 
@@ -62,6 +63,7 @@ class Lab:
         feature_gates: Mapping[str, bool] = {},
         agent_config: Path | None = None,
         external_nodes: int = 0,
+        flows: bool = False,
     ) -> None:
         """Bring the lab up and wait until it is ready. Raises LabError with the reason.
 
@@ -72,7 +74,8 @@ class Lab:
         nodes; only on the kernel datapath, with encap. ``proxy_all``: Services are reached from the nodes
         and from outside as well. ``feature_gates``: those of Antrea that differ from their defaults.
         ``agent_config``: an antrea-agent.conf, of which every agent takes what the lab does not decide.
-        ``external_nodes``: how many machines outside of the cluster have an agent, too."""
+        ``external_nodes``: how many machines outside of the cluster have an agent, too.
+        ``flows``: agents export flows, quickly, to a flow-aggregator."""
         if family not in FAMILIES:
             raise LabError(f"the IP family {family!r} is unknown; known are {', '.join(FAMILIES)}")
         if datapath not in DATAPATHS:
@@ -116,6 +119,8 @@ class Lab:
             if encryption == "ipsec":
                 ipsec.require()
         settings = agentsettings.read(agent_config) if agent_config else {}
+        if flows:
+            settings, feature_gates = exporting(settings), {**feature_gates, "FlowExporter": True}
         if self.directory.exists:
             self._clear_a_crashed_one(say)
         facts = LabFacts(

@@ -69,6 +69,8 @@ COMMANDS = (
         "serviceexternalip",
         "Print external IPs of Services and the nodes that answer for them",
     ),
+    Spec("get", "flowrecords", (), "F", "flowrecords", "Print the flows that the aggregator is tracking"),
+    Spec("get", "recordmetrics", (), "F", "flowrecords", "Print how many records came, left and were lost"),
     Spec("", "trace-packet", (), "A", "tracepacket", "Trace a packet through the flows of Open vSwitch"),
     Spec("get", "featuregates", (), "ACR", "featuregates", "Get feature gates list"),
     Spec(
@@ -117,13 +119,18 @@ def only_in_pods(words: Sequence[str]) -> str:
             continue
         if words[len(path) - 1 : len(path)] and words[len(path) - 1] in (spec.name, *spec.aliases):
             command = " ".join(path)
+            if spec.modes == "F":
+                name = "flow-aggregator"
+                return f"Only in the aggregator's Pod: {in_pod(command, f'deploy/{name}', name, name)}"
             return f"Only in Antrea's Pods: {in_pod(command)}"
     return ""
 
 
-def in_pod(command: str, pod: str = "antrea-agent-…", place: str = "node/NODE") -> str:
+def in_pod(
+    command: str, pod: str = "antrea-agent-…", place: str = "node/NODE", namespace: str = "kube-system"
+) -> str:
     """How to run a command there. ``place`` is the Pod's name for antrea-lab, which has no kubectl exec."""
     return (
-        f"kubectl exec -n kube-system {pod} -- antctl {command} "
+        f"kubectl exec -n {namespace} {pod} -- antctl {command} "
         f"(in a lab: antrea-lab exec {place} -- antctl {command})"
     )

@@ -17,8 +17,6 @@ _LATER: tuple[tuple[str, str, tuple[str, ...], str], ...] = (
     ("get", "bgppolicy", (), "A"),
     ("get", "bgppeers", ("bgppeer",), "A"),
     ("get", "bgproutes", ("bgproute",), "A"),
-    ("get", "flowrecords", (), "F"),
-    ("get", "recordmetrics", (), "F"),
     ("upgrade", "api-storage", (), "R"),
     ("mc", "get", (), "R"),
     ("mc", "create", (), "R"),

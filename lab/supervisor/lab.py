@@ -27,7 +27,7 @@ from lab.journal import Journal
 from lab.nodes import netns, ovs, topology
 from lab.nodes.external import ExternalMachine
 from lab.processes import TOKEN_VARIABLE, resident_megabytes
-from lab.supervisor import ipsec, plan
+from lab.supervisor import flows, ipsec, plan
 from lab.supervisor.control import Progress, number, text
 from lab.supervisor.outside import Outside
 from lab.supervisor.power import Power
@@ -128,6 +128,9 @@ class RunningLab:
             for replica in range(self.facts.controllers):
                 self.supervise(plan.controller(self.directory, self.facts, replica))
                 self.say(plan.controller_name(replica))
+            if flows.wanted(self.facts):
+                self.supervise(await flows.prepare(client, self.directory, self.facts))
+                self.say(f"{flows.NAME}, which follows {flows.configuration_file(self.directory)}")
         finally:
             await switches
         if names:
@@ -172,11 +175,11 @@ class RunningLab:
                     absent[item["metadata"]["name"]] = conditions[0].get("message", "not asked yet")
             if not absent:
                 return
-            child = self.child("antrea-controller")
+            name, reason = max(absent.items())
+            child = self.child(flows.NAME if name.endswith(".flow.antrea.io") else plan.CONTROLLER)
             if time.monotonic() > deadline or child.starts > START_TRIES:
-                name, reason = min(absent.items())
                 raise LabError(
-                    f"the API group of APIService {name} does not answer: {reason}; antrea-controller is "
+                    f"the API group of APIService {name} does not answer: {reason}; {child.spec.name} is "
                     f"{child.state}, last exit: {child.last_exit or 'none'}. Its log is {child.spec.log}"
                 )
             await asyncio.sleep(0.05)
@@ -376,7 +379,7 @@ class RunningLab:
             await asyncio.gather(self._keeping_outside, return_exceptions=True)
         if self._client:
             await self._client.close()
-        for kind in ("kubelet", "antrea-agent", plan.CONTROLLER, ""):
+        for kind in ("kubelet", "antrea-agent", flows.NAME, plan.CONTROLLER, ""):
             await self._stop_children(
                 lambda name, kind=kind: name.rpartition("/")[2].startswith(kind)  # type: ignore[misc]
             )

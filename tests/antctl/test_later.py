@@ -24,8 +24,6 @@ def run(letter: str, words: str, monkeypatch: pytest.MonkeyPatch) -> int:
         ("get bgppolicy", "get bgppolicy", "A"),
         ("get bgppeers --ipv4-only", "get bgppeers", "A"),
         ("get bgproute", "get bgproutes", "A"),
-        ("get flowrecords", "get flowrecords", "F"),
-        ("get recordmetrics", "get recordmetrics", "F"),
         ("set flow-aggregator a=b", "set", "F"),
         ("upgrade api-storage --dry-run", "upgrade api-storage", "R"),
         ("mc get clusterset", "mc get", "R"),
@@ -60,7 +58,7 @@ def test_a_command_that_is_not_there_yet_says_so(
         ("R", "", 0, "Only in Antrea's Pods (kubectl exec):\n  log-level, trace-packet\n", ""),
         ("R", "get", 0,
          "\n  agentinfo, podinterface, ovsflows, fqdncache, networkpolicystats,\n"
-         "  memberlist, serviceexternalip\n", ""),
+         "  memberlist, serviceexternalip, flowrecords, recordmetrics\n", ""),
         ("R", "help get networkpolicy", 0, "Usage: antctl get networkpolicy", ""),
         ("R", "help", 0, "Usage: antctl ", ""),
         ("R", "completion bash", 0, "_ANTCTL_COMPLETE=bash_complete", ""),

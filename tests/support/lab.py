@@ -35,6 +35,7 @@ def running_lab(
     feature_gates: Mapping[str, bool] = {},
     encryption: str = "none",
     agent_config: Path | None = None,
+    flows: bool = False,
 ) -> Iterator[Lab]:
     """A lab with a name of its own, up and ready; gone afterwards, whatever the test did to it.
 
@@ -53,6 +54,7 @@ def running_lab(
             feature_gates=feature_gates,
             encryption=encryption,
             agent_config=agent_config,
+            flows=flows,
         )
         yield lab
         failed = False

@@ -19,11 +19,10 @@ class TemplateError(MalformedError):
 
 def message_length(data: bytes, at: int = 0) -> int:
     """From a message's first four bytes. Raises MalformedError, after which a stream makes no more sense."""
-    length: int
     version, length = PAIR.unpack_from(data, at)
     if version != VERSION or length < HEADER.size:
         raise MalformedError(f"this is not IPFIX (version {version}, length {length})")
-    return length
+    return int(length)
 
 
 class Decoder:

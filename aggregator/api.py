@@ -1,0 +1,107 @@
+"""What the aggregator says of itself: /flowrecords, /recordmetrics, and its metrics."""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import msgspec
+from aiohttp import web
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from aggregator.pipeline import STEP, Pipeline
+from apis.flow.ipfix.named import named
+from apis.flow.ipfix.templates import Templates
+from apiserver.request import JSON, Context
+from apiserver.server import ApiServer
+
+_PREFIX = "antrea_flow_aggregator_"
+_FILTERS = {
+    "srcip": "source_ip",
+    "dstip": "destination_ip",
+    "proto": "protocol_identifier",
+    "srcport": "source_transport_port",
+    "dstport": "destination_transport_port",
+}
+_EXPORTERS = {"clickHouse": "ClickHouse", "s3Uploader": "S3", "flowLogger": "Log", "flowCollector": "IPFIX"}
+
+
+class Reports(Collector):
+    def __init__(self, pipeline: Pipeline) -> None:
+        self._pipeline = pipeline
+
+    def serve(self, server: ApiServer) -> None:
+        server.path("/flowrecords", self._flow_records)
+        server.path("/recordmetrics", self._record_metrics)
+
+    async def _flow_records(self, ctx: Context) -> web.StreamResponse:
+        try:
+            wanted = _wanted(ctx.query)
+        except ValueError as error:
+            return web.Response(status=404, text=f"{error}\n")  # upstream's status
+        # Not in the table's order, which takes ten times as long to walk.
+        connections = list(dict.values(self._pipeline.correlator.connections))
+        response = web.StreamResponse(headers={"Content-Type": JSON})
+        await response.prepare(ctx.http)
+        await response.write(b"[")
+        separator = b""
+        for start in range(0, len(connections), STEP):
+            if found := [
+                named(each.flow, Templates("Aggregate"))
+                for each in connections[start : start + STEP]
+                if all(getattr(each.flow, field) == value for field, value in wanted.items())
+            ]:
+                await response.write(separator + msgspec.json.encode(found)[1:-1])
+                separator = b","
+            await asyncio.sleep(0)
+        await response.write(b"]\n")
+        return response
+
+    async def _record_metrics(self, ctx: Context) -> web.StreamResponse:
+        pipeline, sinks = self._pipeline, self._pipeline.sinks
+        figures = {
+            "numRecordsExported": pipeline.exported,
+            "numRecordsReceived": pipeline.received,
+            "numRecordsDropped": pipeline.incidents.dropped + sum(sink.dropped for sink in sinks.values()),
+            "numFlows": len(pipeline.correlator.connections),
+            "numConnToCollector": pipeline.exporters,
+            **{f"with{word}Exporter": name in sinks for name, word in _EXPORTERS.items()},
+            "problems": {name: sink.problem for name, sink in sinks.items() if sink.problem},
+        }
+        return web.json_response({key: value for key, value in figures.items() if value})
+
+    def collect(self) -> Iterator[Metric]:
+        pipeline = self._pipeline
+        yield CounterMetricFamily(_PREFIX + "records_received", "From exporters.", pipeline.received)
+        yield CounterMetricFamily(_PREFIX + "records_exported", "Handed to the sinks.", pipeline.exported)
+        yield GaugeMetricFamily(_PREFIX + "flows", "In the table.", len(pipeline.correlator.connections))
+        yield GaugeMetricFamily(_PREFIX + "exporters", "Connected over TCP or gRPC.", pipeline.exporters)
+        incidents = CounterMetricFamily(_PREFIX + "incidents", "With incoming records.", labels=["kind"])
+        for kind, count in pipeline.incidents.counts.items():
+            incidents.add_metric([kind], count)
+        sent = CounterMetricFamily(_PREFIX + "sink_records_sent", "Delivered.", labels=["sink"])
+        dropped = CounterMetricFamily(_PREFIX + "sink_records_dropped", "Given up.", labels=["sink"])
+        up = GaugeMetricFamily(_PREFIX + "sink_up", "0 while a sink has a problem.", labels=["sink"])
+        for name, sink in pipeline.sinks.items():
+            sent.add_metric([name], sink.sent)
+            dropped.add_metric([name], sink.dropped)
+            up.add_metric([name], not sink.problem)
+        yield from (incidents, sent, dropped, up)
+
+
+def _wanted(query: Mapping[str, str]) -> dict[str, Any]:
+    """By field of a record. Raises ValueError."""
+    wanted: dict[str, Any] = {}
+    for flag, field in _FILTERS.items():
+        if (text := query.get(flag, "")) in ("", "0"):
+            continue
+        if flag.endswith("ip"):
+            wanted[field] = str(ipaddress.ip_address(text))
+        elif text.isdecimal() and int(text) < (256 if flag == "proto" else 65536):
+            wanted[field] = int(text)
+        else:
+            raise ValueError(f"{flag} is {text[:40]!r}: write the number of a protocol or a port")
+    return wanted

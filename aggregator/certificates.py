@@ -1,0 +1,115 @@
+"""The aggregator's CA, and what follows from it, under upstream's names.
+
+    Secret flow-aggregator-ca-tls ─┬▶ Secret flow-aggregator-client-tls   what agents show
+                                   ├▶ ConfigMap flow-aggregator-ca        whom agents trust
+                                   ├▶ the APIService's caBundle           whom kube-apiserver trusts
+                                   └▶ a serving certificate, in memory
+
+Every write names the version that was read, so replicas agree on one CA.
+"""
+
+from __future__ import annotations
+
+import ssl
+from base64 import b64decode, b64encode
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
+from apis.flow.query import GROUP, VERSION
+from apiserver.certificates import KeyPair, ServingTLS, create_authority, issue
+from client.errors import ApiError
+from client.resources import API_SERVICES, CONFIG_MAPS, SECRETS, Resource
+from client.rest import RestClient
+from runtime import log
+
+logger = log.get(__name__)
+
+NAME = "flow-aggregator"
+CA_SECRET, CLIENT_SECRET, CA_CONFIG_MAP = f"{NAME}-ca-tls", f"{NAME}-client-tls", f"{NAME}-ca"
+_KEYS = ("tls.crt", "tls.key")
+
+
+@dataclass(frozen=True, repr=False)
+class Identity:
+    authority: bytes
+    pair: KeyPair
+
+    def mutual_tls(self) -> ssl.SSLContext:
+        """Trusts this CA alone."""
+        context = ServingTLS(self.pair).context
+        context.load_verify_locations(cadata=self.authority.decode())
+        context.verify_mode = ssl.CERT_REQUIRED
+        return context
+
+
+class Certificates:
+    def __init__(self, kube: RestClient, namespace: str, address: str) -> None:
+        """``address``: one more name of the serving certificate."""
+        self._kube = kube
+        self._namespace = namespace
+        self._names = [name for name in (f"{NAME}.{namespace}.svc", address) if name]
+        self._identity: Identity | None = None
+
+    async def sync(self) -> Identity:
+        """Make what is missing, damaged or near its end. Raises ApiError, ConnectionFailed."""
+        authority = await self._secret(CA_SECRET, None, lambda: create_authority(f"{NAME}-ca"))
+        await self._secret(CLIENT_SECRET, authority, lambda: issue(authority, "flow-exporter", client=True))
+        published = await self._read(CONFIG_MAPS.path(CA_CONFIG_MAP, self._namespace))
+        if published.get("data") != (data := {"ca.crt": authority.certificate.decode()}):
+            await self._write(CONFIG_MAPS, CA_CONFIG_MAP, {**published, "kind": "ConfigMap", "data": data})
+        await self._publish_bundle(b64encode(authority.certificate).decode())
+        known = self._identity
+        if known is None or known.authority != authority.certificate or known.pair.needs_renewal():
+            known = self._identity = Identity(
+                authority.certificate, issue(authority, NAME, names=self._names)
+            )
+        return known
+
+    async def _secret(self, name: str, issuer: KeyPair | None, make: Callable[[], KeyPair]) -> KeyPair:
+        secret = await self._read(SECRETS.path(name, self._namespace))
+        pair = KeyPair(*(b64decode((secret.get("data") or {}).get(key) or "") for key in _KEYS))
+        if not _usable(pair, issuer):
+            pair = make()
+            data = {"tls.crt": pair.certificate, "tls.key": pair.key}
+            await self._write(
+                SECRETS, name, {"kind": "Secret", "type": "kubernetes.io/tls", **secret, "data": data}
+            )
+        return pair
+
+    async def _publish_bundle(self, bundle: str) -> None:
+        """Only where the APIService leads to this aggregator: a cluster may have several."""
+        path = API_SERVICES.path(f"{VERSION}.{GROUP}")
+        spec = (await self._read(path)).get("spec", {})
+        if (spec.get("service") or {}).get("namespace") == self._namespace and spec.get("caBundle") != bundle:
+            await self._kube.patch(path, {"spec": {"caBundle": bundle}})
+
+    async def _read(self, path: str) -> Any:
+        try:
+            return (await self._kube.request("GET", path)).json()
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            return {}
+
+    async def _write(self, resource: Resource, name: str, body: dict[str, Any]) -> None:
+        if "metadata" in body:
+            await self._kube.update(resource.path(name, self._namespace), body)
+        else:
+            new = {"apiVersion": "v1", "metadata": {"name": name, "labels": {"app": NAME}}, **body}
+            await self._kube.create(resource.path(namespace=self._namespace), new)
+        logger.info("The %s %s/%s has a new certificate", body["kind"], self._namespace, name)
+
+
+def _usable(pair: KeyPair, issuer: KeyPair | None) -> bool:
+    try:
+        if issuer:
+            pair.leaf.verify_directly_issued_by(issuer.leaf)
+        # Only its public half is looked at here, and validating an RSA key would hold the loop.
+        key = load_pem_private_key(pair.key, None, unsafe_skip_rsa_key_validation=True)
+        return key.public_key() == pair.leaf.public_key() and not pair.needs_renewal()
+    except (ValueError, TypeError, InvalidSignature):
+        return False

@@ -1,0 +1,196 @@
+"""The table of connections: joins what two nodes say of one, and decides when a record goes out.
+
+A record goes out at once when a connection is new and complete, has ended, or has HTTP requests; other news
+waits for the active timeout. Every deadline goes by the caller's clock, and times of one node are compared
+only with times of the same node.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Iterable
+
+import msgspec
+
+from aggregator import halves
+from aggregator.incidents import Incidents
+from apis.flow.record import EndReason, Flow, FlowType, RuleAction
+
+Key = tuple[str, str, int, int, int]
+SOURCE, DESTINATION, BOTH = 1, 2, 3
+CLOCKS_APART = 120  # seconds
+_INTER_NODE, _FROM_EXTERNAL = FlowType.INTER_NODE.value, FlowType.FROM_EXTERNAL.value
+_ENDED, _ALLOW = EndReason.END_OF_FLOW.value, RuleAction.ALLOW.value
+
+
+class Connection(msgspec.Struct, gc=False):
+    flow: Flow
+    sides: int  # who has reported it
+    heard: float
+    source_start: int
+    destination_start: int
+    requests_side: int  # both nodes may see the HTTP requests; the first to report some counts
+    offset: int = 0  # what turns a time of the destination's node into one of the source's
+
+
+class Correlator:
+    """``enrich`` adds to a record what the cluster's objects say; ``emit`` gets those that go out."""
+
+    def __init__(
+        self, enrich: Callable[[Flow], None], emit: Callable[[Flow], None], incidents: Incidents
+    ) -> None:
+        self.active, self.inactive, self.patience, self.capacity = 60.0, 90.0, 10.0, 500_000
+        self.connections: OrderedDict[Key, Connection] = OrderedDict()  # the longest silent first
+        self._unpaired: OrderedDict[Key, float] = OrderedDict()  # since when they wait for the other half
+        self._untold: OrderedDict[Key, float] = OrderedDict()  # since when they have news
+        self._enrich = enrich
+        self._emit = emit
+        self._incidents = incidents
+
+    def take(self, records: Iterable[Flow], now: float) -> None:
+        """The records are the table's from now on."""
+        for half in records:
+            side, address, port = BOTH, half.source_ip, half.source_transport_port
+            if half.flow_type == _INTER_NODE:
+                if not half.source_pod_name:
+                    side = DESTINATION
+                elif not half.destination_pod_name and half.egress_network_policy_rule_action <= _ALLOW:
+                    side = SOURCE
+            elif half.flow_type == _FROM_EXTERNAL and half.proxy_snat_ip and not half.destination_pod_name:
+                # The pod's node sees the address of the node at which the client has arrived.
+                side, address, port = SOURCE, half.proxy_snat_ip, half.proxy_snat_port
+            key = (
+                address,
+                half.destination_ip,
+                half.protocol_identifier,
+                port,
+                half.destination_transport_port,
+            )
+            known = self.connections.get(key)
+            if known is None:
+                self._begin(key, half, side, now)
+            elif known.sides & side and _is_another(known, half, side):
+                self._forget(key)
+                self._begin(key, half, side, now)
+            else:
+                self._update(key, known, half, side, now)
+
+    def _begin(self, key: Key, half: Flow, side: int, now: float) -> None:
+        if len(self.connections) >= self.capacity:
+            self._incidents.note(
+                "evicted", "The table is full, and its oldest flows go out early: raise maxFlows"
+            )
+            self._forget(next(iter(self.connections)))
+        start = half.flow_start_seconds
+        self.connections[key] = Connection(half, side, now, start, start, side if half.http_vals else 0)
+        if side & SOURCE:
+            halves.count_at_source(half, half)
+        if side & DESTINATION:
+            halves.count_at_destination(half, half)
+        if side == BOTH:
+            self._tell(key, half)
+        else:
+            self._unpaired[key] = now
+
+    def _update(self, key: Key, known: Connection, half: Flow, side: int, now: float) -> None:
+        flow = known.flow
+        known.heard = now
+        self.connections.move_to_end(key)
+        if urgent := not known.sides & side:
+            self._join(key, known, half, side)
+        if half.http_vals and known.requests_side in (0, side):
+            if flow.http_vals:
+                self._tell(key, flow)
+            flow.app_protocol_name, flow.http_vals = half.app_protocol_name, half.http_vals
+            known.requests_side, urgent = side, True
+        if flow.flow_end_reason != _ENDED:
+            flow.flow_end_reason, flow.tcp_state = half.flow_end_reason, half.tcp_state
+            urgent = urgent or half.flow_end_reason == _ENDED
+        halves.count(flow, half)
+        if side & DESTINATION:
+            halves.count_at_destination(flow, half)
+        if side & SOURCE:
+            halves.count_at_source(flow, half)
+        end = half.flow_end_seconds if side & SOURCE else half.flow_end_seconds + known.offset
+        if flow.flow_end_seconds < end < 1 << 32:
+            flow.flow_end_seconds = end
+        if known.sides != BOTH and key in self._unpaired:
+            return
+        if urgent:
+            self._tell(key, flow)
+        elif flow.packet_delta_count or flow.reverse_packet_delta_count or flow.flow_end_reason != _ENDED:
+            self._untold.setdefault(key, now)
+
+    def _join(self, key: Key, known: Connection, half: Flow, side: int) -> None:
+        flow = known.flow
+        known.sides = BOTH
+        if side == SOURCE:
+            halves.describe_source(flow, half)
+            known.source_start = flow.flow_start_seconds = half.flow_start_seconds
+            known.offset = half.flow_end_seconds - flow.flow_end_seconds
+            flow.flow_end_seconds = half.flow_end_seconds
+        else:
+            halves.describe_destination(flow, half)
+            known.destination_start = half.flow_start_seconds
+            known.offset = flow.flow_end_seconds - half.flow_end_seconds
+        if half.destination_service_port:
+            halves.describe_service(flow, half)
+        if abs(known.offset) > CLOCKS_APART and key in self._unpaired:
+            text = "The clocks of %.80r and %.80r are %d s apart; records carry the times of the first"
+            self._incidents.note(
+                "clock", text, flow.source_node_name, flow.destination_node_name, abs(known.offset)
+            )
+
+    def expire(self, now: float, most: int) -> bool:
+        """Do what is due, for at most so many connections. Whether there may be more."""
+        for _ in range(most):
+            if key := _oldest(self._unpaired, now - self.patience):
+                flow = self.connections[key].flow
+                text = "Only one node has reported the flow from %s to %s, which goes out as it is"
+                self._incidents.note("unpaired", text, flow.source_ip, flow.destination_ip)
+                self._tell(key, flow)
+            elif key := _oldest(self._untold, now - self.active):
+                self._tell(key, self.connections[key].flow)
+            elif (key := next(iter(self.connections), None)) and self.connections[
+                key
+            ].heard <= now - self.inactive:
+                self._forget(key)
+            else:
+                return False
+        return True
+
+    def tell_all(self, most: int) -> bool:
+        """As ``expire``, for all news, due or not."""
+        for _ in range(most):
+            key = next(iter(self._unpaired or self._untold), None)
+            if key is None:
+                return False
+            self._forget(key)
+        return True
+
+    def _tell(self, key: Key, flow: Flow) -> None:
+        if self._unpaired.pop(key, None) is None:
+            self._untold.pop(key, None)
+        self._enrich(flow)
+        self._emit(flow.__copy__())  # type: ignore[attr-defined]
+        halves.begin_interval(flow)
+
+    def _forget(self, key: Key) -> None:
+        flow = self.connections.pop(key).flow
+        if key in self._unpaired or key in self._untold:
+            self._tell(key, flow)
+
+
+def _oldest(waiting: OrderedDict[Key, float], before: float) -> Key | None:
+    key = next(iter(waiting), None)
+    return key if key and waiting[key] <= before else None
+
+
+def _is_another(known: Connection, half: Flow, side: int) -> bool:
+    """The ports are used again, or a policy has changed its mind."""
+    flow = known.flow
+    return (
+        half.flow_start_seconds != (known.source_start if side & SOURCE else known.destination_start)
+        or half.ingress_network_policy_rule_action not in (0, flow.ingress_network_policy_rule_action)
+        or half.egress_network_policy_rule_action not in (0, flow.egress_network_policy_rule_action)
+    )

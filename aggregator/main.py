@@ -1,0 +1,163 @@
+"""flow-aggregator: the process."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from aggregator import config, outputs
+from aggregator.api import Reports
+from aggregator.certificates import NAME, Certificates, Identity
+from aggregator.metadata import Metadata, cluster_uuid
+from aggregator.parts import Parts
+from aggregator.pipeline import Pipeline
+from apiserver.certificates import ServingTLS
+from apiserver.delegation import Access
+from apiserver.diagnostics.paths import register_diagnostics
+from apiserver.listener import Limits, Listener
+from apiserver.server import ApiServer
+from client import kubeconfig
+from client.errors import ApiError, ConnectionFailed
+from client.reflector import Reflector
+from client.resources import PODS
+from client.rest import RestClient
+from runtime import command, log, metrics, tls, version
+from runtime.backoff import Backoff
+from runtime.errors import ConfigurationError
+from runtime.tasks import Supervisor
+
+logger = log.get("aggregator")
+
+FILE_SECONDS = 1.0  # between two looks at the configuration
+CERTIFICATE_SECONDS = 30.0
+LIMITS = Limits(connections=512, connections_per_peer=256, handshakes=128, handshakes_per_peer=32)
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Settings:
+    config: config.AggregatorConfig
+    path: str
+    source: str
+    notes: tuple[str, ...] = ()
+
+
+class Aggregator:
+    def __init__(self, settings: Settings, kube: RestClient, identity: Identity, cluster: str) -> None:
+        self._settings = settings
+        self._config = settings.config
+        self._kube = kube
+        self._identity = identity
+        self._tls = ServingTLS(identity.pair, ask_clients=True)
+        self._server = ApiServer(title="Antrea flow aggregator", version=version.document())
+        self._pipeline = Pipeline(Metadata(cluster))
+        self._parts = Parts(self._pipeline, kube, outputs.store(self._config, self._server))
+        self._collecting = False
+
+    async def start(self, supervisor: Supervisor, certificates: Certificates) -> None:
+        pods, listed = self._pipeline.metadata.pods, asyncio.Event()
+        pods.on_change(listed.set)
+        supervisor.start("pods", Reflector(self._kube, PODS.path(), pods).run)
+        await self._listen(supervisor)
+        await listed.wait()
+        supervisor.on_close("collectors and sinks", self._parts.close)
+        await self._parts.apply(self._config, self._identity)
+        supervisor.start("pipeline", self._pipeline.run)
+        supervisor.start("certificates", lambda: self._renew(certificates))
+        supervisor.start("configuration", self._follow)
+        self._collecting = True
+        logger.info(
+            "Collecting in mode %s for: %s", self._config.mode, ", ".join(self._pipeline.sinks) or "nobody"
+        )
+
+    async def _listen(self, supervisor: Supervisor) -> None:
+        server, own, source = self._server, self._config.api_server, self._settings.source
+        tls.apply(
+            self._tls.context,
+            tls.minimum_version(own.tls_min_version, source),
+            tls.cipher_suites(own.tls_cipher_suites, source),
+        )
+        access = Access(self._kube, self._config.run_dir, "", self._tls.trust_clients)
+        server.authenticators, server.authorizer = access.authenticators, access.authorizer
+        server.holding.known = access.is_proxy
+        server.health.add("collectors", lambda: None if self._collecting else "not listening yet", live=False)
+        register_diagnostics(server, with_metrics=True)
+        reports = Reports(self._pipeline)
+        reports.serve(server)
+        metrics.REGISTRY.register(reports)
+        supervisor.start("front-proxies", access.run)
+        listener = Listener(server, LIMITS)
+        supervisor.on_close("the API server", lambda: listener.close(grace=0.2))
+        await listener.listen(self._config.listen.address or None, own.api_port, tls=self._tls.context)
+        access.write_token()
+
+    async def _renew(self, certificates: Certificates) -> None:
+        while True:
+            await asyncio.sleep(CERTIFICATE_SECONDS)
+            self._identity = await _insist(certificates.sync)
+            if self._identity.pair != self._tls.pair:
+                self._tls.reload(self._identity.pair)
+
+    async def _follow(self) -> None:
+        """Keep the parts as the file and the certificates want them."""
+        path, seen, complaint = self._settings.path, b"", ""
+        while True:
+            await asyncio.sleep(FILE_SECONDS)
+            try:
+                # An empty file is one that is being written.
+                if path and (text := await asyncio.to_thread(Path(path).read_bytes)) not in (seen, b""):
+                    seen = text
+                    self._adopt(await asyncio.to_thread(config.load, path))
+                await self._parts.apply(self._config, self._identity)
+                complaint = ""
+            except (ConfigurationError, OSError) as error:
+                if str(error) != complaint:
+                    logger.error("A change is not in force: %s", error)
+                complaint = str(error)
+
+    def _adopt(self, new: config.AggregatorConfig) -> None:
+        if fixed := config.needing_restart(self._config, new):
+            raise ConfigurationError(f"{', '.join(fixed)} cannot change while it runs: restart {NAME}.")
+        if new != self._config:
+            logger.info("%s has changed", self._settings.path)
+        self._config = new
+
+
+async def _insist(ask: Callable[[], Awaitable[T]]) -> T:
+    backoff = Backoff()
+    while True:
+        try:
+            return await ask()
+        except (ApiError, ConnectionFailed) as error:
+            logger.warning("The Kubernetes API will be asked again: %s", error)
+        await backoff.wait()
+
+
+async def serve(supervisor: Supervisor, settings: Settings) -> None:
+    endpoint = await kubeconfig.load(settings.config.client_connection.kubeconfig or None)
+    kube = RestClient(endpoint, user_agent=f"{NAME}/{version.FULL}")
+    supervisor.on_close("the connections to the Kubernetes API", kube.close)
+    namespace = os.environ.get("POD_NAMESPACE") or NAME
+    certificates = Certificates(kube, namespace, settings.config.flow_aggregator_address)
+    identity, cluster = await _insist(certificates.sync), await _insist(lambda: cluster_uuid(kube))
+    await Aggregator(settings, kube, identity, cluster).start(supervisor, certificates)
+
+
+_command = command.daemon(
+    NAME,
+    "Collects the agents' flow records, joins what two nodes say of a connection, and hands it on.",
+    lambda path: Settings(config.load(path), path, path or "the defaults"),
+    serve,
+)
+
+
+def main(arguments: Sequence[str] | None = None) -> None:
+    command.run(_command, arguments)
+
+
+if __name__ == "__main__":
+    main()

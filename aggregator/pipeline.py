@@ -1,0 +1,116 @@
+"""The way of a record: collectors ─▶ correlation (in mode Aggregate) ─▶ metadata ─▶ sinks."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager
+
+from aggregator.config import AggregatorConfig, seconds
+from aggregator.correlation import Correlator
+from aggregator.incidents import Incidents
+from aggregator.metadata import Metadata
+from aggregator.sink import Sink
+from apis.flow.ipfix.decoder import TemplateError
+from apis.flow.record import Flow
+from apis.flow.values import MalformedError
+
+STEP = 200  # records in one step of the event loop
+TICK = 0.2  # seconds that a record waits for others at most
+MAX_EXPORTERS = 5000
+INGRESS, EGRESS = 0, 1
+
+Decode = Callable[[bytes], list[Flow]]
+
+
+class Pipeline:
+    def __init__(self, metadata: Metadata) -> None:
+        self.metadata = metadata
+        self.incidents = Incidents()
+        self.sinks: dict[str, Sink] = {}
+        self.received = self.exported = self.exporters = 0
+        self._ready: list[Flow] = []
+        self.correlator = Correlator(metadata.enrich, self._ready.append, self.incidents)
+        self._proxy = False
+        self._turn = asyncio.Lock()  # however many exporters send, sinks and API get every other step
+
+    def configure(self, config: AggregatorConfig) -> None:
+        self._proxy = config.mode == "Proxy"
+        self.correlator.active = max(1, seconds(config.active_flow_record_timeout))
+        self.correlator.inactive = max(1, seconds(config.inactive_flow_record_timeout))
+        self.correlator.patience = seconds(config.correlation_timeout)
+        self.correlator.capacity = config.max_flows
+        self.metadata.with_labels = config.record_contents.pod_labels
+        self.metadata.with_uids = config.flow_collector.enable and config.flow_collector.include_k8s_uids
+
+    def read(self, decode: Decode, messages: Iterable[bytes], exporter: str) -> list[Flow]:
+        """The records of those messages that make sense."""
+        flows: list[Flow] = []
+        for message in messages:
+            try:
+                flows += decode(message)
+            except MalformedError as error:
+                kind = "template" if isinstance(error, TemplateError) else "malformed"
+                self.incidents.note(kind, "A message of %s is dropped: %s", exporter, error)
+        return flows
+
+    async def feed(self, decode: Decode, messages: Iterable[bytes], exporter: str) -> None:
+        """``read`` and ``take``, in steps. Meanwhile the exporter is not read from."""
+        async with self._turn:
+            flows = self.read(decode, messages, exporter)
+            for start in range(0, len(flows) or 1, STEP):
+                self.take(flows[start : start + STEP])
+                await asyncio.sleep(0)
+
+    def take(self, flows: list[Flow]) -> None:
+        self.received += len(flows)
+        # Beyond this, throughput would not fit its 64 bits, and a sink would refuse a whole batch.
+        sound = [flow for flow in flows if flow.octet_total_count + flow.reverse_octet_total_count < 1 << 60]
+        if absurd := len(flows) - len(sound):
+            self.incidents.note("malformed", "Records of more than 2^60 bytes are dropped", count=absurd)
+        if self._proxy:
+            for flow in sound:
+                if bool(flow.source_pod_name) != bool(flow.destination_pod_name):
+                    flow.flow_direction = EGRESS if flow.source_pod_name else INGRESS
+                self.metadata.enrich(flow)
+            self._ready += sound
+        else:
+            self.correlator.take(sound, time.monotonic())
+        if len(self._ready) >= STEP:
+            self._deliver()
+
+    @asynccontextmanager
+    async def paused(self) -> AsyncIterator[None]:
+        """Exporters wait, so that a sink can be replaced without a gap."""
+        async with self._turn:
+            yield
+
+    @property
+    def busy(self) -> bool:
+        return self._turn.locked()
+
+    async def run(self) -> None:
+        while True:
+            await asyncio.sleep(TICK)
+            self.metadata.expire(time.monotonic())
+            await self._work_off(lambda: self.correlator.expire(time.monotonic(), STEP))
+
+    async def flush(self) -> None:
+        """Hand the sinks all that they have not heard yet."""
+        await self._work_off(lambda: self.correlator.tell_all(STEP))
+
+    async def _work_off(self, step: Callable[[], bool]) -> None:
+        async with self._turn:
+            more = True
+            while more:
+                more = step()
+                self._deliver()
+                await asyncio.sleep(0)
+
+    def _deliver(self) -> None:
+        if flows := self._ready[:]:
+            self._ready.clear()
+            self.exported += len(flows)
+            for sink in self.sinks.values():
+                sink.take(flows)

@@ -1,0 +1,112 @@
+"""FlowStreamService: the newest records, and those that follow, for readers over gRPC."""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+import itertools
+from collections import deque
+from collections.abc import Sequence
+from contextlib import AbstractAsyncContextManager
+
+import grpc
+import msgspec
+from google.protobuf.message import DecodeError
+
+from aggregator.certificates import Identity
+from aggregator.grpcserver import serving
+from apis import labels
+from apis.flow import protobuf
+from apis.flow import v1alpha1_pb2 as pb
+from apis.flow.record import Flow
+
+MAX_READERS = 32
+MAX_REQUEST = 8192  # bytes
+STEP = 50  # records in an answer
+
+
+class Filter:
+    def __init__(self, wanted: pb.FlowFilter) -> None:
+        """Raises ValueError."""
+        if wanted.service_names and wanted.direction == pb.FLOW_FILTER_DIRECTION_FROM:
+            raise ValueError("service_names cannot go with the direction FROM: a Service is a destination")
+        self._wanted = wanted
+        self._selector = labels.parse(wanted.pod_label_selector)
+        self._networks = [ipaddress.ip_network(text, strict=False) for text in wanted.ips]
+        self._ends = {
+            pb.FLOW_FILTER_DIRECTION_FROM: ["source"],
+            pb.FLOW_FILTER_DIRECTION_TO: ["destination"],
+        }.get(wanted.direction, ["source", "destination"])
+
+    def matches(self, flow: Flow) -> bool:
+        def ends(field: str) -> list[str]:
+            return [getattr(flow, f"{end}_{field}") for end in self._ends]
+
+        service = flow.destination_service_port_name.rpartition("/")[2].partition(":")[0]
+        for choices, values in (
+            (self._wanted.namespaces, ends("pod_namespace")),
+            (self._wanted.pod_names, ends("pod_name")),
+            (self._wanted.service_names, [service]),
+            (self._wanted.flow_types, [flow.flow_type]),
+        ):
+            if choices and not any(value in choices for value in values):
+                return False
+        addresses = (ipaddress.ip_address(text) for text in ends("ip") if text)
+        if self._networks and not any(each in network for each in addresses for network in self._networks):
+            return False
+        return any(self._selector.matches(msgspec.json.decode(text or "{}")) for text in ends("pod_labels"))
+
+
+class FlowStream:
+    """A sink that keeps the newest records. A reader that falls behind them is told how many it missed."""
+
+    name = "flowStreamService"
+    problem = ""
+
+    def __init__(self, size: int) -> None:
+        self.sent = self.dropped = 0
+        self._newest: deque[Flow] = deque(maxlen=size)
+        self._taken = 0
+        self._news = asyncio.Event()
+
+    def take(self, flows: Sequence[Flow]) -> None:
+        self._newest += flows
+        self._taken += len(flows)
+        self._news.set()
+        self._news.clear()
+
+    async def run(self) -> None:
+        """Readers fetch for themselves."""
+
+    def serving(self, host: str, port: int, identity: Identity) -> AbstractAsyncContextManager[None]:
+        methods = {"GetFlows": grpc.unary_stream_rpc_method_handler(self._get_flows)}
+        handler = grpc.method_handlers_generic_handler(protobuf.STREAM_SERVICE, methods)
+        return serving(handler, host, port, identity, mutual=False, calls=MAX_READERS)
+
+    async def _get_flows(self, data: bytes, context: grpc.aio.ServicerContext) -> None:
+        try:
+            if len(data) > MAX_REQUEST:
+                raise ValueError(f"it has more than {MAX_REQUEST} bytes")
+            request = pb.GetFlowsRequest.FromString(data)
+            if len(request.filters) > 16:
+                raise ValueError("it has more than 16 filters")
+            filters = [Filter(each) for each in request.filters]
+        except (DecodeError, ValueError) as error:
+            await context.abort(grpc.StatusCode.INVALID_ARGUMENT, f"invalid request: {str(error)[:500]}")
+        position, end = self._taken - len(self._newest), self._taken
+        left, missed = request.max_count or 1 << 62, 0
+        while left and (request.follow or position < end):
+            if position == self._taken:
+                await self._news.wait()
+            oldest = self._taken - len(self._newest)
+            lost, start = max(0, oldest - position), max(0, position - oldest)
+            batch = list(itertools.islice(self._newest, start, start + STEP))
+            position += lost + len(batch)
+            recent = (flow for flow in batch if flow.flow_end_seconds >= request.since.seconds)
+            found = [flow for flow in recent if all(each.matches(flow) for each in filters)][:left]
+            left, missed = left - len(found), missed + lost
+            self.sent += len(found)
+            self.dropped += lost
+            if found or lost:
+                await context.write(protobuf.encode(found, 0, batch[-1].flow_end_seconds, missed))
+            await asyncio.sleep(0)

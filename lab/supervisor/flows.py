@@ -1,0 +1,117 @@
+"""flow-aggregator in a lab: a process beside the controller, with the account and the Service of deploy/."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+from client.resources import SERVICE_ACCOUNTS
+from client.rest import RestClient
+from lab import agentsettings, apply, bootstrap
+from lab.addressing import CONTROL_ADDRESS
+from lab.api import credentials
+from lab.directory import LabDirectory, LabFacts, write_atomically
+from lab.supervisor import plan
+from runtime import userfiles, yamlwriting
+from runtime.child import ProcessSpec
+
+NAME = "flow-aggregator"
+MANIFESTS = [plan.PROJECT / "deploy" / NAME / name for name in ("access.yaml", "service.yaml")]
+POD = {"POD_NAME": NAME, "POD_NAMESPACE": NAME}
+_QUICK = {
+    "flowCollectorAddr": f"{NAME}/{NAME}:14739:grpc",
+    "flowPollInterval": "1s",
+    "activeFlowExportTimeout": "1s",
+    "idleFlowExportTimeout": "2s",
+}
+
+
+def exporting(settings: agentsettings.Settings) -> dict[str, Any]:
+    """The agents' settings with ``--flows``: those of the user, and short timeouts where these are silent."""
+    return {**settings, "flowExporter": {**_QUICK, **_exporter(settings), "enable": True}}
+
+
+def wanted(facts: LabFacts) -> bool:
+    """Whether agents export, and not to a collector of the user's own."""
+    gates = {**(facts.agent_settings.get("featureGates") or {}), **facts.feature_gates}
+    exporter = _exporter(facts.agent_settings)
+    return bool(
+        gates.get("FlowExporter", gates.get("AllAlpha"))
+        and exporter.get("enable", facts.agent_settings.get("flowCollectorAddr"))
+        and exporter.get("flowCollectorAddr", "").partition(":")[0] in ("", f"{NAME}/{NAME}")
+    )
+
+
+def _exporter(settings: agentsettings.Settings) -> dict[str, Any]:
+    """With the keys that Antrea 1.x has at the top of the file."""
+    keys = [*((key, settings.get(key)) for key in _QUICK), *(settings.get("flowExporter") or {}).items()]
+    return {key: value for key, value in keys if value not in (None, "")}
+
+
+def configuration_file(directory: LabDirectory) -> Path:
+    return directory.path / NAME / f"{NAME}.conf"
+
+
+async def prepare(client: RestClient, directory: LabDirectory, facts: LabFacts) -> ProcessSpec:
+    api, ipfix, grpc, stream = (10348, 4739, 14739, 14740) if facts.with_nodes else _free_ports(4)
+    await apply.apply_all(client, _objects(facts, api))
+    kubeconfig = bootstrap.component_kubeconfig(directory, NAME)
+    uid = (await client.request("GET", SERVICE_ACCOUNTS.path(NAME, NAME))).json()["metadata"]["uid"]
+    credentials.write_service_account(
+        directory.api, bootstrap.inner_server(facts), kubeconfig, NAME, NAME, uid
+    )
+    path, exporter = configuration_file(directory), _exporter(facts.agent_settings)
+    protocol = exporter.get("flowCollectorAddr", "").rpartition(":")[2]
+    address = CONTROL_ADDRESS if facts.with_nodes else "127.0.0.1"
+    configuration = {
+        "activeFlowRecordTimeout": "2s",
+        "correlationTimeout": "4s" if _QUICK.items() <= exporter.items() else "10s",
+        "aggregatorTransportProtocol": protocol if protocol in ("tcp", "udp") else "tls",
+        "flowAggregatorAddress": address,
+        "recordContents": {"podLabels": True},
+        "flowStore": {"path": str(path.parent), "maxSize": 256},
+        "apiServer": {"apiPort": api},
+        "listen": {"address": address, "ipfixPort": ipfix, "grpcPort": grpc, "streamPort": stream},
+        "clientConnection": {"kubeconfig": str(kubeconfig)},
+        "runDir": str(path.parent),
+        "certificateDir": str(path.parent / "certs"),
+    }
+    path.parent.mkdir(exist_ok=True)
+    write_atomically(path, yamlwriting.dump(configuration))
+    argv = (plan.script(NAME), "--config", str(path))
+    return ProcessSpec(
+        NAME, argv, directory.path / f"{NAME}.log", env=POD, netns=plan.control_netns(directory, facts)
+    )
+
+
+def environment(directory: LabDirectory) -> dict[str, str]:
+    """What a command finds that is run "in the aggregator's Pod"."""
+    path = configuration_file(directory)
+    written = userfiles.document(userfiles.read(path), str(path))
+    server = f"https://{written['listen']['address']}:{written['apiServer']['apiPort']}"
+    return {**POD, "ANTREA_RUN_DIR": str(path.parent), "ANTREA_API_SERVER": server}
+
+
+def _objects(facts: LabFacts, api_port: int) -> list[apply.Document]:
+    """The Service leads to a process instead of a Pod, as in ``bootstrap.controller_service``."""
+    documents = apply.read(MANIFESTS)
+    service = next(each for each in documents if each["kind"] == "Service")
+    if not facts.with_nodes:
+        service["spec"] = {"type": "ExternalName", "externalName": "localhost", "ports": [{"port": api_port}]}
+        bootstrap.direct_to(api_port, documents)
+        return documents
+    del service["spec"]["selector"]
+    ports = [
+        {"name": each["name"], "port": each["targetPort"], "protocol": each["protocol"]}
+        for each in service["spec"]["ports"]
+    ]
+    return documents + bootstrap.endpoints(service["metadata"], [CONTROL_ADDRESS], ports)
+
+
+def _free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        return [
+            stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)
+        ]
