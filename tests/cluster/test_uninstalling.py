@@ -1,4 +1,4 @@
-"""The section "Uninstall" of docs/install.md, word for word. No Pod has a network afterwards."""
+"""docs/uninstall.md, word for word. No Pod has a network afterwards."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
 
 
 def documented() -> str:
-    return code("install.md", "Uninstall")[0]
+    return code("uninstall.md", "Remove it from the cluster")[0]
 
 
 def test_what_the_manual_says_leaves_nothing_behind(cluster: Cluster) -> None:
@@ -34,3 +34,10 @@ def test_what_the_manual_says_leaves_nothing_behind(cluster: Cluster) -> None:
     # Pods end in their own time.
     left = [line for line in everything.splitlines() if "antrea" in line and not line.startswith("pod/")]
     assert left == []
+
+    removal, _reboot = code("uninstall.md", "Clean up each node")[0].splitlines()
+    cluster.kubectl(
+        "-n", "kube-system", "wait", "--for=delete", "--timeout=300s", "pods", "-l", "component=antrea-agent"
+    )
+    for node in cluster.nodes:  # each has directories of its own at these places
+        assert "antrea" not in node.machine.shell(f"{removal}; ls /etc/cni/net.d /opt/cni/bin")

@@ -85,8 +85,8 @@ async def test_the_question_of_the_documentation(controller: Recorded) -> None:
     """The example of docs/policies.md, word for word."""
     text = (Path(__file__).parents[2] / "docs" / "policies.md").read_text()
     question = yaml.safe_load(text.partition("<<END\n")[2].partition("END\n")[0])
-    for name in ("client", "web"):
-        upsert(controller.graph, pod(name, namespace="shop", ips=(f"10.8.0.{len(name)}",)))
+    for namespace, name in (("office", "client"), ("shop", "web")):
+        upsert(controller.graph, pod(name, namespace=namespace, ips=(f"10.8.0.{len(name)}",)))
     list(controller.graph.flush())
     headers = {"Content-Type": "application/json"}
     request = {"method": "POST", "path": PATH, "body": json.dumps(question), "headers": headers}

@@ -20,3 +20,12 @@ def test_links_and_anchors_exist(page: str) -> None:
 @pytest.mark.parametrize("page", PAGES)
 def test_code_is_fenced_and_names_its_language(page: str) -> None:
     assert [block.text for block in blocks(page) if not block.language] == []
+
+
+def test_the_front_page_leads_to_every_page() -> None:
+    assert set(PAGES) - {link.partition("#")[0] for link in links("README.md")} == {"README.md"}
+
+
+def test_the_contents_of_the_reference_are_complete() -> None:
+    page = "compatibility.md"
+    assert [each for each in headings(page)[2:] if f"#{anchor(each)}" not in links(page)] == []

@@ -1,4 +1,4 @@
-"""The examples of docs/policies.md and docs/staged-policies.md do what these pages say."""
+"""The examples and commands of the README and of the pages about policies do what these pages say."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import re
 import subprocess
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -24,6 +25,7 @@ from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.probing import Probe, Prober
 from lab.probing.model import PASSED
+from tests.docs.reader import SKIP, LabReader
 from tests.e2e.examples import DOCS, EXAMPLES, blocks, claims_of
 from tests.e2e.policysets import ENFORCEMENT, Manifest, annotated
 from tests.e2e.test_audit_log import find
@@ -189,3 +191,24 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
             await eventually(lambda: table(by_sessions, 2), [["office", "0"], ["db", "1"]])
             rules = "get networkpolicystats db -n shop -o jsonpath={.ruleTrafficStats[*].name}"
             assert shop.kubectl(rules) == [["ingress[0]"]]
+
+
+@pytest.fixture
+def reader(shop: Shop, tmp_path: Path) -> Iterator[LabReader]:
+    made = LabReader(tmp_path, shop.lab)
+    yield made
+    made.tidy()
+
+
+@pytest.mark.parametrize("page", ["../README.md", "troubleshoot-connection.md"])
+def test_the_commands_of(reader: LabReader, page: str) -> None:
+    reader.follow(page, {"make ": SKIP} if "README" in page else {})
+
+
+def test_the_commands_of_the_pages_about_policies(reader: LabReader) -> None:
+    (reader.directory / "policy.yaml").write_text(EXAMPLES["deny-ingress"])
+    reader.follow("policies.md", {"https://": SKIP})  # the lab has that CRD from tests/data
+    reader.run(f"kubectl apply -f - <<END\n{blocks('staged-policies.md')[0]}END")
+    reader.follow("staged-policies.md")
+    reader.run("kubectl get networkpolicystats -n shop -o name  # prints: /db")
+    reader.follow("policy-statistics.md")
