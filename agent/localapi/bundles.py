@@ -11,7 +11,6 @@ import msgspec
 
 from agent.info import AgentInfo
 from agent.localapi.paths import LocalPaths, document_of
-from agent.packets.auditfile import old_files
 from agent.policies.cache import RuleCache
 from agent.policies.groups import Object
 from agent.policies.objects import Kind
@@ -19,6 +18,7 @@ from agent.policies.wire import API_VERSION
 from apiserver.diagnostics import archive
 from apiserver.diagnostics.bundles import SupportBundles
 from runtime import log
+from runtime.rotation import old_files
 
 # The host's side; nft also shows what others have set with iptables, unless they use its legacy form.
 NETWORK = {

@@ -13,7 +13,7 @@ from agent.openflow.packetins import Category, PacketIns
 from agent.packets import dns
 from agent.packets.answers import DNSAnswers
 from agent.packets.audit import AuditLog
-from agent.packets.auditfile import AuditFile, Rotation
+from agent.packets.auditfile import AuditFile
 from agent.packets.fragments import Fragments
 from agent.packets.naming import Naming
 from agent.packets.policy import PolicyPackets
@@ -25,6 +25,7 @@ from agent.pipeline.client import FlowProgrammer, ProgrammerError
 from agent.pipeline.told import ToldRules
 from agent.policies.controller import PolicyController
 from runtime import log
+from runtime.rotation import Rotation
 from runtime.tasks import Supervisor
 
 logger = log.get(__name__)

@@ -11,11 +11,14 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import TypeVar
+from functools import partial
+from importlib import import_module
+from typing import Any, TypeVar
 
 import msgspec
 
 from aggregator.sink import Sink
+from apis.flow.query import KEPT
 from apis.flow.record import Flow
 from runtime import log
 from runtime.backoff import Backoff
@@ -25,6 +28,9 @@ logger = log.get(__name__)
 CHUNK = 500  # records; decoding them keeps the interpreter's lock from the event loop for a millisecond
 _encode = msgspec.json.Encoder().encode_lines
 _decode = msgspec.json.Decoder(Flow).decode_lines
+_slim = partial(
+    msgspec.structs.replace, **dict.fromkeys({*Flow.__struct_fields__} - {field.name for field in KEPT}, 0)
+)
 T = TypeVar("T")
 
 
@@ -34,6 +40,14 @@ class Unavailable(Exception):
 
 class Refused(Exception):
     """This batch will never be taken; it is dropped."""
+
+
+def library(module: str) -> Any:
+    """One of the extra "sinks", which the image has. Raises Unavailable."""
+    try:
+        return import_module(module)
+    except ImportError as error:
+        raise Unavailable(f"{error}: run `tools/setup --sinks`, or install antrea-py[sinks]") from error
 
 
 def flows_in(chunks: Sequence[bytes]) -> Iterator[Flow]:
@@ -76,7 +90,7 @@ class BatchingSink(Sink):
         step = min(CHUNK, self.batch_records)
         for start in range(0, len(flows), step):
             part = flows[start : start + step]
-            chunk = _encode(part)
+            chunk = _encode([_slim(flow) for flow in part])
             self._queue.append((chunk, len(part)))
             self._bytes += len(chunk)
             self._records += len(part)
@@ -129,6 +143,10 @@ class BatchingSink(Sink):
             self._records += count
             self._report(str(error))
             return False
+        except Exception as error:  # the supervisor logs it, and runs the sink again
+            self.dropped += count
+            self.problem = f"a batch ended with {type(error).__name__}"
+            raise
         else:
             self.sent += count
             self._overflowing &= self._has_batch()

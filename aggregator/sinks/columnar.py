@@ -7,14 +7,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 import duckdb
-import msgspec
 
-from apis.flow.record import Flow
+from apis.flow.query import KEPT
 
-COLUMNS = {
-    field.encode_name: "VARCHAR" if field.type is str else "UBIGINT" for field in msgspec.structs.fields(Flow)
-}
-DEFAULTS = {field.encode_name: repr(field.default) for field in msgspec.structs.fields(Flow)}
+COLUMNS = {field.encode_name: "VARCHAR" if field.type is str else "UBIGINT" for field in KEPT}
+DEFAULTS = {field.encode_name: repr(field.default) for field in KEPT}
 
 
 def connect(path: str = ":memory:") -> duckdb.DuckDBPyConnection:

@@ -6,11 +6,12 @@ import ipaddress
 
 from aggregator.sinks.columnar import COLUMNS
 from apis.flow.query import MAX_LIMIT, TOP, FlowQuery
-from apis.flow.record import FlowType, RuleAction
+from apis.flow.record import Flow, FlowType, RuleAction
 
 LONGEST_TEXT = 1024
 LONGEST_SINCE = 10 * 366 * 86400
 
+_FIELDS = [name if name in COLUMNS else "0" for name in Flow.__struct_encode_fields__]
 _SIDES = {"ingress": "destination", "egress": "source"}
 _DENIED = f"greatest(ingressNetworkPolicyRuleAction, egressNetworkPolicyRuleAction) >= {RuleAction.DROP:d}"
 _COUNTS = ("packet", "octet", "reversePacket", "reverseOctet")
@@ -41,7 +42,7 @@ class Question:
         order = "ORDER BY sequence" + (" DESC" if after is None else "")
         # In two steps, so that only the rows of the answer are read whole.
         chosen = f"SELECT sequence FROM flows WHERE {where} {order} LIMIT {self.limit + 1}"
-        self.sql = f"SELECT sequence, {', '.join(COLUMNS)} FROM flows WHERE sequence IN ({chosen}) {order}"
+        self.sql = f"SELECT sequence, {', '.join(_FIELDS)} FROM flows WHERE sequence IN ({chosen}) {order}"
 
     def _sums(self, where: str) -> str:
         summed = {f"{count}{kind}Count": count for count in _COUNTS for kind in ("Total", "Delta")}
@@ -49,7 +50,7 @@ class Question:
         summed |= {"httpVals": "''", "tcpState": "''"}
         order = f"ORDER BY {_ORDER[self._query.top]} DESC, newest DESC"
         return f"""
-            SELECT sequence, {", ".join(summed.get(name, name) for name in COLUMNS)}, connections
+            SELECT sequence, {", ".join(summed.get(name, name) for name in _FIELDS)}, connections
             FROM flows JOIN (
                 SELECT max(sequence) AS newest, min(flowStartSeconds) AS began,
                     count(DISTINCT hash(flowStartSeconds, sourceTransportPort)) AS connections,

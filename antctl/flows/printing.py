@@ -13,7 +13,7 @@ import msgspec
 
 from antctl.flows import sentences
 from apis.flow import csvtext
-from apis.flow.query import FlowSum
+from apis.flow.query import KEPT, FlowSum
 from apis.flow.record import Flow
 from apis.flow.words import printable, verdict
 
@@ -30,14 +30,14 @@ def note(text: str) -> None:
 class Printer:
     def __init__(self, form: str, sums: bool) -> None:
         self._form, self._sums = form, sums
-        fields = msgspec.structs.fields(FlowSum if sums else Flow)
+        fields = (*KEPT, msgspec.structs.fields(FlowSum)[-1]) if sums else KEPT
         self._values = attrgetter(*(field.name for field in fields))
         if form == "csv":
-            click.echo(csvtext.line(field.encode_name for field in fields))
+            click.echo(",".join(field.encode_name for field in fields))
 
     def write(self, flows: Sequence[Flow]) -> None:
         if self._form == "csv":
-            lines = [csvtext.line(self._values(flow)) + "\n" for flow in flows]
+            lines = [csvtext.lines(map(self._values, flows))]
         elif self._form == "json":
             lines = [printable(msgspec.json.encode(flow).decode()) + "\n" for flow in flows]
         else:

@@ -12,6 +12,8 @@ GROUP = "flow.antrea.io"
 VERSION = "v1alpha1"
 MAX_LIMIT = 10_000
 TOP = ("bytes", "packets", "connections")
+# The fields that are stored: what each of the two nodes has counted is for collectors alone.
+KEPT = tuple(field for field in msgspec.structs.fields(Flow) if "_count_from_" not in field.name)
 
 
 class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -183,6 +183,9 @@ def unpack(wheels: list[Path], root: Path) -> None:
                 if (data / kind).is_dir():
                     shutil.copytree(data / kind, place, dirs_exist_ok=True)
             shutil.rmtree(data)
+    for service in site.glob("botocore/data/*"):  # descriptions of hundreds of AWS's services
+        if service.is_dir() and service.name not in ("s3", "sts"):
+            shutil.rmtree(service)
     for script in site.rglob("*.sh"):  # zipfile forgets modes
         script.chmod(0o755)
     for script in scripts.iterdir():

@@ -33,7 +33,8 @@ def wheels() -> list[str]:
     """The project's dependencies, and what building its own wheel takes."""
     with (PROJECT / "pyproject.toml").open("rb") as file:
         document = tomllib.load(file)
-    return [*document["project"]["dependencies"], *document["build-system"]["requires"]]
+    project, building = document["project"], document["build-system"]["requires"]
+    return [*project["dependencies"], *project["optional-dependencies"]["sinks"], *building]
 
 
 def stamp() -> str:

@@ -150,7 +150,7 @@ def test_a_process_that_ends_while_it_compresses_loses_nothing(
     with monkeypatch.context() as patch:
         patch.setattr(shutil, "copyfileobj", killed)
         with pytest.raises(Killed):
-            AuditFile(tmp_path / "np.log", Rotation())._tidy_up()
-    AuditFile(tmp_path / "np.log", Rotation(backups=1, days=0))._tidy_up()
+            AuditFile(tmp_path / "np.log", Rotation())._file.tidy_up()
+    AuditFile(tmp_path / "np.log", Rotation(backups=1, days=0))._file.tidy_up()
     (left,) = tmp_path.iterdir()
     assert gzip.decompress(left.read_bytes()) == b"old\n"

@@ -18,7 +18,7 @@ from aggregator import config
 from aggregator.sinks import columnar
 from aggregator.sinks.batching import Unavailable
 from aggregator.store.sink import FlowStore
-from apis.flow.query import FlowQuery
+from apis.flow.query import KEPT, FlowQuery
 from apis.flow.record import Flow
 from tests.aggregator.store.shop import NASTY, NOW, flow, put
 from tests.support.smalldisk import small_disk
@@ -34,8 +34,7 @@ async def ports(store: FlowStore, **query: Any) -> list[int]:
 
 
 async def test_every_field_is_there_after_a_restart(tmp_path: Path) -> None:
-    fields = enumerate(msgspec.structs.fields(Flow))
-    full = Flow(*(f"{NASTY}\0{n}" if field.type is str else 2**64 - 1 - n for n, field in fields))
+    full = Flow(**{f.name: f"{NASTY}\0{n}" if f.type is str else 2**64 - 1 - n for n, f in enumerate(KEPT)})
     store = store_in(tmp_path)
     task = asyncio.create_task(store.run())
     await store.ask(FlowQuery())

@@ -1,0 +1,94 @@
+"""Records as files in a bucket of S3, or of whatever AWS_ENDPOINT_URL names. Credentials are found as by
+every client of AWS."""
+
+from __future__ import annotations
+
+import hashlib
+import time
+import zlib
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from aggregator import config
+from aggregator.sinks import columns
+from aggregator.sinks.batching import BatchingSink, Refused, Unavailable, flows_in, library
+from apis.flow import csvtext
+
+TIMEOUT = 20  # seconds of silence
+_head, _tail = columns.getter(columns.S3), columns.getter(columns.EGRESS)
+
+
+class S3Sink(BatchingSink):
+    queue_bytes = 192 << 20
+    batch_bytes = 64 << 20
+
+    def __init__(self, settings: config.S3Uploader) -> None:
+        super().__init__("s3Uploader", config.seconds(settings.upload_interval))
+        self.batch_records = settings.max_records_per_file
+        self._settings = settings
+        self._client: Any = None
+
+    def write(self, chunks: Sequence[bytes]) -> None:
+        settings = self._settings
+        if settings.record_format == "Parquet":
+            suffix, body = "parquet", _parquet(chunks, settings.compress)
+        elif settings.compress:
+            packer = zlib.compressobj(3, wbits=31)
+            suffix, body = "csv.gz", b"".join([*map(packer.compress, _csv(chunks)), packer.flush()])
+        else:
+            suffix, body = "csv", b"".join(_csv(chunks))
+        # A batch that is tried again begins with the same records: it replaces what did arrive after all.
+        stem = hashlib.sha256(b"%d %b" % (self.sent, chunks[0])).hexdigest()[:20]
+        self._upload(f"{settings.bucket_prefix.rstrip('/')}/records-{stem}.{suffix}".lstrip("/"), body)
+
+    def close(self) -> None:
+        client, self._client = self._client, None
+        if client is not None:
+            client.close()
+
+    def _upload(self, key: str, body: bytes) -> None:
+        errors, bucket = library("botocore.exceptions"), self._settings.bucket_name
+        try:
+            self._client = self._client or self._connect()
+            self._client.put_object(Bucket=bucket, Key=key, Body=body)
+        except (errors.BotoCoreError, errors.ClientError, ValueError) as error:
+            self.close()  # the next one looks for credentials anew
+            raise Unavailable(f"the bucket {bucket}: {error}") from error
+
+    def _connect(self) -> Any:
+        options = library("botocore.config").Config(
+            connect_timeout=TIMEOUT,
+            read_timeout=TIMEOUT,
+            retries={"total_max_attempts": 1},
+            request_checksum_calculation="when_required",  # not every other server knows AWS's checksums
+        )
+        return (
+            library("botocore.session").Session().create_client("s3", self._settings.region, config=options)
+        )
+
+
+def _csv(chunks: Sequence[bytes]) -> Iterator[bytes]:
+    """Upstream's readers expect single quotes."""
+    now = int(time.time())
+    for chunk in chunks:
+        rows = [(*_head(flow), now, *_tail(flow)) for flow in flows_in([chunk])]
+        yield csvtext.lines(rows, "'").encode()
+
+
+def _parquet(chunks: Sequence[bytes], compress: bool) -> bytes:
+    import duckdb
+
+    from aggregator.sinks import columnar
+
+    options = f"FORMAT parquet, COMPRESSION {'zstd' if compress else 'uncompressed'}, USE_TMP_FILE false"
+    with (
+        columnar.connect() as database,
+        columnar.selection(chunks) as records,
+        columnar.memory_file() as path,
+    ):
+        try:
+            database.execute(f"COPY ({records}) TO '{path}' ({options})")
+        except duckdb.Error as error:
+            raise Refused(f"a batch cannot be written as Parquet: {error}") from error
+        return Path(path).read_bytes()
