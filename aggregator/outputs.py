@@ -1,4 +1,4 @@
-"""Which sinks a configuration asks for. One that is off costs no imports."""
+"""Which sinks a configuration asks for. One that is off imports no library."""
 
 from __future__ import annotations
 
@@ -9,6 +9,9 @@ from aiohttp import web
 from aggregator.config import AggregatorConfig
 from aggregator.forwarding import CollectorSink
 from aggregator.sink import Sink
+from aggregator.sinks.clickhouse import ClickHouseSink
+from aggregator.sinks.logfile import LogSink
+from aggregator.sinks.s3 import S3Sink
 from apis.flow.query import GROUP, VERSION
 from apiserver import errors
 from apiserver.endpoints import Endpoint
@@ -23,6 +26,16 @@ def wanted(config: AggregatorConfig, cluster: str) -> Iterator[tuple[str, object
     if config.flow_collector.enable:
         settings = (config.flow_collector, config.cluster_id, config.record_buffer_size)
         yield "flowCollector", settings, lambda: CollectorSink(config, cluster)
+    if config.click_house.enable:
+        yield (
+            "clickHouse",
+            config.click_house,
+            lambda: ClickHouseSink(config.click_house, config.certificate_dir),
+        )
+    if config.s3_uploader.enable:
+        yield "s3Uploader", config.s3_uploader, lambda: S3Sink(config.s3_uploader)
+    if config.flow_logger.enable:
+        yield "flowLogger", config.flow_logger, lambda: LogSink(config.flow_logger)
 
 
 def store(config: AggregatorConfig, server: ApiServer) -> Sink | None:

@@ -64,7 +64,7 @@ def unserved(status: int, message: str) -> str:
     """What it means for the user that the Kubernetes API answers a question about flows so."""
     if status == 404:
         return (
-            "no flow aggregator is installed in this cluster, or its flowStore is off, so no flows are kept: "
+            "no flow aggregator is installed in this cluster, so no flows are kept: "
             "docs/flows.md says how to install one (in a lab: antrea-lab up --flows)"
         )
     if status == 403:

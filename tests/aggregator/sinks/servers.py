@@ -22,6 +22,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
+from aggregator import config, outputs
 from apiserver.certificates import create_authority, issue
 
 SERVER = shutil.which("clickhouse-server", path=os.environ["PATH"] + ":/usr/sbin")
@@ -63,6 +64,14 @@ _CONFIG = """<yandex>
 <profiles><default/></profiles><quotas><default/></quotas>
 <users><default><password/>{user}</default><writer><password>{CH_PASSWORD}</password>{user}</writer></users>
 </yandex>"""
+
+
+def configured(**keys: Any) -> Any:
+    """The one sink that the aggregator makes with this configuration."""
+    ((name, _, make),) = outputs.wanted(config.AggregatorConfig(**keys), "cluster")
+    sink = make()
+    assert sink.name == name
+    return sink
 
 
 @dataclass

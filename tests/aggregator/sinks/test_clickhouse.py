@@ -45,8 +45,8 @@ def login(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def sink_of(server: ClickHouse, scheme: str, host: str = "127.0.0.1", **tls: bool) -> ClickHouseSink:
     trust = config.ClickHouseTLS(**{"ca_cert": True} | tls)
-    settings = config.ClickHouse(database_url=server.url(scheme, host), tls=trust)
-    return ClickHouseSink(settings, str(server.certificates))
+    settings = config.ClickHouse(enable=True, database_url=server.url(scheme, host), tls=trust)
+    return servers.configured(click_house=settings, certificate_dir=str(server.certificates))
 
 
 @pytest.mark.parametrize(

@@ -34,9 +34,10 @@ def files(s3: Any, bucket: str) -> dict[str, bytes]:
 
 async def test_csv_has_upstreams_names_order_and_quotes(s3: Any) -> None:
     s3.create_bucket(Bucket="csv")
+    settings = config.S3Uploader(enable=True, bucket_name="csv", bucket_prefix="a/b")
     labels = '{"a":"b","c":"d"}'
     record = flow(source_pod_labels=labels, cluster_uuid="cluster", egress_name=NASTY, egress_node_name="n")
-    await put(S3Sink(config.S3Uploader(bucket_name="csv", bucket_prefix="a/b")), record)
+    await put(servers.configured(s3_uploader=settings), record)
     ((key, body),) = files(s3, "csv").items()
     assert re.fullmatch(r"a/b/records-\w+\.csv\.gz", key)
     (row,) = csv.reader(gzip.decompress(body).decode().splitlines(), quotechar="'")
