@@ -69,7 +69,8 @@ def talk(protocol: str, host: str, port: int) -> dict[str, float]:
                         sock.send(sent.to_bytes(8, "big"))
                     sent += 1
                     due += INTERVAL
-                readable, _, _ = select.select([sock, sys.stdin], [], [], max(0.0, due - time.monotonic()))
+                watched = [sock, sys.stdin] if stop_at is None else [sock]
+                readable, _, _ = select.select(watched, [], [], max(0.0, due - time.monotonic()))
                 if sock in readable:
                     with contextlib.suppress(BlockingIOError, ConnectionRefusedError):
                         data = sock.recv(65536)

@@ -75,6 +75,7 @@ class Guest:
             "GUEST_DIRECTORY": str(self.directory),
             "GUEST_CHECKOUT": str(CHECKOUT),
             "GUEST_PYTHON": sys.executable,
+            "GUEST_CLOCK": str(kernel.library(kernel.CLOCK)),
             "GUEST_MODULE": self._module,
             "GUEST_SECONDS": str(int(TIME_LIMIT) + 30),
             INSIDE: "1",
@@ -99,7 +100,7 @@ class Guest:
                 env={
                     "PATH": os.environ["PATH"],
                     "HOME": str(self.directory),
-                    "LD_PRELOAD": str(kernel.library()),
+                    "LD_PRELOAD": str(kernel.library(kernel.PTRACE)),
                 },
                 stdin=subprocess.DEVNULL,
                 stdout=console,

@@ -22,7 +22,18 @@ from pathlib import Path
 
 SOURCE = Path("/usr/src/linux-source-6.1.tar.xz")  # Debian 12's package linux-source-6.1
 CONFIG = Path(__file__).with_name("config")
-PTRACE = Path(__file__).with_name("xstate.c")
+PTRACE, CLOCK, FAULTS = (Path(__file__).with_name(f"{name}.c") for name in ("ptrace", "clock", "faultaround"))
+# What makes programs start faster in the guest: a file of the kernel, a text in it, and what takes its place.
+EDITS = (
+    ("arch/um/kernel/trap.c", "int handle_page_fault(", '#include "faultaround.c"\nint handle_page_fault('),
+    ("arch/um/kernel/trap.c", "flush_tlb_page(vma, address);", "map_around(vma, address, is_write);"),
+    # A thread and the child of a vfork have their memory mapped already.
+    (
+        "arch/um/kernel/process.c",
+        "force_flush_all();",
+        "if (thread_group_leader(current) && !current->vfork_done) force_flush_all();",
+    ),
+)
 TOOLS = ("make", "gcc", "flex", "bison", "bc", "xz", "tar")
 BUILD_SECONDS = 3600.0
 
@@ -34,7 +45,9 @@ class BuildError(Exception):
 def directory() -> Path:
     """Where the built kernel is, or will be."""
     base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
-    key = hashlib.sha256(CONFIG.read_bytes() + PTRACE.read_bytes())
+    key = hashlib.sha256(repr(EDITS).encode())
+    for path in (CONFIG, PTRACE, CLOCK, FAULTS):
+        key.update(path.read_bytes())
     if SOURCE.exists():
         key.update(str(SOURCE.stat().st_size).encode())
     return Path(base, "antrea-py", "uml", key.hexdigest()[:16])
@@ -46,9 +59,9 @@ def find() -> Path | None:
     return program if os.access(program, os.X_OK) else None
 
 
-def library() -> Path:
-    """What is loaded into the kernel's process; see xstate.c."""
-    return directory() / "xstate.so"
+def library(source: Path) -> Path:
+    """What PTRACE or CLOCK is compiled to."""
+    return directory() / f"{source.stem}.so"
 
 
 def why_not_buildable() -> str | None:
@@ -87,12 +100,23 @@ def build() -> Path:
 
 def _build(work: str, target: Path, output: object) -> None:
     _run(["tar", "-xJf", SOURCE, "--strip-components=1", "-C", work], work, output)
+    _edit(Path(work))
     _run(["make", "-s", "ARCH=um", f"KCONFIG_ALLCONFIG={CONFIG}", "allnoconfig"], work, output)
     _check(Path(work, ".config"))
     _run(["make", "-s", "ARCH=um", f"-j{os.cpu_count()}", "linux"], work, output)
-    _run(["gcc", "-O2", "-shared", "-fPIC", "-o", library(), PTRACE], work, output)
+    for source in (PTRACE, CLOCK):
+        _run(["gcc", "-O2", "-shared", "-fPIC", "-o", library(source), source], work, output)
     _run(["strip", "-o", target / "linux.new", "linux"], work, output)
     os.replace(target / "linux.new", target / "linux")
+
+
+def _edit(tree: Path) -> None:
+    shutil.copy(FAULTS, tree / "arch/um/kernel")
+    for name, old, new in EDITS:
+        text = (tree / name).read_text()
+        if text.count(old) != 1:
+            raise BuildError(f"{name} of {SOURCE} does not have `{old}` once: adapt EDITS in {__file__}")
+        (tree / name).write_text(text.replace(old, new))
 
 
 def _run(command: list[str | Path], work: str, output: object) -> None:
