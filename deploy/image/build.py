@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes the container image: an OCI archive, from files alone, without network and container runtime.
 
-    python deploy/image/build.py DIR ARCHIVE [--name antrea-py:latest]
+    python deploy/image/build.py DIR ARCHIVE [--name antrea-py:latest] [--cache DIR]
 
 DIR is what deploy/image/fetch.py has fetched. Three layers: Debian's packages, the Python packages that the
 project needs, the project. The maintainer scripts of Debian's packages are not run; what the programs in the
@@ -13,6 +13,7 @@ from __future__ import annotations
 import argparse
 import compileall
 import configparser
+import hashlib
 import os
 import py_compile
 import shutil
@@ -21,7 +22,7 @@ import sys
 import tarfile
 import tempfile
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path, PurePosixPath
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
@@ -216,7 +217,39 @@ def tree(root: Path) -> Iterator[tuple[tarfile.TarInfo, bytes | None]]:
             yield _file(name, path.read_bytes(), 0o755 if os.access(path, os.X_OK) else 0o644)
 
 
-def build(directory: Path, archive: Path, name: str) -> None:
+def debian_layer(packages: list[Path], about: str) -> oci.Layer:
+    files = debian(packages)
+    return oci.Layer.of([files[key] for key in sorted(files)], about, EPOCH)
+
+
+def python_layer(wheels: list[Path], about: str) -> oci.Layer:
+    with tempfile.TemporaryDirectory() as root:
+        unpack(wheels, Path(root))
+        return oci.Layer.of(tree(Path(root)), about, EPOCH)
+
+
+def cached(
+    cache: Path | None, make: Callable[[list[Path], str], oci.Layer], parts: list[Path], about: str
+) -> oci.Layer:
+    """The layer of the last build, if its parts and these scripts are the same."""
+    if cache is None:
+        return make(parts, about)
+    key = hashlib.sha256(f"{sys.version} {EPOCH}".encode())
+    for part in (Path(__file__), Path(oci.__file__), *parts):
+        key.update(part.read_bytes())
+    kept = cache / f"{make.__name__}-{key.hexdigest()}.tar.gz"
+    if kept.exists():
+        return oci.Layer.read(kept.read_bytes(), about)
+    layer = make(parts, about)
+    cache.mkdir(parents=True, exist_ok=True)
+    for old in cache.glob(f"{make.__name__}-*"):
+        old.unlink()
+    kept.with_suffix(".new").write_bytes(layer.blob)
+    kept.with_suffix(".new").rename(kept)
+    return layer
+
+
+def build(directory: Path, archive: Path, name: str, cache: Path | None = None) -> None:
     """Raises BuildError and OSError."""
     packages, wheels = sorted(directory.glob("*.deb")), sorted(directory.glob("*.whl"))
     if not packages or not wheels:
@@ -227,17 +260,14 @@ def build(directory: Path, archive: Path, name: str) -> None:
         raise BuildError(
             f"the image has Python 3.11 and is compiled with it; this is {sys.version.split()[0]}"
         )
-    files = debian(packages)
-    members = [files[key] for key in sorted(files)]
-    layers = [oci.Layer.of(members, "Debian packages", EPOCH)]
     building = ("setuptools-", "wheel-", "packaging-")  # of the wheel, not of the image
     needed = [wheel for wheel in wheels if not wheel.name.startswith(building)]
     with tempfile.TemporaryDirectory() as scratch:
-        own = project_wheel(directory, Path(scratch))
-        for about, content in (("Python packages", needed), ("antrea-py", [own])):
-            root = Path(scratch, about.replace(" ", "-"))
-            unpack(content, root)
-            layers.append(oci.Layer.of(tree(root), about, EPOCH))
+        layers = [
+            cached(cache, debian_layer, packages, "Debian packages"),
+            cached(cache, python_layer, needed, "Python packages"),
+            python_layer([project_wheel(directory, Path(scratch))], "antrea-py"),
+        ]
     config = {
         "Env": ["PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONDONTWRITEBYTECODE=1"],
         "Cmd": ["antrea-agent", "--help"],
@@ -259,9 +289,12 @@ def main() -> None:
     )
     parser.add_argument("archive", type=Path, help="the file to write")
     parser.add_argument("--name", default="antrea-py:latest", help="the image's name and tag")
+    parser.add_argument(
+        "--cache", type=Path, metavar="DIR", help="keep the packages' layers for the next build"
+    )
     options = parser.parse_args()
     try:
-        build(options.directory, options.archive, options.name)
+        build(options.directory, options.archive, options.name, options.cache)
     except (BuildError, OSError) as error:
         sys.exit(f"build: {error}")
     print(

@@ -39,6 +39,10 @@ class Layer:
         packed = gzip.compress(plain.getvalue(), compresslevel=6, mtime=0)
         return cls(packed, _digest(plain.getvalue()), about)
 
+    @classmethod
+    def read(cls, blob: bytes, about: str) -> Layer:
+        return cls(blob, _digest(gzip.decompress(blob)), about)
+
 
 def _digest(data: bytes) -> str:
     return f"sha256:{hashlib.sha256(data).hexdigest()}"

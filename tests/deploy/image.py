@@ -39,10 +39,10 @@ def why_not() -> str | None:
     return None
 
 
-def build(target: Path) -> None:
+def build(target: Path, *options: str | Path) -> None:
     """In a network namespace without a link. Raises CalledProcessError."""
     command = [sys.executable, ROOT / "deploy/image/build.py", PARTS, target, "--name", NAME]
-    subprocess.run(["unshare", "--net", *command], check=True)
+    subprocess.run(["unshare", "--net", *command, *options], check=True)
 
 
 def archive() -> Path:
@@ -56,7 +56,7 @@ def archive() -> Path:
         if not target.exists():
             for old in directory.glob("*.tar"):
                 old.unlink()
-            build(directory / "new.tar")
+            build(directory / "new.tar", "--cache", directory)
             (directory / "new.tar").rename(target)
     return target
 
