@@ -96,7 +96,7 @@ class Database:
         rows: list[tuple[int, FlowSum]] = []
         size = 0
         with self._open() as database:
-            database.execute(question.sql, question.parameters)
+            question.execute(database)
             while (row := database.fetchone()) and len(rows) < question.limit and size < ANSWER_BYTES:
                 flow = FlowSum(*row[1:])
                 size += len(flow.http_vals) + len(flow.source_pod_labels) + len(flow.destination_pod_labels)

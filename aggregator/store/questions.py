@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import ipaddress
 
+from duckdb import DuckDBPyConnection
+
 from aggregator.sinks.columnar import COLUMNS
 from apis.flow.query import MAX_LIMIT, TOP, FlowQuery
 from apis.flow.record import Flow, FlowType, RuleAction
 
 LONGEST_TEXT = 1024
 LONGEST_SINCE = 10 * 366 * 86400
+# Telling connections apart takes memory for each. From so many records on their first records are counted.
+EXACT = 1_000_000
 
 _FIELDS = [name if name in COLUMNS else "0" for name in Flow.__struct_encode_fields__]
 _SIDES = {"ingress": "destination", "egress": "source"}
@@ -26,41 +30,51 @@ _PAIR = ", ".join(
 
 
 class Question:
-    """``sql`` yields each record's sequence number, then the fields of a FlowSum; one row more than the limit
-    if there is one. With ``after`` it is about the oldest records behind that number. Raises ValueError."""
+    """With ``after`` it is about the oldest records behind that sequence number. Raises ValueError."""
 
     def __init__(self, query: FlowQuery, now: float, after: int | None = None) -> None:
         _check(query)
         self.limit = query.limit
-        self.parameters: list[object] = []
-        self._query = query
+        self._parameters: list[object] = []
+        self._query, self._after = query, after
         conditions = [*self._conditions(now), f"sequence > {after or 0:d}"]
-        where = " AND ".join(f"({each})" for each in conditions)
-        if query.top:
-            self.sql = self._sums(where)
-            return
-        order = "ORDER BY sequence" + (" DESC" if after is None else "")
-        # In two steps, so that only the rows of the answer are read whole.
-        chosen = f"SELECT sequence FROM flows WHERE {where} {order} LIMIT {self.limit + 1}"
-        self.sql = f"SELECT sequence, {', '.join(_FIELDS)} FROM flows WHERE sequence IN ({chosen}) {order}"
+        self._matching = "FROM flows WHERE " + " AND ".join(f"({each})" for each in conditions)
 
-    def _sums(self, where: str) -> str:
+    def execute(self, database: DuckDBPyConnection) -> None:
+        """Rows are a sequence number and the fields of a FlowSum; one more than the limit if there is one."""
+        if self._query.top:
+            counting = f"SELECT count(*) < {EXACT} {self._matching}"
+            sql = self._sums(exact=database.execute(counting, self._parameters).fetchall()[0][0])
+        else:
+            sql = self._records()
+        database.execute(sql, self._parameters)
+
+    def _records(self) -> str:
+        order = "ORDER BY sequence" + (" DESC" if self._after is None else "")
+        # In two steps, so that only the rows of the answer are read whole.
+        chosen = f"SELECT sequence {self._matching} {order} LIMIT {self.limit + 1}"
+        return f"SELECT sequence, {', '.join(_FIELDS)} FROM flows WHERE sequence IN ({chosen}) {order}"
+
+    def _sums(self, exact: bool) -> str:
         summed = {f"{count}{kind}Count": count for count in _COUNTS for kind in ("Total", "Delta")}
         summed |= {"flowStartSeconds": "began", "sourceTransportPort": "0"}
         summed |= {"httpVals": "''", "tcpState": "''"}
+        if exact:
+            connections = "count(DISTINCT hash(flowStartSeconds, sourceTransportPort))"
+        else:
+            connections = "greatest(1, count_if(packetDeltaCount = packetTotalCount))"
         order = f"ORDER BY {_ORDER[self._query.top]} DESC, newest DESC"
         return f"""
             SELECT sequence, {", ".join(summed.get(name, name) for name in _FIELDS)}, connections
             FROM flows JOIN (
-                SELECT max(sequence) AS newest, min(flowStartSeconds) AS began,
-                    count(DISTINCT hash(flowStartSeconds, sourceTransportPort)) AS connections,
+                SELECT max(sequence) AS newest, min(flowStartSeconds) AS began, {connections} AS connections,
                     {", ".join(f"sum({count}DeltaCount) AS {count}" for count in _COUNTS)}
-                FROM flows WHERE {where} GROUP BY hash({_PAIR}) {order} LIMIT {self.limit + 1}
+                {self._matching} GROUP BY hash({_PAIR}) {order} LIMIT {self.limit + 1}
             ) ON sequence = newest {order}"""
 
     def _value(self, value: object) -> str:
-        self.parameters.append(value)
-        return f"${len(self.parameters)}"
+        self._parameters.append(value)
+        return f"${len(self._parameters)}"
 
     def _conditions(self, now: float) -> list[str]:
         query, found = self._query, []

@@ -23,7 +23,7 @@ from antctl.flows.workloads import Workload
 from antctl.session import Session
 from apis.flow import words
 from apis.flow.query import MAX_LIMIT, FlowQuery
-from apis.flow.record import Flow
+from apis.flow.record import Flow, FlowType
 from runtime.yamlwriting import dump
 
 Peer = Workload | str  # or a CIDR
@@ -67,6 +67,12 @@ class Suggestion:
         if flow.protocol_identifier not in words.WITH_PORTS or not flow.destination_transport_port:
             self._notes.add(
                 f"{words.port(flow)} was seen and will be stopped: NetworkPolicies cannot name it"
+            )
+            return
+        if _unconfirmed(flow):
+            self._notes.add(
+                f"{words.source(flow)} → {words.destination(flow)} {words.port(flow)} is left out: "
+                "nothing came back, and the other node has not said whether it let it in"
             )
             return
         source = self._peer(flow, "source")
@@ -167,6 +173,11 @@ class Suggestion:
         if peer.namespace == self._namespace:
             return pods
         return {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": peer.namespace}}, **pods}
+
+
+def _unconfirmed(flow: Flow) -> bool:
+    answered = flow.flow_end_seconds_from_destination_node or flow.reverse_packet_total_count
+    return flow.flow_type == FlowType.INTER_NODE and not answered
 
 
 def _cidr(address: str) -> str | None:

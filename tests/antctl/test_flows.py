@@ -186,6 +186,7 @@ async def test_suggested_policies_allow_what_was_seen_and_nothing_else(
         flow("shop/web-gone", "shop/db", 5432, source_pod_labels='{"app":"web"}'),
         flow("shop/web-1", "kube-system/dns-1", 53, **dns),
         flow("shop/bare", "shop/db", 8081),
+        flow("office/pc", "shop/db", 5432, reverse_packet_delta_count=0),  # one node's half of a denied one
         flow("office/web", "shop/db", 5432, **decided("ingress", 2)),
     )
     (tmp_path / "policies.yaml").write_text(await antctl("flows -n shop --suggest-policy"))

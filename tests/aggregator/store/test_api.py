@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from aggregator.store import endpoint
+from aggregator.store import endpoint, questions
 from apis.flow.query import FlowQuery
 from client.endpoint import Endpoint
 from client.errors import ApiError
@@ -87,10 +87,15 @@ async def test_cidrs_hold_what_ipaddress_says(served: Served, rest: RestClient) 
         assert [each.source_ip for each in await list_flows(rest, FlowQuery(source=cidr))] == expected, cidr
 
 
-async def test_sums_count_a_long_connection_once(served: Served, rest: RestClient) -> None:
+@pytest.mark.parametrize("exact", [100, 2])
+async def test_sums_count_a_long_connection_once(
+    served: Served, rest: RestClient, exact: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(questions, "EXACT", exact)
     long = flow(port=1, sent=5000)
     chatty = flow(port=3, sent=1, packet_delta_count=99)
-    await put(served.store, long, replace(long, octet_total_count=10000), flow(port=2), flow(port=2), chatty)
+    later = replace(long, packet_total_count=8, octet_total_count=10000)
+    await put(served.store, long, later, flow(port=2), flow(port=2), chatty)
     for top, expected in {"bytes": (1, 10000, 1), "connections": (2, 2400, 2), "packets": (3, 1, 1)}.items():
         first, _, _ = await list_flows(rest, FlowQuery(top=top))
         assert (first.destination_transport_port, first.octet_total_count, first.connections) == expected
