@@ -16,6 +16,7 @@ import pytest
 
 from lab.handle import Lab
 from lab.probing import Prober
+from tests.e2e import flowlab
 from tests.e2e.runner import Arena
 from tests.kernel import guest, kernel
 from tests.kubernetes import binaries
@@ -117,8 +118,15 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 def lab() -> Iterator[Lab]:
     """Two nodes on the kernel datapath, in both families; one lab for all tests."""
     gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True, "L7NetworkPolicy": True}
+    gates |= {"FlowExporter": True, "L7FlowExporter": True}  # idle until a test names a destination
     with running_lab(
-        "kernel", nodes=2, family="dual", datapath="kernel", proxy_all=True, feature_gates=gates
+        "kernel",
+        nodes=2,
+        family="dual",
+        datapath="kernel",
+        proxy_all=True,
+        feature_gates=gates,
+        agent_config=flowlab.CONFIG,
     ) as made:
         yield made
 
