@@ -9,6 +9,10 @@ feature      its part in the agent's life
 config       its section of antrea-agent.conf
 exporter     joins the parts, and polls
 connection   what is kept of a connection
+backlog      when a collector is told of it
+entries      the kernel's messages
+places       what the cluster has at an address
+clock        the time of day
 flows        what the pipeline tells: which connections are allowed, which packets denied
 history      what an address or a rule's id stood for when a connection began
 targets      FlowExporterDestinations, and how a collector is reached

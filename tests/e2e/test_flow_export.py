@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import json
 import os
+import re
 import signal
 import socket
 import time
@@ -327,6 +328,19 @@ def test_tshark_reads_every_record(world: World, collector: Collector) -> None:
             "156": flow.http_vals,
         }
         assert {number: theirs.get(number, b"").decode() for number in texts} == texts
+
+
+def test_metrics(lab: Lab, world: World, collector: Collector) -> None:
+    collector.expect("node-1", ask(world.pods["a"], world.pods["b"].ips[0]))
+    token = next(lab.directory.path.glob("**/node-1/**/loopback-client-token")).read_text().strip()
+    command = ["curl", "-sk", "--noproxy", "*", "--oauth2-bearer", token, "https://127.0.0.1:10350/metrics"]
+    found = dict(re.findall(r"^antrea_agent_(\S+) (.*)", lab.run_on_node("node-1", command).stdout, re.M))
+    ours, total, most = (float(found[f"conntrack_{n}_connection_count"]) for n in ("antrea", "total", "max"))
+    assert 0 < min(ours, total) < most
+    assert float(found["conntrack_poll_cycle_duration_seconds_count"]) > 0
+    assert float(found['flow_records_sent_total{destination="tests"}']) > 0
+    assert found['flow_collector_connected{destination="tests"}'] == "1.0"
+    assert "denied_connection_count" in found
 
 
 def test_counters_go_with_their_connections(lab: Lab, world: World, collector: Collector) -> None:

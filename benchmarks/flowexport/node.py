@@ -1,0 +1,170 @@
+"""What flow export costs a node: ``python -m benchmarks.flowexport.node`` (root, nftables, Open vSwitch).
+
+Real conntrack tables in a network namespace, with connections from one pod to 1,000 servers. Times are this
+process's processor seconds, the kernel's part included, vswitchd's not: for the first poll, for one when a
+tenth of the connections has had packets, and when all have. "dump" is the kernel's part of each. On the
+userspace datapath no packets pass, and nothing is counted. Records go to loopback as IPFIX. Rows above
+net.netfilter.nf_conntrack_max stay empty.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import functools
+import ipaddress
+import multiprocessing
+import os
+import statistics
+import tempfile
+import time
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+from agent.flowexport.counters import Counters
+from agent.flowexport.kernel import KernelConntrack, Lookups
+from agent.flowexport.userspace import UserspaceConntrack
+from agent.nodes.conntrack import connect, dump
+from agent.pipeline import conntrack
+from agent.pipeline.client import FlowProgrammer
+from agent.pipeline.registers import ZONE
+from benchmarks import common
+from client import flowsenders
+from runtime.garbage import keep_collections_short
+from tests.agent.flowexport.parts import ALLOWED, POD, Parts, send, tracked_namespace
+from tests.agent.pipeline.nodes import NODE1
+from tests.support.ovs import OpenVSwitch, unique
+
+TITLE = "Flow export on a node"
+COLUMNS = (
+    "conntrack",
+    "first poll s",
+    "poll s",
+    "all busy s",
+    "dump s",
+    "longest step ms",
+    "MB",
+    "records/s",
+)
+ROWS = {
+    f"node, {datapath}, {count:,}": (datapath, count)
+    for datapath, counts in (
+        ("kernel", (10_000, 100_000, 250_000, 500_000)),
+        ("userspace", (10_000, 100_000, 500_000)),
+    )
+    for count in counts
+}
+
+
+class Stopwatch:
+    """Processor time, so that a busy machine changes little."""
+
+    longest = 0.0
+
+    async def time(self, work: Awaitable[object]) -> float:
+        run = asyncio.Handle._run
+
+        def timed(handle: asyncio.Handle) -> None:
+            began = time.thread_time()
+            run(handle)
+            if asyncio.Handle._run is timed:  # not the step in which the caller goes on
+                self.longest = max(self.longest, time.thread_time() - began)
+
+        with mock.patch.object(asyncio.Handle, "_run", timed):
+            began = time.process_time()
+            await asyncio.ensure_future(work)
+            return time.process_time() - began
+
+
+def _megabytes() -> float:
+    return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
+async def _export(parts: Parts, count: int) -> None:
+    async with await asyncio.get_running_loop().create_server(asyncio.Protocol, "127.0.0.1", 0) as server:
+        sender = await flowsenders.connect(*server.sockets[0].getsockname(), "tcp", observation_domain=1)
+        for batch in parts.backlog.due(parts.tracker.now, 1):
+            await sender.send(batch)
+            count -= len(batch)
+        await sender.close()
+    assert count == 0, f"{count} records are missing"
+
+
+async def _polls(
+    parts: Parts,
+    table: KernelConntrack | UserspaceConntrack,
+    count: int,
+    traffic: Callable[[range], None] | None,
+) -> dict[str, Any]:
+    async def poll(every: int = 0) -> float:
+        if traffic and every:
+            traffic(range(0, count, every))
+        parts.tracker.begin_poll()
+        taken = await watch.time(table.poll())
+        assert len(table.known) == count
+        return taken
+
+    watch, before, parts.backlog.living = Stopwatch(), _megabytes(), table.known
+    return {
+        "first poll s": await poll(),
+        "poll s": statistics.median([await poll(10) for _ in range(3)]),
+        "all busy s": await poll(1) if traffic else None,
+        "MB": _megabytes() - before,
+        "records/s": round(count / await watch.time(_export(parts, count)), -3),
+        "longest step ms": 1000 * watch.longest,
+    }
+
+
+async def _userspace(parts: Parts, count: int) -> dict[str, Any]:
+    with tempfile.TemporaryDirectory() as directory, OpenVSwitch(Path(directory), unique("afeb")) as ovs:
+        ovs.vsctl("add-br", "br-int", "--", "set", "bridge", "br-int", "datapath_type=netdev")
+        ovs.vsctl("--id=@d", "create", "Datapath", "datapath_version=0", "--", "set", "Open_vSwitch", ".", "datapaths:netdev=@d")  # fmt: skip
+        ovs.vsctl("add-zone-tp", "netdev", f"zone={ZONE[4]}", "udp_first=600", "udp_single=600")
+        programmer = FlowProgrammer(ovs.run_dir / "br-int.mgmt", NODE1, Path(directory))
+        await programmer.start()
+        pod = ipaddress.ip_address(POD)
+        for number in range(count):
+            port, server = divmod(number, 1000)
+            entry = conntrack.Connection("udp", pod, pod + 1 + server, 10_000 + port, 53, ZONE[4], ALLOWED, 0)
+            programmer.send(functools.partial(conntrack.restoring_message, connection=entry))
+            if server == 999:
+                await programmer.barrier()
+        table = UserspaceConntrack(parts.tracker, lambda: ovs.vswitchd_control, Counters(programmer, 0))
+        try:
+            return await _polls(parts, table, count, None)
+        finally:
+            await programmer.stop()
+
+
+def _row(datapath: str, count: int) -> dict[str, Any]:
+    keep_collections_short()
+    parts = Parts()
+    if datapath == "userspace":
+        return asyncio.run(_userspace(parts, count))
+    with tracked_namespace():
+        if count > int(Path("/proc/sys/net/netfilter/nf_conntrack_max").read_text()):
+            return {}
+        send(range(count))
+        began = time.process_time()
+        with connect() as sock:
+            collections.deque(dump(sock), maxlen=0)
+        alone = {"dump s": time.process_time() - began}
+        return alone | asyncio.run(_polls(parts, KernelConntrack(parts.tracker, Lookups()), count, send))
+
+
+def measure(row: str, progress: common.Progress) -> dict[str, Any]:
+    """In a process of its own, whose memory no earlier row has used."""
+    with multiprocessing.get_context("spawn").Pool(1) as pool:
+        return pool.apply(_row, ROWS[row])
+
+
+if __name__ == "__main__":
+    common.run(
+        f"{TITLE}; {common.conditions()}",
+        COLUMNS,
+        list(ROWS),
+        measure,
+        common.parser(TITLE, list(ROWS)).parse_args(),
+    )

@@ -1,0 +1,61 @@
+"""flowExporter.*, and the keys of Antrea 1.x."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from agent.flowexport.config import split_address
+from agent.flowexport.targets import configured, observation_domain
+from runtime.errors import ConfigurationError
+from tests.agent.test_config import load
+
+GATE = "featureGates: {FlowExporter: true}\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "parts"),
+    [
+        ("", ("flow-aggregator/flow-aggregator", 4739, "tls")),
+        ("ns/name::grpc", ("ns/name", 14739, "grpc")),
+        ("[fd00::1]:99:udp", ("fd00::1", 99, "udp")),
+        ("collector.test:99", ("collector.test", 99, "tls")),
+    ],
+)
+def test_addresses(text: str, parts: tuple[str, int, str]) -> None:
+    assert split_address(text) == parts
+
+
+def test_old_keys_count_where_the_section_is_silent(tmp_path: Path) -> None:
+    old = "flowCollectorAddr: a:1:tcp\nidleFlowExportTimeout: 1m\nactiveFlowExportTimeout: 9s\n"
+    section = load(tmp_path, GATE + old + "flowExporter: {activeFlowExportTimeout: 7s}").config.flow_exporter
+    target = configured(section)
+    assert (section.enable, section.poll, target.host, target.active, target.idle) == (True, 5, "a", 7, 60)
+    assert not load(tmp_path, GATE + old + "flowExporter: {enable: false}").config.flow_exporter.enable
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "flowCollectorAddr: a:99999",
+        "flowCollectorAddr: a:1:http",
+        "flowPollInterval: 10ms",
+        "idleFlowExportTimeout: soon",
+        "protocolFilter: [icmp]",
+        "maxCountedConnections: -1",
+    ],
+)
+def test_wrong_values_end_the_start_where_the_gate_is_on(tmp_path: Path, line: str) -> None:
+    load(tmp_path, f"flowExporter:\n  {line}")
+    with pytest.raises(ConfigurationError, match=f"flowExporter.{line.partition(':')[0]} .* write"):
+        load(tmp_path, f"{GATE}flowExporter:\n  {line}")
+
+
+@pytest.mark.parametrize("text", ["flowExporter: {enable: true}", "featureGates: {L7FlowExporter: true}"])
+def test_a_missing_gate_is_named(tmp_path: Path, text: str) -> None:
+    assert "needs the feature gate FlowExporter" in load(tmp_path, text).notes[-1]
+
+
+def test_the_observation_domain_is_fnv_1() -> None:
+    assert observation_domain("foobar") == 0x31F0B262

@@ -1,0 +1,85 @@
+"""Polls of real conntrack tables."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from agent.flowexport import flows
+from agent.flowexport.counters import Counters
+from agent.flowexport.kernel import KernelConntrack, Lookups
+from agent.flowexport.userspace import UserspaceConntrack
+from agent.nodes import conntrack
+from agent.nodes.gateway import write_settings
+from agent.pipeline import unixctl
+from agent.pipeline.cookies import Category
+from apis.flow.record import EndReason
+from tests.agent.flowexport.parts import POD, Parts, packed, send, tracked_namespace
+from tests.agent.pipeline.enforcing import running_agent, three_pods
+from tests.support.ovs import run
+
+pytestmark = pytest.mark.lab
+
+
+def test_the_kernel_is_followed_from_poll_to_poll() -> None:
+    async def polled() -> list[tuple[int, int, int]]:
+        await table.poll()
+        return [
+            (flow.flow_end_reason, flow.octet_total_count, flow.octet_delta_count) for flow in parts.due()
+        ]
+
+    async def scenario() -> None:
+        active, end = EndReason.ACTIVE_TIMEOUT, EndReason.END_OF_FLOW
+        assert await polled() == [(active, 128, 0)], "the last agent has told of that packet"
+        send(range(1, 500))
+        assert await polled() == [(active, 128, 128)] * 499
+        assert await polled() == []
+        send([7, 7])
+        assert await polled() == [(active, 384, 256)]
+        conntrack.forget(4, conntrack.connections(4, [packed(POD)]))
+        send([8])  # the same ports and counts as before
+        assert [one for one in await polled() if one[0] != end] == [(active, 128, 128)]
+        assert len(table.known) == len(parts.backlog) == 1
+        write_settings({"net/netfilter/nf_conntrack_acct": "0"})
+        send([9])
+        assert await polled() == [(active, 0, 0)]
+
+    with tracked_namespace():
+        send([0])
+        parts = Parts()
+        table = KernelConntrack(parts.tracker, Lookups())
+        asyncio.run(scenario())
+
+
+async def test_userspace_counts_as_many_as_it_may(
+    tmp_path_factory: pytest.TempPathFactory, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    with three_pods(tmp_path_factory.mktemp("o")) as net:
+        async with running_agent(net, tmp_path) as agent:
+            parts, programmer, (a, b, c) = Parts(), agent.programmer, (net.hosts[name] for name in "abc")
+            parts.pods.begin(packed(a.ip(4)), ("x", "a", ""), 0)
+            counters = Counters(programmer, most=1)
+            counters.want(True)
+            programmer.want(
+                "export", list(flows.static(programmer.builder(Category.FLOW_EXPORT), False, True))
+            )
+            await programmer.commit()
+            table = UserspaceConntrack(parts.tracker, programmer.restoration.control, counters)
+            for target in b, b, c:
+                run("nsenter", f"--net={a.namespace}", "ping", "-c1", target.ip(4))
+            seen: dict[str, tuple[int, int]] = {}
+            async with asyncio.timeout(30):
+                while seen != {b.ip(4): (168, 168), c.ip(4): (0, 0)}:
+                    await asyncio.sleep(0.05)
+                    await table.poll()
+                    for flow in parts.due():
+                        assert (flow.protocol_identifier, flow.source_transport_port) == (1, 0)
+                        seen[flow.destination_ip] = flow.octet_total_count, flow.reverse_octet_total_count
+            assert "raise flowExporter.maxCountedConnections" in caplog.text
+            assert (await programmer.synchronize()).total == 0, "a restart would send nothing"
+            with pytest.raises(unixctl.UnixctlError, match="refused"):
+                await anext(
+                    unixctl.lines(programmer.restoration.control(), "dpctl/dump-conntrack", "netdev@no")
+                )

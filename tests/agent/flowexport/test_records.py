@@ -1,0 +1,173 @@
+"""When records are due, what they say, and what is dropped."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import time
+from dataclasses import replace
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.flowexport import backlog, denied
+from agent.flowexport.connection import Connection, Way, reverse
+from agent.flowexport.describing import Describer
+from agent.flowexport.history import Rules
+from agent.flowexport.http import requests
+from agent.model import Direction, OFPort, PolicyReference, PolicyRule
+from agent.nodes.objects import NodeFacts
+from agent.openflow.codec.events import PacketIn
+from agent.packets.frame import frame
+from agent.pipeline.tables import Layout
+from agent.services.objects import read_service
+from apis.flow.record import EndReason, FlowType
+from tests.agent.flowexport.parts import POD, Parts, dropped, packed
+from tests.agent.pipeline.nodes import NODE1
+
+IDLE, ACTIVE, END = EndReason
+
+
+def test_a_connection_is_told_when_active_when_idle_and_when_it_ends() -> None:
+    parts, told = Parts(active=3, idle=5), []
+    connection = parts.open(1)
+    for second in range(30):
+        if second in (1, 2, 3, 4, 5, 20):
+            parts.tracker.update(
+                connection, (second + 1, 60, 0, 0), "CLOSE" if second == 20 else "ESTABLISHED"
+            )
+        told += [(second, flow.flow_end_reason, flow.packet_delta_count) for flow in parts.due()]
+    assert told == [(2, ACTIVE, 3), (5, ACTIVE, 3), (10, IDLE, 0), (21, END, 15)]
+
+
+@given(st.lists(st.integers(0, 3)), st.integers(1, 5), st.integers(1, 5))
+def test_deltas_add_up_however_seldom_the_collector_takes_records(
+    steps: list[int], active: int, idle: int
+) -> None:
+    parts, flows = Parts(active, idle), []
+    connection = parts.open(1)
+    for packets in steps:
+        if packets:
+            parts.tracker.update(connection, (connection.counts[0] + packets, 60, 0, 0), "ESTABLISHED")
+        else:
+            flows += parts.due()
+    parts.tracker.end(connection)
+    assert sum(flow.packet_delta_count for flow in flows + parts.due()) == 1 + sum(steps)
+    assert len(parts.backlog) == 0
+
+
+def test_a_flood_of_denied_packets_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(denied, "MOST", 3)
+    parts, before = Parts(), dropped("denied")
+    store = denied.Denied(parts.tracker, Layout.for_node(NODE1), parts.losses)
+    for port in (1, 2, 3, 4, 5, 1):
+        packet = frame(
+            bytes(6), bytes(6), packed(POD), packed("192.0.2.9"), 17, port.to_bytes(4) + bytes(4), 64
+        )
+        store.handle(PacketIn(0, packet, 0, 0, 0, b"", b"", b"", b""))
+    parts.tracker.begin_poll()
+    assert [flow.packet_delta_count for flow in parts.due()] == [2, 1, 1]
+    assert dropped("denied") - before == 2
+
+
+def rule(name: str) -> PolicyRule:
+    pods, policy = frozenset([OFPort(3)]), PolicyReference("K8sNetworkPolicy", "x", name, "")
+    return PolicyRule(name, policy, Direction.INGRESS, frozenset(), pods, isolated=pods)
+
+
+def test_an_id_that_is_used_again_names_the_rule_of_the_connections_time() -> None:
+    rules, moments = Rules(), [time.monotonic()]
+    for name in "old", "new":
+        rules.follow(name, rule(name), 2)
+        moments.append(time.monotonic())
+        rules.follow(name, None, None)
+    found = [rules.at(2, moment) for moment in (*moments, moments[-1] + 60)]
+    assert [one and one.policy for one in found] == [None, "old", "new", None]
+
+
+def test_of_several_isolating_policies_the_default_deny_is_named() -> None:
+    rules, named = Rules(), []
+    for one in rule("c"), rule("b"), replace(rule("a"), staged=True), replace(rule("deny"), action=None):
+        rules.follow(one.id, one, None)
+        named.append(rules.isolating(Direction.INGRESS, OFPort(3)).policy)
+    assert named == ["c", "b", "b", "deny"]
+
+
+async def cluster() -> Parts:
+    parts, address = Parts(), (ipaddress.ip_address("192.0.2.2"),)
+    await parts.places.set_nodes([NodeFacts("far", address, address, (ipaddress.ip_network("10.9.0.0/24"),))])
+    service = {
+        "metadata": {"namespace": "x", "name": "db"},
+        "spec": {"clusterIP": "10.96.0.5", "ports": [{"port": 80}]},
+    }
+    parts.places.follow_service("x/db", None, read_service(json.dumps(service).encode()))
+    return parts
+
+
+def between(source: str, destination: str) -> Connection:
+    return Connection((6, packed(source), 999, packed(destination), 80), packed(destination), 80, 1)
+
+
+@pytest.mark.parametrize(
+    ("source", "destination", "kind"),
+    [
+        (POD, "10.9.0.7", FlowType.INTER_NODE),
+        ("10.9.0.1", POD, FlowType.INTER_NODE),
+        (POD, "192.0.2.2", FlowType.TO_EXTERNAL),
+        ("192.0.2.9", "10.9.0.7", FlowType.FROM_EXTERNAL),
+        (POD, "10.9.0.1", None),
+        ("10.9.0.7", "192.0.2.9", None),  # it leaves by an Egress IP of this node
+    ],
+)
+async def test_flow_types(source: str, destination: str, kind: FlowType | None) -> None:
+    flow = (await cluster()).tracker.describer.describe(between(source, destination), None, None)
+    assert (flow and flow.flow_type) == kind
+
+
+async def test_what_kube_proxy_balances_is_one_flow_with_its_service() -> None:
+    parts, first, second = await cluster(), between(POD, "10.96.0.5"), between(POD, "10.9.0.7")
+    ways: tuple[Way, Way] = first.asked, reverse(second.asked)
+    describer = Describer("node-1", parts.pods, parts.places, dict.fromkeys(ways, ways).get)
+    assert describer.describe(first, None, None) is None
+    flow = describer.describe(second, None, None, from_host=True)
+    assert (flow.destination_ip, flow.destination_service_port_name) == ("10.9.0.7", "x/db")
+
+
+def event(number: int, port: int = 1, **http: str) -> bytes:
+    ends = {"src_ip": POD, "src_port": port, "dest_ip": "192.0.2.9", "dest_port": 80}
+    return json.dumps({**ends, "tx_id": number, "http": http}).encode()
+
+
+async def exported(*events: bytes) -> dict[str, dict[str, str]]:
+    parts = Parts()
+    waiting = requests.Requests(parts.tracker, parts.losses)
+    for line in events:
+        waiting.take(line)
+    parts.tracker.begin_poll()
+    parts.open(1)
+    await waiting.join()
+    flows = parts.due()
+    assert sum(flow.octet_delta_count for flow in flows) == 60
+    assert max(len(flow.http_vals.encode()) for flow in flows) < 16_384
+    return {key: value for flow in flows for key, value in json.loads(flow.http_vals).items()}
+
+
+async def test_headers_stay_text_and_are_cut() -> None:
+    odd = '=cmd|"x",\r\n\0}'
+    found = await exported(
+        event(0, http_user_agent=odd), event(1, **dict.fromkeys(requests.LIMITS, "😀" * 250_000))
+    )
+    assert found["0"]["http_user_agent"] == odd
+    assert found["1"]["url"].endswith("😀...")
+    assert len(json.dumps(found["1"])) < 2000
+
+
+@pytest.mark.parametrize(("module", "limit"), [(backlog, "HTTP_BYTES"), (requests, "WAITING")])
+async def test_each_request_is_exported_or_counted(
+    module: object, limit: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module, limit, 50_000)
+    before = dropped("http")
+    found = await exported(b"}", event(0, port=2), *map(event, range(998)))
+    assert 300 < len(found) == 1000 - (dropped("http") - before) < 500
