@@ -120,7 +120,10 @@ async def _polls(
 async def _userspace(parts: Parts, count: int) -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as directory, OpenVSwitch(Path(directory), unique("afeb")) as ovs:
         ovs.vsctl("add-br", "br-int", "--", "set", "bridge", "br-int", "datapath_type=netdev")
-        ovs.vsctl("--id=@d", "create", "Datapath", "datapath_version=0", "--", "set", "Open_vSwitch", ".", "datapaths:netdev=@d")  # fmt: skip
+        ovs.vsctl(
+            "--id=@d", "create", "Datapath", "datapath_version=0",
+            "--", "set", "Open_vSwitch", ".", "datapaths:netdev=@d",
+        )  # fmt: skip
         ovs.vsctl("add-zone-tp", "netdev", f"zone={ZONE[4]}", "udp_first=600", "udp_single=600")
         programmer = FlowProgrammer(ovs.run_dir / "br-int.mgmt", NODE1, Path(directory))
         await programmer.start()
