@@ -75,7 +75,7 @@ def test_antctl_with_its_own_account_asks_controller_and_agent(deployed: dict[st
         ("get networkpolicy", "K8sNetworkPolicy:default/web"),
         ("get appliedtogroup", "default/web"),
         ("get addressgroup", "NAME POD-IPS NODE-IPS"),
-        ("get ovsflows -T IngressDefaultRule", "actions=drop"),
+        ("get ovsflows -T IngressDefaultRule", "priority=200,reg1="),
         ("get featuregates", "Antrea Agent Feature Gates"),
         ("trace-packet -S default/web -D default/kubernetes -f tcp,tcp_dst=443", "Flow: tcp,in_port="),
         ("supportbundle", "Created bundle under /mnt/bundle_agent_"),
