@@ -6,9 +6,9 @@ import json
 from pathlib import Path
 
 from benchmarks import common
-from benchmarks.flowexport import store
+from benchmarks.flowexport import node, store
 
-PARTS = [store]
+PARTS = [node, store]
 
 
 def main() -> None:

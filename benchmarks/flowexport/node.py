@@ -1,4 +1,4 @@
-"""What flow export costs a node: ``python -m benchmarks.flowexport.node`` (root, nftables, Open vSwitch).
+"""What flow export costs a node: ``python -m benchmarks.flowexport --only node`` (root, Open vSwitch).
 
 Real conntrack tables in a network namespace, with connections from one pod to 1,000 servers. Times are this
 process's processor seconds, the kernel's part included, vswitchd's not: for the first poll, for one when a
@@ -161,13 +161,3 @@ def measure(row: str, progress: common.Progress) -> dict[str, Any]:
     """In a process of its own, whose memory no earlier row has used."""
     with multiprocessing.get_context("spawn").Pool(1) as pool:
         return pool.apply(_row, ROWS[row])
-
-
-if __name__ == "__main__":
-    common.run(
-        f"{TITLE}; {common.conditions()}",
-        COLUMNS,
-        list(ROWS),
-        measure,
-        common.parser(TITLE, list(ROWS)).parse_args(),
-    )
