@@ -65,6 +65,11 @@ def cluster_name(path: str, context: str | None = None) -> str:
     return str(_context(read(path), context, path).get("cluster", ""))
 
 
+def namespace(path: str, context: str | None = None) -> str:
+    """The Namespace in which kubectl works with a kubeconfig. Raises ConfigurationError."""
+    return str(_context(read(path), context, path).get("namespace") or "default")
+
+
 def present_certificate(path: str, tls: ssl.SSLContext, context: str | None = None) -> None:
     """Load the client certificate of a kubeconfig's user, if it has one, into the context for another server
     than the kubeconfig's. Raises ConfigurationError."""

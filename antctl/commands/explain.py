@@ -10,11 +10,9 @@ from antctl.cli import leaf
 from antctl.commands import Spec
 from antctl.errors import CommandError
 from antctl.mode import Mode
-from antctl.output import decode, write
+from antctl.output import write
 from antctl.session import Session
 
-API_VERSION = "reachability.antrea.io/v1alpha1"
-PATH = f"/apis/{API_VERSION}/connectionreviews"
 TEXT = """Print whether policies let a connection pass, which rules were asked, and which one decides
 
 SRC and DST are Pods, Deployments, Services, Nodes ([KIND/][NAMESPACE/]NAME), addresses or domain names;
@@ -27,26 +25,12 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
-    from antctl.explain import destination, flows, printing
-    from antctl.explain.ends import Finder
+    from antctl.explain import flows, printing, question
 
     if len(names) != 2:
         raise CommandError("explain needs two ends: antctl explain SRC DST:PORT")
-    wanted = destination.parse(names[1])
-    finder = Finder(session)
-    source = finder.find(names[0])
-    target = finder.find(wanted.name, wanted.port, wanted.protocol)
-    question: dict[str, Any] = {
-        "source": source.review,
-        "destination": target.review,
-        "protocol": wanted.protocol,
-    }
-    if target.port is not None:
-        question["port"] = target.port
-    if target.service is not None:
-        question["service"] = target.service
-    body = {"apiVersion": API_VERSION, "kind": "ConnectionReview", "spec": question}
-    review = decode(session.resource(PATH, body=body))
+    source, target, spec = question.read(session, *names)
+    review = question.ask(session, spec)
     status = review["status"]
     found = {
         "egress": flows.enforcing(session, "Out", status["egress"], source.review.get("pod")),
@@ -60,7 +44,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
             if entity := status[direction].get("externalEntity"):
                 ends[direction] = f"{entity} ({address})"
         port = f" port {target.port}" if target.port is not None else ", any port"
-        title = f"{ends['egress']} → {ends['ingress']}, {wanted.protocol}{port}"
+        title = f"{ends['egress']} → {ends['ingress']}, {spec['protocol']}{port}"
         return printing.lines(title, answer, ends, found, notes)
 
     if form == "table":

@@ -57,11 +57,11 @@ def _phrases(flow: Flow) -> list[str]:
     if flow.egress_name:
         said.append(f"via Egress {flow.egress_name}" + (f" as {flow.egress_ip}" if flow.egress_ip else ""))
     said[-1] += ":"
-    *details, last = [words.verdict(flow), *_amounts(flow), *_requests(flow)]
+    *details, last = [words.verdict(flow), *amounts(flow), *requests(flow)]
     return [words.printable(each) for each in (*said, *(f"{detail}," for detail in details), last)]
 
 
-def _amounts(flow: Flow) -> list[str]:
+def amounts(flow: Flow) -> list[str]:
     connections = flow.connections if isinstance(flow, FlowSum) else 0
     packets = flow.packet_total_count + flow.reverse_packet_total_count
     said = [_counted(connections, "connection")] if connections else []
@@ -76,13 +76,13 @@ def _counted(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
-def _requests(flow: Flow) -> list[str]:
+def requests(flow: Flow) -> list[str]:
     try:
-        requests = list(json.loads(flow.http_vals or "{}").values())
-        said = [_request(each) for each in requests[:REQUESTS]]
+        seen = list(json.loads(flow.http_vals or "{}").values())
+        said = [_request(each) for each in seen[:REQUESTS]]
     except (ValueError, AttributeError, RecursionError):
         return ["HTTP that cannot be read"]
-    return [*said, _counted(len(requests) - REQUESTS, "more request")] if len(requests) > REQUESTS else said
+    return [*said, _counted(len(seen) - REQUESTS, "more request")] if len(seen) > REQUESTS else said
 
 
 def _request(request: dict[str, object]) -> str:

@@ -29,7 +29,7 @@ def drawn(trace: Document) -> str:
     ends = [end_text(spec.get(end, {})) or "any" for end in ("source", "destination")]
     lines = [" → ".join(ends)]
     if packet := status.get("capturedPacket"):
-        lines.append(f"captured: {_packet(packet)}")
+        lines.append(f"captured: {packet_text(packet)}")
     results = status.get("results") or ()
     width = max((len(result.get("node", "")) for result in results), default=0)
     for number, result in enumerate(results):
@@ -40,14 +40,14 @@ def drawn(trace: Document) -> str:
             mark = MARKS.get(step.get("action", ""), WAY)
             if not number and not place and mark == WAY:
                 mark = BEGIN
-            lines.append(wrapped(f"  {name:{width}}  {mark} {_step(step, ends[0])}", width + 6))
+            lines.append(wrapped(f"  {name:{width}}  {mark} {step_text(step, ends[0])}", width + 6))
             name = ""
     reason = status.get("reason")
     phase = status.get("phase") or "Pending"
     return "\n".join([*lines, "", wrapped(f"{phase}: {reason}", 0) if reason else phase]) + "\n"
 
 
-def _step(step: Document, source: str) -> str:
+def step_text(step: Document, source: str) -> str:
     component, action = step.get("component"), step.get("action")
     if component == "SpoofGuard":
         address = step.get("srcPodIP")
@@ -87,7 +87,7 @@ def _decision(step: Document) -> str:
     return f"{word} by {policy}"
 
 
-def _packet(packet: Document) -> str:
+def packet_text(packet: Document) -> str:
     head: Document = packet.get("ipHeader") or packet.get("ipv6Header") or {}
     number = head.get("protocol") or head.get("nextHeader") or 0
     transport: Document = packet.get("transportHeader") or {}

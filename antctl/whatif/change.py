@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from antctl.errors import CommandError
 from antctl.whatif.kinds import PODS
-from antctl.whatif.state import Key, State, kind_of, read, understood
+from antctl.whatif.state import Document, Key, State, kind_of, read, understood
 from apis.kubernetes.enforcement import PolicyMeta
 from apis.labels import problem_with_key, problem_with_value
 
@@ -33,11 +33,14 @@ def changed(
     *,
     offline: bool,
     enforced: Iterable[str] = (),
+    documents: Iterable[tuple[str, Document]] = (),
 ) -> State:
-    """The state after all of it; the one before stays as it is. Raises CommandError."""
+    """The state after all of it; the one before stays as it is. ``documents`` are applied like those of
+    files; each comes with the name of its source. Raises CommandError."""
     after = State(state.objects, off=state.off)
     for path in files:
-        _apply(after, path, offline)
+        _apply(after, read(path), offline)
+    _apply(after, documents, offline)
     for text in deleted:
         _delete(after, text)
     for pod, words in labels:
@@ -88,8 +91,8 @@ def _enforce(state: State, text: str) -> None:
         state.objects[key] = replace(value, metadata=replace(value.metadata, annotations=None))
 
 
-def _apply(state: State, path: str, offline: bool) -> None:
-    for source, document in read(path):
+def _apply(state: State, documents: Iterable[tuple[str, Document]], offline: bool) -> None:
+    for source, document in documents:
         for kind, value in understood(source, document, state.notes, workloads=offline):
             if kind.gate in state.off:
                 state.notes.append(f"{kind.name} {value.metadata.name} decides nothing: {kind.gate} is off")

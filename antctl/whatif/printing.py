@@ -46,7 +46,7 @@ def table(differences: Iterable[tuple[Difference, str]], pods: int) -> str:
     for each, why in differences:
         counts[each.change] += each.connections
         family = " over IPv6 alone" if each.versions == (6,) else ""
-        ends = f"{_some(each.sources)} → {_some(each.destinations)}"
+        ends = f"{some_pods(each.sources)} → {some_pods(each.destinations)}"
         lines += [f"{WORDS[each.change]}: {ends}, {_port(each.traffic)}{family}", f"    {why}"]
     if not lines:
         return f"nothing opens or closes between the {pods} Pods\n"
@@ -60,7 +60,7 @@ def _verb(change: str, count: int) -> str:
     return WORDS[change] if count == 1 else WORDS[change].removesuffix("s")
 
 
-def _some(pods: tuple[Key, ...]) -> str:
+def some_pods(pods: tuple[Key, ...]) -> str:
     named = ", ".join("/".join(key) for key in pods[:SHOWN])
     return f"{named} and {len(pods) - SHOWN} more" if len(pods) > SHOWN else named
 

@@ -182,8 +182,8 @@ def compare(before: State, after: State, ports: Mapping[Key, tuple[Traffic, ...]
 
 
 def _compare(classes: Classes, before: State, after: State) -> Iterator[Difference]:
-    old = _outcomes(before, classes.before, classes.destinations)
-    new = _outcomes(after, classes.after, classes.destinations)
+    old = outcomes(before, classes.before, classes.destinations)
+    new = outcomes(after, classes.after, classes.destinations)
     found: dict[tuple[str, Traffic, int], int] = {}  # change, traffic and sources: the destinations
     for (traffic, place), was in old.items():
         alone = 0 if len(classes.members[place]) > 1 else 1 << place  # a pod always reaches itself
@@ -205,7 +205,7 @@ def _changes(was: Outcome, now: Outcome) -> Iterator[tuple[str, int]]:
     yield MAY_CLOSE, (now.stops & ~was.stops | was.passes & ~now.passes) & ~closes
 
 
-def _outcomes(
+def outcomes(
     state: State, ends: Sequence[End], destinations: Mapping[Traffic, int]
 ) -> dict[tuple[Traffic, int], Outcome]:
     """By traffic and destination: from which sources it may pass, and from which it may be stopped."""

@@ -10,11 +10,9 @@ from apiserver.request import Context
 from apiserver.resources import Object
 from client.rest import RestClient
 from computation.graph import Graph
-from computation.querying import Source
-from computation.reachability import words
 from computation.reachability.ends import Address
-from computation.reachability.explaining import Direction, Look, explain
-from computation.reachability.rules import Rule
+from computation.reachability.explaining import Direction, explain
+from computation.reachability.review import ALLOWED, described, verdict
 from controller.api import resources
 from controller.api.queries import Ask
 from controller.informers.pump import in_slices
@@ -23,8 +21,6 @@ from controller.reachability.arrival import Arrivals, Origin
 from controller.reachability.enforcement import Enforcement
 from controller.reachability.places import Place
 from controller.reachability.question import Question
-
-ALLOWED, DENIED, UNKNOWN = (words.VERDICTS[each] for each in (True, False, None))
 
 
 class Reviews:
@@ -90,23 +86,13 @@ class Reviews:
             ingress["reason"] += f" (the Pod arrives with {' or '.join(arrivals)})"
         if source.is_node and source.node == destination.node:
             ingress = {"verdict": ALLOWED, "reason": f"{source.text} always reaches its own Pods"}
-        verdicts = (egress["verdict"], ingress["verdict"])
-        whole = next((each for each in (DENIED, UNKNOWN) if each in verdicts), ALLOWED)
-        return {"verdict": whole, "egress": egress, "ingress": ingress}
+        return {"verdict": verdict(egress, ingress), "egress": egress, "ingress": ingress}
 
     def _direction(self, found: Direction, place: Place) -> Object:
-        verdict = words.VERDICTS[found.allowed]
-        answer: Object = {"verdict": verdict, "reason": words.reason(found, place.text)}
-        asked = [look.rule.policy for look in found.looks]
+        answer = described(found, place.text)
         if place.entity:
             answer["externalEntity"] = place.entity
-        if found.looks:
-            answer["rules"] = [_look(look) for look in found.looks]
-        if found.decisive is not None:
-            answer["decisive"] = _rule(found.decisive)
-        if found.isolating:
-            answer["isolating"] = [_reference(rule.policy) for rule in found.isolating]
-            asked += [rule.policy for rule in found.isolating]
+        asked = [look.rule.policy for look in found.looks] + [rule.policy for rule in found.isolating]
         if asked:
             answer["enforcement"] = self._enforcement.on(place.node, asked)
         return answer
@@ -133,22 +119,3 @@ def _of_one_family(source: Place, destination: Place) -> tuple[Place, Place]:
         return place._replace(side=place.side._replace(end=place.side.end._replace(addresses=addresses)))
 
     return of_family(source), of_family(destination)
-
-
-def _reference(policy: Source) -> Object:
-    return {name: value for name, value in policy._asdict().items() if value}
-
-
-def _rule(rule: Rule) -> Object:
-    found: Object = {"policy": _reference(rule.policy), "rule": words.rule(rule)}
-    if rule.tier is not None:
-        found |= {"tierPriority": rule.tier, "priority": rule.priority}
-    if rule.staged:
-        found["staged"] = True
-    if rule.action:
-        found["action"] = rule.action
-    return {**found, "layer7": True} if rule.layer7 else found
-
-
-def _look(look: Look) -> Object:
-    return {**_rule(look.rule), "answer": look.answer}

@@ -1,0 +1,53 @@
+"""Who reaches whom, between sets of pods: Namespaces, or single pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from computation.reachability.comparing import Classes, Key, State, outcomes
+from computation.reachability.ends import Traffic
+
+
+class Cell(NamedTuple):
+    """On which ports a connection from one set to another may pass, and on which one may be stopped. Both are
+    empty where there is no pair of different pods."""
+
+    passes: set[Traffic]
+    stops: set[Traffic]
+
+
+def matrix(
+    state: State,
+    sources: Sequence[Sequence[Key]],
+    destinations: Sequence[Sequence[Key]],
+    ports: Mapping[Key, tuple[Traffic, ...]],
+) -> list[list[Cell]]:
+    """A row for each source. ``ports``: all these pods, and where connections to each are looked at."""
+    rows = [[Cell(set(), set()) for _ in destinations] for _ in sources]
+    for version in (4, 6):
+        classes = Classes(state, state, ports, version)
+        place_of = {key: place for place in range(len(classes.members)) for key in classes.pods(1 << place)}
+        found = outcomes(state, classes.before, classes.destinations)
+        receivers = [_by_class(pods, place_of) for pods in destinations]
+        for row, pods in zip(rows, sources, strict=True):
+            senders = _by_class(pods, place_of)
+            bits = sum(1 << place for place in senders)
+            for cell, column in zip(row, receivers, strict=True):
+                for place, keys in column.items():
+                    itself = len(keys) == 1 and senders.get(place) == keys
+                    others = bits & ~(1 << place) if itself else bits
+                    for traffic in ports[keys[0]]:
+                        if found[traffic, place].passes & others:
+                            cell.passes.add(traffic)
+                        if found[traffic, place].stops & others:
+                            cell.stops.add(traffic)
+    return rows
+
+
+def _by_class(pods: Iterable[Key], place_of: Mapping[Key, int]) -> dict[int, list[Key]]:
+    found: dict[int, list[Key]] = {}
+    for key in pods:
+        if key in place_of:
+            found.setdefault(place_of[key], []).append(key)
+    return found
