@@ -7,12 +7,12 @@ export PYTHONDONTWRITEBYTECODE :=
 PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@
 UNIT = not lab and not kernel and not soak and not image and not kubernetes and not cluster
 
-.PHONY: demo test quick setup lint types unit lab kernel kubernetes cluster conformance policy-conformance soak kernel-soak generate bench clean
+.PHONY: demo test quick setup browser lint types unit lab kernel kubernetes cluster conformance policy-conformance soak kernel-soak generate bench clean
 
 demo: setup
 	$(PY) -m lab.demo
 
-test: setup
+test: browser
 	@tools/tiers lab kernel lint types unit kubernetes cluster
 
 # What concerns the files that were changed, in three minutes.
@@ -21,6 +21,9 @@ quick: setup
 
 setup:
 	@tools/setup
+
+browser:
+	@tools/setup --browser
 
 lint: setup
 	.venv/bin/ruff check .
@@ -35,7 +38,7 @@ unit: setup
 	$(PYTEST) -n auto --dist loadfile -m "$(UNIT)" $(PYTEST_ARGS)
 
 # Real Open vSwitch and real packets between network namespaces. Labs mostly wait, so two stand beside each other.
-lab: setup
+lab: browser
 	$(PYTEST) -n 2 --dist loadfile -m "lab and not soak and not kubernetes" $(PYTEST_ARGS)
 
 # Real packets through Open vSwitch's kernel datapath, in a guest kernel; `tools/setup --kernel` builds that.

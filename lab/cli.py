@@ -13,7 +13,7 @@ from rich.table import Table
 
 from lab import apply as manifests
 from lab import manifestfiles
-from lab.cli_probe import antctl, exec_, matrix, probe
+from lab.cli_probe import antctl, exec_, matrix, probe, ui
 from lab.console import existing, name_option, out, print_whole, reporting, say
 from lab.directory import DATAPATHS, ENCRYPTIONS, FAMILIES, TRAFFIC_MODES, labs
 from lab.errors import LabError
@@ -428,6 +428,7 @@ main.add_command(matrix)
 main.add_command(probe)
 main.add_command(exec_)
 main.add_command(antctl)
+main.add_command(ui)
 
 if __name__ == "__main__":
     main()

@@ -328,6 +328,18 @@ def antctl(name: str, words: tuple[str, ...]) -> None:
     _become(str(lab.node_netns(nodes[0])), ("antctl", *words), environment)
 
 
+@click.command(context_settings={"ignore_unknown_options": True})
+@name_option
+@click.argument("words", metavar="[FLAGS OF ANTCTL UI]", nargs=-1, type=click.UNPROCESSED)
+@reporting
+def ui(name: str, words: tuple[str, ...]) -> None:
+    """Show the lab in a browser.
+
+    Runs `antctl ui` as the lab's administrator, and takes its flags: --port, --no-browser."""
+    environment = {**os.environ, "KUBECONFIG": str(existing(name).kubeconfig), "POD_NAME": ""}
+    _become(None, ("antctl", "ui", *words), environment)
+
+
 def _become(path: str | None, command: Sequence[str], environment: dict[str, str]) -> None:
     """Go on as another program, in a network namespace (None: this one). Raises LabError."""
     # The project's own commands are found also when its environment is not activated.

@@ -100,6 +100,7 @@ COMMANDS = (
     Spec("", "explain", (), "R", "explain", "Print whether policies let a connection pass, and why"),
     Spec("", "flows", (), "R", "flows", "Print who talked to whom, and what policies did about it"),
     Spec("", "what-if", (), "R", "whatif", "Print which connections a change would open or close"),
+    Spec("", "ui", (), "R", "ui", "Show health, policies, reachability and flows in a browser"),
     Spec("", "supportbundle", (), "ACR", "supportbundle", "Collect support bundles of controller and agents"),
     Spec("check", "cluster", (), "R", "check", "Runs pre installation checks"),
     Spec("check", "installation", (), "R", "check", "Runs post installation checks"),

@@ -71,6 +71,7 @@ TOLD = {
     "agent/proxy/health.py": "the times that load balancers are told",
     "agent/traceflow/observations.py": "when a node has seen a packet",
     "antctl/commands/supportbundle.py": "the time in a file name",
+    "antctl/ui/widgets/parts.py": "the ages of heartbeats and events",
     "apiserver/diagnostics/bundles.py": "ages of log files and the times in an archive",
     "client/events.py": "the times of events, and the number in their names",
     "client/flowsenders/sender.py": "the export time of a message",

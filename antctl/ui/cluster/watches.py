@@ -1,0 +1,208 @@
+"""The objects of one resource as far as the user may see them, and why there are not more."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
+from typing import Any
+
+import msgspec
+
+from apis.kubernetes.meta import ObjectMeta
+from client.errors import ApiError, ConnectionFailed, Silent
+from client.reflector import Reflector
+from client.resources import Resource
+from client.rest import RestClient, Stream
+from client.watch import WatchFrame
+from runtime import log
+from runtime.backoff import Backoff
+from runtime.errors import ConfigurationError
+
+logger = log.get("antctl.ui")
+
+Key = tuple[str, str]  # namespace, name
+
+
+class Changes:
+    """Wakes all who wait for the next change."""
+
+    def __init__(self) -> None:
+        self._next = asyncio.Event()
+
+    def next(self) -> asyncio.Event:
+        return self._next
+
+    def tell(self) -> None:
+        self._next.set()
+        self._next = asyncio.Event()
+
+
+class Watched:
+    """``namespaces`` are followed for as long as the user may not follow the whole cluster."""
+
+    def __init__(
+        self,
+        resource: Resource,
+        changes: Changes,
+        decode: Callable[[Any], Any] = msgspec.json.decode,
+        namespaces: Sequence[str] = (),
+        **selectors: Any,
+    ) -> None:
+        self.resource = resource
+        self.changes = changes
+        self.decode = decode
+        self.namespaces = namespaces
+        self.selectors = selectors
+        self.objects: dict[Key, Any] = {}
+        self.version = 0
+        self.on_change: Callable[[Key, Any], None] = lambda key, value: None
+        self._scopes: list[_Scope] = []  # the whole cluster first
+
+    @property
+    def loaded(self) -> bool:
+        return bool(self._scopes) and all(scope.loaded for scope in self._scopes)
+
+    @property
+    def restricted(self) -> bool:
+        """Whether there may be objects that the user does not see."""
+        return any(scope.forbidden for scope in self._scopes)
+
+    @property
+    def forbidden(self) -> bool:
+        """Whether the user may see none."""
+        return self.loaded and all(scope.forbidden for scope in self._scopes)
+
+    @property
+    def problem(self) -> str:
+        return next((each.problem for each in self._scopes if each.problem and not each.forbidden), "")
+
+    def values(self) -> list[Any]:
+        return [self.objects[key] for key in sorted(self.objects)]
+
+    def put(self, key: Key, value: Any) -> None:
+        """None: it is gone."""
+        if self.objects.get(key) == value:
+            return
+        if value is None:
+            del self.objects[key]
+        else:
+            self.objects[key] = value
+        self.version += 1
+        self.on_change(key, value)
+        self.changes.tell()
+
+    async def run(self, rest: RestClient) -> None:
+        whole = _Scope(self, rest, "")
+        async with asyncio.TaskGroup() as group:
+            group.create_task(whole.run())
+            while True:
+                self._scopes = [whole]
+                await whole.refused.wait()
+                self._scopes += [_Scope(self, rest, name) for name in self.namespaces]
+                tasks = [group.create_task(scope.run()) for scope in self._scopes[1:]]
+                while whole.forbidden:
+                    await self.changes.next().wait()
+                for task in tasks:
+                    task.cancel()
+
+
+class _Forbidden(Exception):
+    """Ends a reflector, which would ask again too soon."""
+
+
+class _Named(msgspec.Struct):
+    metadata: ObjectMeta
+
+
+_named = msgspec.json.Decoder(_Named).decode
+
+
+class _Scope(RestClient):
+    """One Namespace, or all (""). It is its reflector's handler, and its client: so it sees each failure."""
+
+    def __init__(self, watched: Watched, rest: RestClient, namespace: str) -> None:
+        super().__init__(rest.endpoint)
+        self._watched = watched
+        self._rest = rest
+        self._namespace = namespace
+        self._listed: set[Key] = set()
+        self._backoff = Backoff(initial=0.5)
+        self.loaded = False
+        self.refused = asyncio.Event()
+        self.problem = ""
+
+    @property
+    def forbidden(self) -> bool:
+        return self.refused.is_set()
+
+    async def run(self) -> None:
+        watched, patience = self._watched, Backoff(initial=5, maximum=300)
+        path = watched.resource.path(namespace=self._namespace)
+        while True:
+            try:
+                await Reflector(
+                    self, path, self, optional=True, backoff=self._backoff, **watched.selectors
+                ).run()
+            except _Forbidden:
+                self.refused.set()
+                kept = () if self._namespace else watched.namespaces
+                self._listed = {key for key in watched.objects if key[0] in kept}
+                await self.list_finished()
+            await patience.wait()
+
+    @asynccontextmanager
+    async def stream(self, path: str, **options: Any) -> AsyncIterator[Stream]:
+        try:
+            async with self._rest.stream(path, **options) as stream:
+                self.refused.clear()
+                self._note("")
+                yield stream
+        except ApiError as error:
+            if error.status == 403:
+                raise _Forbidden from error
+            if error.status == 401:
+                self._note("It refuses your credentials: log in again, then restart antctl ui.")
+            else:
+                self._note("" if error.status in (404, 410) else error.message)
+            raise
+        except Silent:
+            raise
+        except (ConnectionFailed, ConfigurationError) as error:
+            self._note(str(error))
+            raise ConnectionFailed(str(error)) from error
+
+    def _note(self, problem: str) -> None:
+        self._backoff.maximum = 3 if problem else 60  # an outage ends sooner than a kind gets installed
+        if bool(problem) != bool(self.problem):
+            self._backoff.reset()
+        if problem != self.problem:
+            self.problem = problem
+            self._watched.changes.tell()
+
+    async def list_started(self) -> None:
+        self._listed = set()
+
+    async def list_page(self, items: Sequence[msgspec.Raw]) -> None:
+        self._listed.update(map(self._take, items))
+        await asyncio.sleep(0)
+
+    async def list_finished(self) -> None:
+        for key in self._watched.objects.keys() - self._listed:
+            if self._namespace in ("", key[0]):
+                self._watched.put(key, None)
+        self.loaded = True
+        self._watched.changes.tell()
+
+    async def events(self, events: Sequence[WatchFrame]) -> None:
+        for event in events:
+            self._take(event.object, gone=event.type == "DELETED")
+
+    def _take(self, raw: bytes | msgspec.Raw, gone: bool = False) -> Key:
+        meta = _named(raw).metadata
+        key = meta.namespace, meta.name
+        try:
+            self._watched.put(key, None if gone else self._watched.decode(raw))
+        except msgspec.ValidationError as error:
+            logger.warning("%s %r cannot be read: %s", self._watched.resource.full_name, meta.name, error)
+        return key

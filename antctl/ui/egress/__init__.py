@@ -1,0 +1,1 @@
+"""External addresses: who has them, where they are, and where they have been."""

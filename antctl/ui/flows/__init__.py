@@ -1,0 +1,1 @@
+"""Who talked to whom, from the flow aggregator's store."""

@@ -1,0 +1,58 @@
+"""The flows of one question, again whenever there are new ones."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Iterable
+from contextlib import aclosing
+from operator import attrgetter
+
+import msgspec
+from msgspec.structs import replace
+
+from antctl.flows.cluster import Cluster as Lookup
+from antctl.flows.isolation import Isolation
+from antctl.ui.cluster.mirror import Cluster
+from apis.flow.query import MAX_LIMIT, FlowList, FlowQuery
+from apis.flow.record import Flow
+from client.flows import follow_flows
+
+_CONNECTION = attrgetter(
+    "source_ip",
+    "source_transport_port",
+    "destination_ip",
+    "destination_transport_port",
+    "protocol_identifier",
+    "flow_start_seconds",
+    "ingress_network_policy_rule_action",
+    "egress_network_policy_rule_action",
+    "http_vals",
+)
+
+
+async def flows(
+    cluster: Cluster, query: FlowQuery, live: bool, tell: Callable[[str], None]
+) -> AsyncGenerator[list[Flow], None]:
+    """The newest first, or the largest. ``tell`` hears why some may be missing, and "" when that is over.
+    Raises ApiError, ConnectionFailed, CommandError."""
+    limit = query.limit
+    isolation = await asyncio.to_thread(Isolation, Lookup(cluster.session), query)
+    if isolation.policies:
+        query = replace(query, isolation=True, limit=MAX_LIMIT)
+    past = msgspec.json.decode(await cluster.rest.get(query.path(), query.parameters()), type=FlowList)
+    tell(past.problem)
+    found = await asyncio.to_thread(isolation.sift, past.items if query.top else _newest(past.items))
+    yield found[:limit]
+    if not live:
+        return
+    async with aclosing(follow_flows(cluster.rest, query, past.metadata.resource_version, tell)) as batches:
+        async for batch in batches:
+            tell("")
+            found = _newest(found[::-1] + await asyncio.to_thread(isolation.sift, batch))[:limit]
+            yield found
+
+
+def _newest(records: Iterable[Flow]) -> list[Flow]:
+    """Of a connection's records the last, which has the totals; those with requests of their own stay."""
+    last = {_CONNECTION(each): each for each in records}
+    return sorted(last.values(), key=attrgetter("flow_end_seconds"))[::-1]

@@ -1,0 +1,169 @@
+"""The first page: a verdict, what needs attention, controllers and agents."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from antctl.ui.overview import findings
+from antctl.ui.overview.findings import Document, Finding, ailment, heartbeat
+from antctl.ui.widgets.display import Content, Node, tag
+from antctl.ui.widgets.page import Page
+from antctl.ui.widgets.parts import ago, badge, card, counted, link, loading, nothing, notice, status, table
+
+
+class OverviewPage(Page):
+    path, title = "/", "Overview"
+    ages_after = 30
+
+    async def show(self) -> None:
+        if not self.cluster.loaded:
+            self.body.show(loading())
+            return
+        found = list(findings.findings(self.cluster))
+        self.body.show(
+            self._verdict(found),
+            tag("div.tiles", self._tiles()),
+            self._attention(found),
+            self._controllers(),
+            self._agents(),
+        )
+
+    def _verdict(self, found: list[Finding]) -> Node | None:
+        cluster = self.cluster
+        if cluster.outage:
+            return None
+        if found:
+            tone = "bad" if any(each.tone == "bad" for each in found) else "warn"
+            return notice(tone, f"{counted(len(found), 'thing needs', 'things need')} attention.")
+        if cluster.pods.forbidden:
+            return notice(
+                "info",
+                f"You may not read Pods in {', '.join(cluster.namespaces)}.",
+                "Name your Namespace: ",
+                tag("code", "antctl ui -n NAMESPACE"),
+            )
+        if cluster.blind_spots or any(
+            each.restricted for each in (cluster.agents, cluster.controllers, cluster.egresses)
+        ):
+            return notice("info", "No problems in what you may see.", cluster.blind_spots)
+        if unknown := sum(cluster.realization.of(each).tone == "off" for each in cluster.policies.search()):
+            return notice(
+                "info",
+                "No problems so far.",
+                f"Realization is not known yet for {counted(unknown, 'policy', 'policies')}.",
+            )
+        return notice(
+            "good", "All is well.", "Controller and agents are healthy, and every policy is realized."
+        )
+
+    def _tiles(self) -> Iterator[Node]:
+        cluster = self.cluster
+        policies = cluster.policies.search()
+        staged = sum(policy.staged for policy in policies)
+        for title, number, href, hidden in (
+            ("Nodes", len(cluster.nodes.objects), None, cluster.nodes.forbidden),
+            ("Pods", len(cluster.pods.objects), "/reachability", cluster.pods.forbidden),
+            ("Policies", len(policies) - staged, "/policies", False),
+            ("Staged", staged, "/policies?q=staged", False),
+            ("Egresses", len(cluster.egresses.objects), "/egress", cluster.egresses.forbidden),
+        ):
+            if not hidden:
+                yield tag(
+                    "a.card" if href else "div.card", tag("small", title), tag("b", f"{number:,}"), href=href
+                )
+
+    def _attention(self, found: list[Finding]) -> Node | None:
+        shown, pager = self.paged(found, "findings", 10)
+        rows: list[list[Content]] = [
+            [link(each.who, each.href) if each.href else each.who, badge(each.tone, each.what), each.why]
+            for each in shown
+        ]
+        return card("Needs attention", table(("Object", "State", "Why"), rows), aside=pager) if rows else None
+
+    def _controllers(self) -> Node:
+        """Only the leader reports; the others are known as endpoints of the Service."""
+        cluster = self.cluster
+        listed = table(
+            ("Pod", "Health", "Version", "Node", "Agents connected.number", "Last report"),
+            map(self._controller, cluster.controllers.values()),
+        )
+        replicas = []
+        for each in findings.replicas(cluster):
+            ready = findings.is_ready(each) and not cluster.controller_outage
+            replicas.append(
+                status(
+                    "good" if ready else "bad",
+                    f"{findings.replica_name(each)} {'ready' if ready else 'not ready'}",
+                )
+            )
+        aside = tag("div.some", tag("span.muted", "Replicas"), replicas) if len(replicas) > 1 else None
+        return card(
+            "Controllers", listed or nothing(cluster.controllers, "No controller has reported"), aside=aside
+        )
+
+    def _controller(self, info: Document) -> list[Content]:
+        conditions, outage = info.get("controllerConditions") or [], self.cluster.controller_outage
+        name = info.get("podRef", {}).get("name") or info["metadata"]["name"]
+        leads = name in self.cluster.leaders.values() and not outage
+        return [
+            [name, " ", badge("info", "Leader") if leads else None],
+            _health(outage or ailment(conditions)),
+            info.get("version"),
+            info.get("nodeRef", {}).get("name"),
+            f"{info.get('connectedAgentNum', 0):,}",
+            ago(heartbeat(conditions)),
+        ]
+
+    def _agents(self) -> Node:
+        ill_first = sorted(
+            findings.agents(self.cluster).items(),
+            key=lambda each: not ailment(each[1].get("agentConditions") or []),
+        )
+        shown, pager = self.paged(ill_first, "agents")
+        columns = (
+            "Node",
+            "Health",
+            "Version",
+            "Open vSwitch",
+            "Subnets",
+            "Encryption",
+            "Pods.number",
+            "Policies.number",
+            "Last report",
+        )
+        listed = table(columns, [_agent(*each) for each in shown])
+        return card(
+            "Agents",
+            listed or nothing(self.cluster.agents, "No agents", "The cluster has no Nodes."),
+            aside=pager,
+        )
+
+
+def _health(why_not: str) -> Node:
+    return status("bad", "Unhealthy", why_not) if why_not else status("good", "Healthy")
+
+
+def _agent(name: str, info: Document) -> list[Content]:
+    conditions = info.get("agentConditions") or []
+    if not conditions:
+        return [name, _health(ailment(conditions)), *[""] * 7]
+    encryption = tag("span.muted", "off")
+    for each in conditions:
+        if each["type"] == findings.ENCRYPTED:
+            mode, _, why = each.get("message", "").partition(": ")
+            encryption = (
+                status("good", mode, why)
+                if each["status"] == "True"
+                else status("bad", f"{mode} incomplete", why)
+            )
+    return [
+        name,
+        _health(ailment(conditions)),
+        info.get("version"),
+        info.get("ovsInfo", {}).get("version"),
+        ", ".join(info.get("nodeSubnets") or ()),
+        encryption,
+        f"{info.get('localPodNum', 0):,}",
+        f"{info.get('networkPolicyControllerInfo', {}).get('networkPolicyNum', 0):,}",
+        ago(heartbeat(conditions)),
+    ]

@@ -1,0 +1,1 @@
+"""Policies of all kinds, in the order in which they decide."""

@@ -1,0 +1,162 @@
+"""The list of policies, and one of them beside it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+
+from nicegui import ui
+
+from antctl.ui.cluster.computed import Reach
+from antctl.ui.policies import counters
+from antctl.ui.policies.catalog import KUBERNETES, NAMES, Policy
+from antctl.ui.policies.details import details
+from antctl.ui.widgets.display import Content, Node, tag
+from antctl.ui.widgets.page import Page
+from antctl.ui.widgets.parts import card, counted, empty, link, loading, nothing, notice, panel, status, table
+from antctl.whatif.kinds import WORDS
+from client.errors import ApiError, ConnectionFailed
+
+COUNTED_EVERY = 5.0  # seconds; agents report no more often
+TYPING = 0.3  # seconds without a key before the counters of a new list are read
+
+
+class PoliciesPage(Page):
+    path, title = "/policies", "Policies"
+
+    def build(self) -> None:
+        self._visible: list[Policy] = []
+        self._reach: dict[str, Reach] = {}  # by uid
+        self._counters: dict[tuple[str, bool], counters.Counters] = {}  # by uid, and whether staged
+        self._no_counters = ""
+        with ui.element().classes("controls"):
+            self.field("q", "Search", "name, label, tier, port, address").classes("wide")
+            self.field("namespace", "Namespace", "all")
+            self.choice(
+                "kind", "Kind", {"": "All kinds"} | {short: names[0] for short, names in NAMES.items()}
+            )
+        super().build()
+
+    async def show(self) -> None:
+        self._draw()
+        self.cluster.realization.hurry(self._visible)
+        uids = [policy.uid for policy in self._visible]
+        self._reach = await self.cluster.computed.ask(lambda model: {uid: model.reach(uid) for uid in uids})
+        self._draw()
+
+    async def feed(self) -> None:
+        await asyncio.sleep(TYPING)
+        while True:
+            found, problem = {}, ""
+            for policy in self._visible:
+                try:
+                    found[policy.uid, policy.staged] = await counters.read(self.cluster.rest, policy)
+                except ApiError as error:
+                    if error.status != 404:  # else the controller has not heard of it yet
+                        problem = (
+                            "you may not read their statistics." if error.status == 403 else error.message
+                        )
+                except ConnectionFailed:
+                    problem = "the request got no answer."
+                    break
+            self._counters, self._no_counters = found, problem
+            self._draw()
+            await asyncio.sleep(COUNTED_EVERY * (3 if problem else 1) if self._visible else TYPING)
+
+    def _draw(self) -> None:
+        cluster = self.cluster
+        if not cluster.loaded:
+            self.body.show(loading())
+            return
+        kind, namespace = self["kind"], self["namespace"]
+        found = [
+            each
+            for each in cluster.policies.search(self["q"])
+            if kind in ("", each.short) and namespace in ("", each.namespace)
+        ]
+        chosen = cluster.policies.by_reference.get(self["policy"])
+        self._visible = [chosen] if chosen else []
+        enforced, staged = (
+            [each for each in found if not each.staged],
+            [each for each in found if each.staged],
+        )
+        lists = tag(
+            "div.stack",
+            self._list("Enforced", enforced, "page", ("Packets allowed", "Dropped")),
+            self._list("Staged", staged, "staged", ("Would allow", "Would drop")) if staged else None,
+            self._no_counters and tag("small", f"Counters are missing: {self._no_counters}"),
+        )
+        self.body.show(
+            cluster.blind_spots and notice("info", "Partial view.", cluster.blind_spots),
+            tag("div.split", lists, self["policy"] and self._panel(chosen), key="lists"),
+        )
+
+    def _list(self, title: str, policies: Sequence[Policy], key: str, numbers: Sequence[str]) -> Node:
+        shown, pager = self.paged(policies, key)
+        self._visible += shown
+        columns = [
+            "Policy",
+            "Kind.minor",
+            "Priority.number",
+            "Applies to.minor",
+            "Pods.number",
+            "Nodes.number.minor",
+            "Status",
+        ]
+        listed = table([*columns, *(f"{each}.number" for each in numbers)], self._rows(shown))
+        return card(
+            title,
+            listed or self._none(),
+            aside=pager or tag("small", counted(len(policies), "policy", "policies")),
+        )
+
+    def _none(self) -> Node:
+        if self["q"] or self["kind"] or self["namespace"]:
+            return empty("No enforced policy matches", link("Show all policies", self.path))
+        return nothing(
+            self.cluster.inputs[WORDS["netpol"]],
+            "No policies",
+            link("Write one", "/what-if"),
+            " and see what it would change before you apply it.",
+        )
+
+    def _rows(self, policies: Sequence[Policy]) -> Iterator[list[Content] | Node]:
+        for tier, members in groupby(policies, lambda policy: policy.tier):
+            remark = "no order: they add up" if tier is KUBERNETES else f"tier, priority {tier.priority}"
+            yield tag("span", tag("b", tier.name), tag("span.muted", f" · {remark}"))
+            yield from map(self._row, members)
+
+    def _row(self, policy: Policy) -> list[Content]:
+        reach, count = self._reach.get(policy.uid), self._counters.get((policy.uid, policy.staged))
+        current = "true" if policy.reference == self["policy"] else None
+        return [
+            tag("a", policy.name, href=self.here(policy=policy.reference), aria_current=current),
+            policy.noun,
+            "" if policy.priority is None else f"{policy.priority:g}",
+            policy.subject,
+            f"{len(reach.members):,}" if reach else "",
+            f"{len(reach.nodes):,}" if reach else "",
+            status(*self.cluster.realization.of(policy)),
+            f"{count.allowed:,}" if count else "",
+            _dropped(count.dropped) if count else "",
+        ]
+
+    def _panel(self, policy: Policy | None) -> Node:
+        close = self.here(policy="")
+        if policy is None:
+            return panel(
+                self["policy"], close, empty("No such policy", "It was deleted, or you may not read it.")
+            )
+        count = self._counters.get((policy.uid, policy.staged))
+        return panel(
+            policy.name,
+            close,
+            details(policy, self.cluster.realization.of(policy), self._reach.get(policy.uid), count),
+        )
+
+
+def _dropped(number: int | None) -> Content:
+    if number is None:
+        return tag("span.muted", "–", title="What a Kubernetes NetworkPolicy drops is not counted: see Flows")
+    return tag("span.toned.bad", f"{number:,}") if number else "0"

@@ -1,0 +1,134 @@
+"""What ``antctl explain`` says about one connection, and the ways to change it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from typing import Any
+
+from antctl.errors import CommandError
+from antctl.explain import question
+from antctl.explain.printing import ANSWERS, STATES
+from antctl.ui.cluster.computed import Model
+from antctl.ui.cluster.mirror import Cluster
+from antctl.ui.policies.catalog import referred
+from antctl.ui.reachability.grid import traffic_of
+from antctl.ui.whatif.drafts import allowing
+from antctl.ui.widgets.display import Content, tag
+from antctl.ui.widgets.parts import action, address, badge, button, link, notice, table
+from computation.reachability import words
+from computation.reachability.ends import Traffic
+from computation.reachability.explaining import explain, side
+from computation.reachability.review import described, verdict
+from computation.steps import run
+
+Document = dict[str, Any]
+
+TONES = {"Allowed": "good", "Denied": "bad", "Unknown": "warn"}
+RULES = 30  # of a direction; the last one decides
+
+
+async def explanation(cluster: Cluster, source: str, destination: str, port: str) -> list[Content]:
+    try:
+        traffic = traffic_of(port)
+        word = f"[{destination}]" if destination.count(":") > 1 else destination
+        if traffic:
+            word += f":{port}" if traffic.port else "/icmp"
+        sender, receiver, spec = await asyncio.to_thread(question.read, cluster.session, source, word)
+        status, caveat = await _answer(cluster, spec)
+    except CommandError as error:
+        return [notice("bad", "No answer.", str(error))]
+    about = f"{spec['protocol']} port {spec['port']}" if "port" in spec else spec["protocol"]
+    staged = status.get("staged", status)["verdict"]
+    return [
+        notice(TONES[status["verdict"]], status["verdict"], f"on {about}", caveat and tag("small", caveat)),
+        [tag("small", note) for note in sender.notes + receiver.notes],
+        notice("info", staged, "if the staged policies were enforced")
+        if staged != status["verdict"]
+        else None,
+        tag(
+            "div.controls",
+            _remedies(cluster, spec, status),
+            button("Trace", address("/trace", source=source, destination=destination, port=port)),
+            button("Flows", address("/flows", source=source, destination=destination)),
+        ),
+        *_direction(f"Leaving {source}", status["egress"]),
+        *_direction(f"Reaching {destination}", status["ingress"]),
+        tag("code.muted", f"antctl explain {source} {word}"),
+    ]
+
+
+async def _answer(cluster: Cluster, spec: Document) -> tuple[Document, str]:
+    """The controller's; where it is away or may not be asked, our own with a caveat. Raises CommandError."""
+    try:
+        return (await asyncio.to_thread(question.ask, cluster.session, spec))["status"], ""
+    except CommandError as error:
+        own = await cluster.computed.ask(lambda model: _own_answer(model, spec))
+        if own is None:
+            raise
+        why = (
+            "you may not create connectionreviews"
+            if "forbidden" in str(error)
+            else "the controller gave no answer"
+        )
+        return own, f"Computed from the policies that you see, because {why}."
+
+
+def _own_answer(model: Model, spec: Document) -> Document | None:
+    """Between two running pods."""
+    sides, names = [], []
+    for end in (spec["source"], spec["destination"]):
+        endpoint = model.graph.pod(**end["pod"]) if "pod" in end else None
+        if endpoint is None or endpoint.address is None:
+            return None
+        sides.append(run(side(endpoint)))
+        names.append("{namespace}/{name}".format(**end["pod"]))
+    if names[0] == names[1] or "service" in spec:
+        return None
+    found = run(explain(sides[0], sides[1], Traffic(spec["protocol"], spec.get("port"))))
+    egress, ingress = map(described, found, names)
+    return {"verdict": verdict(egress, ingress), "egress": egress, "ingress": ingress}
+
+
+def _remedies(cluster: Cluster, spec: Document, status: Document) -> Iterator[Content]:
+    denied = {
+        way: status[way] for way in ("egress", "ingress") if status[way]["verdict"] == words.VERDICTS[False]
+    }
+    for policy in dict.fromkeys(
+        referred(each["decisive"]["policy"]) for each in denied.values() if "decisive" in each
+    ):
+        yield button(f"Edit {policy.partition('/')[2]}…", address("/what-if", edit=policy), True)
+    isolated = [way for way, each in denied.items() if "isolating" in each]
+    ends = [spec[end].get("pod", {}) for end in ("source", "destination")]
+    source, destination = (cluster.pods.objects.get((end.get("namespace"), end.get("name"))) for end in ends)
+    if isolated and source and destination and spec["protocol"] != "ICMP":
+        draft = allowing(source, destination, Traffic(spec["protocol"], spec.get("port")), isolated)
+        yield button("Allow it…", address("/what-if", yaml=draft), True)
+
+
+def _direction(title: str, answer: Document) -> Iterator[Content]:
+    yield tag("h3", title, " ", badge(TONES[answer["verdict"]], answer["verdict"]))
+    yield tag("p", answer["reason"])
+    rules = answer.get("rules") or []
+    if len(rules) > RULES:
+        yield tag("small", f"The last {RULES} of {len(rules):,} rules that were asked:")
+    yield table(("Policy", "Rule", "Action", "Answer"), map(_rule, rules[-RULES:]))
+    if enforcement := answer.get("enforcement"):
+        where = f" on Node {enforcement['node']}" if enforcement.get("node") else ""
+        yield tag(
+            "small",
+            STATES[enforcement["state"]].capitalize(),
+            where,
+            ". ",
+            "; ".join(enforcement.get("messages") or ()),
+        )
+
+
+def _rule(rule: Document) -> list[Content]:
+    policy, word = referred(rule["policy"]), rule.get("action", "Isolate")
+    return [
+        link(policy.partition("/")[2], address("/policies", policy=policy)),
+        rule["rule"],
+        action(word) if rule["answer"] == "Fits" else badge("off", word),
+        tag("b" if rule["answer"] == "Fits" else "span.muted", ANSWERS[rule["answer"]]),
+    ]

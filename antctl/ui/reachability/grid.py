@@ -1,0 +1,92 @@
+"""Which Namespaces or pods a view has, and what passes between them. It runs in the computation's thread."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from antctl.errors import CommandError
+from antctl.explain import destination
+from antctl.ui.cluster.computed import Model
+from antctl.ui.cluster.watches import Key
+from antctl.whatif.kinds import PODS
+from apis.kubernetes.core import Pod
+from computation.reachability.ends import Traffic
+from computation.reachability.matrix import Cell, matrix
+
+
+class Party(NamedTuple):
+    """A row or a column."""
+
+    name: str
+    pods: list[Key]
+
+
+class Grid(NamedTuple):
+    sources: Sequence[Party]
+    destinations: Sequence[Party]
+    cells: list[list[Cell]]
+
+
+def parties(model: Model, wanted: str, single: bool) -> list[Party]:
+    """Namespaces, or ``single`` pods, that match any word: ``shop/`` is a Namespace, ``shop/w`` the beginning
+    of a name in it, ``app=web`` a label, anything else a part of a name."""
+    pods = model.objects[PODS]
+    words = wanted.replace(",", " ").split()
+    found: dict[str, list[Key]] = {}
+    for key in {key for word in words for key in _matching(pods, word)} if words else pods:
+        endpoint = model.graph.pod(*key)
+        if endpoint is not None and endpoint.address is not None:
+            found.setdefault("/".join(key) if single else key[0], []).append(key)
+    return [Party(name, found[name]) for name in sorted(found)]
+
+
+def _matching(pods: dict[Key, Pod], word: str) -> list[Key]:
+    if "=" in word:
+        label, _, value = word.partition("=")
+        return [key for key, pod in pods.items() if (pod.metadata.labels or {}).get(label) == value]
+    if "/" in word:
+        namespace, _, name = word.partition("/")
+        return [key for key in pods if key[0] == namespace and key[1].startswith(name)]
+    return [key for key in pods if word in key[0] or word in key[1]]
+
+
+def grid(
+    model: Model, sources: Sequence[Party], destinations: Sequence[Party], traffic: Traffic | None
+) -> Grid:
+    """Without ``traffic``: on the ports that the destinations declare."""
+    pods = model.objects[PODS]
+    ports: dict[Key, tuple[Traffic, ...]] = {key: () for party in sources for key in party.pods}
+    for key in (key for party in destinations for key in party.pods if key in pods):
+        ports[key] = (traffic,) if traffic else declared(pods[key]) or (Traffic(),)
+    cells = matrix(model.state, [each.pods for each in sources], [each.pods for each in destinations], ports)
+    return Grid(sources, destinations, cells)
+
+
+def declared(pod: Pod) -> tuple[Traffic, ...]:
+    return tuple(sorted({Traffic(port.protocol, port.container_port) for port in pod.spec.declared_ports()}))
+
+
+def traffic_of(text: str) -> Traffic | None:
+    """Of ``80``, ``53/udp`` or ``icmp``; None of nothing. Raises CommandError."""
+    if not text:
+        return None
+    if text.lower() == "icmp":
+        return Traffic("ICMP")
+    try:
+        wanted = destination.parse(f":{text}")
+        if isinstance(wanted.port, int):
+            return Traffic(wanted.protocol, wanted.port)
+    except CommandError:
+        pass
+    raise CommandError(f"{text!r} is no port: write a number up to 65535, such as 80 or 53/udp, or icmp.")
+
+
+def port_word(traffic: Traffic) -> str:
+    """What `traffic_of` reads."""
+    protocol = "" if traffic.protocol in ("TCP", None) else str(traffic.protocol).lower()
+    return "/".join(filter(None, (str(traffic.port or ""), protocol)))
+
+
+def port_words(ports: Iterable[Traffic]) -> list[str]:
+    return [port_word(each) for each in sorted(each for each in ports if each.protocol)]

@@ -1,0 +1,1 @@
+"""Traceflows: what becomes of a packet, node by node."""

@@ -1,0 +1,77 @@
+"""What the editor begins with."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from antctl.flows.workloads import PASSING
+from antctl.whatif.state import NAME_LABEL
+from apis.kubernetes.core import Pod
+from apis.kubernetes.enforcement import ANNOTATION
+from computation.reachability.ends import Traffic
+from runtime.yamlwriting import dump
+
+Document = dict[str, Any]
+
+
+def example(namespace: str) -> str:
+    spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"from": [{"podSelector": {}}]}]}
+    return "# Paste policies of any kind, or change this one.\n" + dump(
+        _policy(namespace, "same-namespace-only", spec)
+    )
+
+
+def editable(stored: Document, enforce: bool) -> str:
+    """What decides about connections. The rest of the metadata stays as it is when this is applied."""
+    meta = stored["metadata"]
+    metadata = {key: meta[key] for key in ("name", "namespace") if key in meta}
+    if not enforce and ANNOTATION in (meta.get("annotations") or {}):
+        metadata["annotations"] = {ANNOTATION: meta["annotations"][ANNOTATION]}
+    return dump(
+        {
+            "apiVersion": stored["apiVersion"],
+            "kind": stored["kind"],
+            "metadata": metadata,
+            "spec": stored.get("spec", {}),
+        }
+    )
+
+
+def allowing(source: Pod, destination: Pod, traffic: Traffic, directions: Iterable[str]) -> str:
+    """A NetworkPolicy for each direction in which a connection meets isolation."""
+    documents = []
+    for direction in directions:
+        own, other, side = (
+            (source, destination, "to") if direction == "egress" else (destination, source, "from")
+        )
+        peer = {
+            "namespaceSelector": {"matchLabels": {NAME_LABEL: other.metadata.namespace}},
+            "podSelector": _selector(other),
+        }
+        port = {"protocol": traffic.protocol, **({"port": traffic.port} if traffic.port else {})}
+        spec = {
+            "podSelector": _selector(own),
+            "policyTypes": [direction.title()],
+            direction: [{side: [peer], "ports": [port]}],
+        }
+        name = f"{own.metadata.name}-{side}-{other.metadata.name}-{traffic.port or 'any'}"
+        documents.append(_policy(own.metadata.namespace, name, spec))
+    return dump(*documents)
+
+
+def _selector(pod: Pod) -> Document:
+    return {
+        "matchLabels": {
+            key: value for key, value in (pod.metadata.labels or {}).items() if key not in PASSING
+        }
+    }
+
+
+def _policy(namespace: str, name: str, spec: Document) -> Document:
+    return {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": spec,
+    }

@@ -1,0 +1,50 @@
+"""A part of a page that is described anew at each change.
+
+NiceGUI's own way is to delete elements and make new ones, which takes focus and selection from who reads a
+live table. Here the description goes to Vue as data, and Vue changes what differs. A string in it is always
+text, never markup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, TypeAlias
+
+import msgspec
+from nicegui import ui
+
+STATIC = Path(__file__).parent.parent / "static"
+
+
+class Node(msgspec.Struct, array_like=True):
+    name: str
+    attributes: dict[str, Any]
+    children: list[Node | str]
+
+
+Content: TypeAlias = "Node | str | Iterable[Content] | None"
+
+
+def tag(name: str, /, *content: Content, **attributes: Any) -> Node:
+    """``name`` is an element of HTML or a component of Quasar, with its classes: ``td.number``."""
+    name, *classes = name.split(".")
+    named = {key.replace("_", "-"): value for key, value in attributes.items() if value is not None}
+    if classes:
+        named["class"] = " ".join(classes)
+    return Node(name, named, list(_flat(content)))
+
+
+def _flat(content: Iterable[Content]) -> Iterator[Node | str]:
+    for each in filter(None, content):
+        if isinstance(each, Node | str):
+            yield each
+        else:
+            yield from _flat(each)
+
+
+class Display(ui.element, component=STATIC / "display.js"):
+    def show(self, *content: Content) -> None:
+        nodes = msgspec.json.encode(list(_flat(content))).decode()
+        if nodes != self.props.get("nodes") and not self.is_deleted:
+            self.props["nodes"] = nodes

@@ -1,0 +1,354 @@
+"""What a user does with antctl ui, in Chromium, against one lab."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+
+from client import resources
+from tests.antctl.ui.browser import DESK, PHONE, Served, chromium, served, why_not
+from tests.antctl.ui.scene import Scene, shop
+
+if (reason := why_not()) and not os.environ.get("CI"):
+    pytest.skip(reason, allow_module_level=True)
+
+from playwright.sync_api import Locator, Page, expect
+
+pytestmark = pytest.mark.lab
+PATIENCE = 90_000  # ms
+expect.set_options(timeout=PATIENCE)
+
+
+@pytest.fixture(scope="module")
+def scene() -> Iterator[Scene]:
+    with shop() as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def ui(scene: Scene) -> Iterator[Served]:
+    with served("antrea-lab", "--name", scene.lab.name) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def page(ui: Served) -> Iterator[Page]:
+    """No script may fail, and nothing be asked of another host."""
+    with chromium() as browser:
+        page, errors, asked = browser.new_page(viewport=DESK, base_url=ui.origin), [], []
+        page.set_default_timeout(PATIENCE)
+        page.on("pageerror", lambda error: errors.append(error))
+        page.on("console", lambda line: line.type == "error" and errors.append(line.text))
+        page.on("request", lambda request: asked.append(request.url))
+        page.goto(ui.address)
+        yield page
+        assert errors == []
+        assert {url.split(":")[1] for url in asked} == {"//127.0.0.1"}
+
+
+def go(page: Page, title: str) -> None:
+    page.locator("nav").get_by_text(title).click()
+    expect(page.locator("h1")).to_have_text(title)
+
+
+def link(within: Page | Locator, name: str) -> Locator:
+    return within.get_by_role("link", name=name, exact=True).first
+
+
+def button(page: Page, name: str) -> Locator:
+    return page.get_by_role("button", name=name)
+
+
+def field(page: Page, name: str) -> Locator:
+    return page.locator(f"input[aria-label='{name}']")
+
+
+def card(page: Page, title: str) -> Locator:
+    return page.get_by_role("region", name=title)
+
+
+def row(within: Page | Locator, text: str) -> Locator:
+    return within.locator("tbody tr", has_text=text).first
+
+
+def says(page: Page, text: str) -> None:
+    expect(page.locator("#app")).to_contain_text(text)
+
+
+def paste(page: Page, text: str) -> None:
+    page.locator(".cm-content").press("Control+a")
+    page.keyboard.insert_text(text)
+    page.keyboard.press("Control+Enter")
+
+
+def policy(name: str, /, **rule: object) -> str:
+    spec = {"priority": 9, "appliedTo": [{"podSelector": {}}], "ingress": [{"action": "Drop", **rule}]}
+    metadata = {"name": name, "namespace": "monitoring"}
+    return json.dumps(
+        {"apiVersion": "crd.antrea.io/v1beta1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}
+    )
+
+
+def test_the_overview_has_health_versions_and_the_leader(page: Page) -> None:
+    go(page, "Overview")
+    says(page, "All is well")
+    expect(row(card(page, "Controllers"), "antrea-controller")).to_contain_text("LeaderHealthyv2.7")
+    expect(card(page, "Agents").locator("tbody tr")).to_contain_text(
+        ["node-1Healthyv2.7", "node-2Healthyv2.7"]
+    )
+
+
+def test_find_why_client_cannot_reach_web_mend_it_and_see_it_open(page: Page, scene: Scene) -> None:
+    go(page, "Reachability")
+    link(page, "office to shop: blocked").click()
+    link(page, "office/client to shop/web: blocked").click()
+    says(page, "Denied on TCP port 80")
+    says(page, "isolated by K8sNetworkPolicy:shop/web")
+    link(page, "Allow it…").click()
+    says(page, "It opens 1 connection.")
+    assert not scene.reaches("office/client", "shop/web:80"), "a preview changes nothing"
+    button(page, "Apply").click()
+    says(page, "Created NetworkPolicy shop/web-from-client-80")
+    page.go_back()
+    says(page, "Allowed on TCP port 80")
+    says(page, "In force on Node node-2")
+    expect(link(page, "office/client to shop/web: partly open")).to_be_visible()
+    assert scene.reaches("office/client", "shop/web:80")
+    field(page, "Port").fill("80")
+    expect(link(page, "office/client to shop/web: open")).to_be_visible()
+
+    link(page, "shop/web-from-client-80").click()
+    link(page, "Delete…").click()
+    says(page, "It closes 1 connection.")
+    button(page, "Delete").click()
+    says(page, "Deleted NetworkPolicy")
+    go(page, "Reachability")
+    expect(link(page, "office to shop: blocked")).to_be_visible()
+
+
+def test_a_name_in_the_graph_leads_to_its_pods(page: Page) -> None:
+    go(page, "Reachability")
+    link(page, "Graph").click()
+    expect(page.locator("svg text")).to_have_text(["monitoring", "office", "payments", "shop"])
+    page.locator("svg text", has_text="shop").click()
+    expect(field(page, "To")).to_have_value("shop/")
+    expect(page.locator("svg")).to_contain_text("shop/db")
+
+
+def test_policies_are_in_order_in_words_and_counted(page: Page) -> None:
+    go(page, "Policies")
+    names = card(page, "Enforced").locator("td a")
+    expect(names).to_have_text(
+        ["scrape-metrics", "protect-payments", "shop/db-stays-inside", "shop/db", "shop/web"]
+    )
+    some = re.compile("^[1-9]")
+    expect(
+        row(card(page, "Staged"), "office/default-deny").locator("[data-title='Would drop']")
+    ).to_have_text(some)
+    expect(row(page, "protect-payments").locator("[data-title=Dropped]")).to_have_text(some)
+    field(page, "Search").fill("tcp 5432")
+    expect(names).to_have_text(["shop/db"])
+    names.click()
+    assert page.url.endswith("/policies?q=tcp+5432&policy=netpol/shop/db"), "the view, without the token"
+    page.reload()
+    expect(names).to_have_text(["shop/db"])
+    expect(page.locator("aside")).to_contain_text(
+        re.compile(r"Realized.*Allowfrom Pods with app=web in shop.*TCP 5432[1-9].*shop/dbNodes \(1\)node-1")
+    )
+
+
+def test_only_what_was_previewed_is_applied(page: Page, scene: Scene) -> None:
+    go(page, "What if")
+    says(page, "same-namespace-only")
+    paste(page, policy("mine", form=[]))
+    says(page, "unknown field spec.ingress[0].form")
+    paste(page, policy("mine").replace('"priority"', '"tier": "nowhere", "priority"'))
+    says(page, "monitoring/mine cannot be written")
+    expect(button(page, "Apply")).to_be_disabled()
+    with scene.having(policy("mine", ports=[{"port": 1}])):
+        paste(page, policy("mine"))
+        says(page, "Update NetworkPolicy monitoring/mineIt closes 3 connections")
+        page.keyboard.type(" ")
+        expect(button(page, "Apply")).to_be_disabled()
+        button(page, "Preview").click()
+        expect(button(page, "Apply")).to_be_enabled()
+        scene.apply(policy("mine", ports=[{"port": 2}]))
+        button(page, "Apply").click()
+        says(page, "Somebody has changed it since the preview")
+
+
+def test_a_staged_policy_is_enforced_and_keeps_its_other_annotations(page: Page, scene: Scene) -> None:
+    path = resources.NETWORK_POLICIES.path("default-deny", "office")
+    before = scene.get(path)["metadata"]["annotations"]
+    go(page, "Policies")
+    link(page, "office/default-deny").click()
+    link(page, "Enforce…").click()
+    says(page, "It closes 3 connections")
+    button(page, "Apply").click()
+    says(page, "Updated")
+    assert scene.get(path)["metadata"]["annotations"] == {"owner": "helpdesk"}
+    scene.api(lambda client: client.patch(path, {"metadata": {"annotations": before}}))
+
+
+def test_an_egress_is_seen_to_lose_its_node_and_to_move(page: Page, scene: Scene) -> None:
+    def confine(node: str) -> None:
+        change = {"spec": {"nodeSelector": {"matchLabels": {"kubernetes.io/hostname": node}}}}
+        scene.api(lambda client: client.patch(resources.EXTERNAL_IP_POOLS.path("outside"), change))
+
+    go(page, "Overview")
+    confine("none")
+    expect(row(page, "Egress bank")).to_contain_text(re.compile("Not assigned.*Node", re.I))
+    link(page, "Egress bank").click()
+    expect(card(page, "Pools")).to_contain_text("1 of 8")
+    confine("node-2")
+    expect(card(page, "Addresses")).to_contain_text("172.31.0.100node-2")
+    expect(card(page, "History").locator("tr")).to_contain_text(
+        ["on Node node-2", "from Node node-1", "on Node node-1"]
+    )
+
+
+def test_a_trace_is_drawn_up_to_the_rule_that_ends_it(page: Page, scene: Scene) -> None:
+    go(page, "Trace")
+    button(page, "Start trace").click()
+    says(page, "Name a source and a destination")
+    for name, text in (("Source", "office/client"), ("Destination", "payments/gateway"), ("Port", "8443")):
+        field(page, name).fill(text)
+    page.keyboard.press("Enter")
+    expect(page.locator(".path section")).to_contain_text(
+        ["sent by office/client", "rejected by rule others"]
+    )
+    expect(card(page, "Recent traces")).to_contain_text("Rejected")
+    card(page, "node-2").get_by_role("link").click()
+    expect(page.locator("aside h2")).to_have_text("protect-payments")
+    assert scene.get(resources.TRACEFLOWS.path())["items"] == []
+
+
+def test_flows_are_past_and_live_and_filtered_by_a_click(page: Page, scene: Scene) -> None:
+    go(page, "Flows")
+    expect(row(page, "TCP/5432")).to_contain_text("shop/webshop/dbTCP/5432Allowed by shop/db")
+    link(page, "protect-payments").click()
+    expect(row(page, "TCP/5432")).to_have_count(0)
+    assert not scene.reaches("shop/web", "payments/gateway:8444")
+    expect(row(page, "TCP/8444")).to_contain_text("Rejected by protect-payments rule others")
+    link(row(page, "TCP/8444"), "Why?").click()
+    says(page, "Denied on TCP port 8444")
+
+
+def test_text_from_the_cluster_stays_text(page: Page, scene: Scene) -> None:
+    text = "</script><i id=markup>{{ 6*7 }}${6*7}`&amp;\\"
+    with scene.having(policy("odd", name=text)):
+        go(page, "Policies")
+        link(page, "monitoring/odd").click()
+        says(page, text)
+        page.reload()  # now it comes inside the document
+        says(page, text)
+        expect(page.locator("#markup")).to_have_count(0)
+    says(page, "No such policy")
+
+
+def test_the_keyboard_is_enough(page: Page) -> None:
+    go(page, "Overview")
+    page.keyboard.press("3")
+    says(page, "Who reaches whom")
+    page.keyboard.press("/")
+    page.keyboard.type("shop/")
+    expect(page.locator(".matrix tbody th")).to_have_text(["shop"])
+    link(page, "Pods").press("Enter")
+    says(page, "shop/web")
+    for key in ("Tab", "Tab", "Tab", "ArrowDown", "ArrowRight", "Enter"):
+        page.keyboard.press(key)
+    says(page, "Denied if the staged policies were enforced")
+    expect(page.locator("aside")).to_be_focused()
+    page.keyboard.press("Escape")
+    expect(link(page, "shop/web to office/client: open")).to_be_focused()
+
+
+def test_every_page_fits_a_phone_and_can_be_dark(page: Page) -> None:
+    page.set_viewport_size(PHONE)
+    page.emulate_media(color_scheme="dark")
+    expect(page.locator("html")).to_have_css("color-scheme", "dark")
+    for title in page.locator("nav a").all_inner_texts():
+        go(page, title)
+        page.wait_for_selector("td a, td .status, .cm-line, .empty b")
+        assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"], title
+    button(page, "Light or dark").click()
+    expect(page.locator("html")).to_have_css("color-scheme", "light")
+    page.set_viewport_size(DESK)
+
+
+SHOPKEEPER = """
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: keeper, namespace: shop}
+rules:
+- {apiGroups: ["", networking.k8s.io, flow.antrea.io], resources: ["*"], verbs: [get, list, watch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: keeper, namespace: shop}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: keeper}
+subjects: [{kind: User, name: keeper}]
+"""
+
+
+def test_who_may_read_one_namespace_sees_that(page: Page, scene: Scene, tmp_path: Path) -> None:
+    scene.apply(SHOPKEEPER)
+    config = yaml.safe_load(scene.lab.kubeconfig.read_text())
+    config["users"][0]["user"]["as"] = "keeper"
+    config["contexts"][0]["context"]["namespace"] = "shop"
+    (tmp_path / "config").write_text(json.dumps(config))
+    with served("antctl", "-k", str(tmp_path / "config")) as own:
+        try:
+            page.goto(own.address)
+            says(page, "You see only shop")
+            expect(card(page, "Agents")).to_contain_text("No access")
+            go(page, "Policies")
+            expect(page.locator("td a")).to_have_text(["shop/db", "shop/web"])
+            go(page, "Flows")
+            expect(card(page, "Flows of shop")).to_contain_text("TCP/5432")
+            go(page, "Reachability")
+            link(page, "shop to shop: partly open").click()
+            link(page, "shop/db to shop/web: partly open").click()
+            says(page, "Denied on TCP port 9090Computed from the policies that you see, because you may not")
+            link(page, "Allow it…").click()
+            says(page, 'User "keeper" cannot create')
+        finally:
+            page.goto("/")
+
+
+def test_a_policy_that_a_node_has_not_realized_is_named(page: Page, scene: Scene) -> None:
+    late = (
+        "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: late, namespace: payments},"
+    )
+    go(page, "Overview")
+    scene.lab.kill("node-2/antrea-agent", "SIGSTOP")
+    with scene.having(late + " spec: {podSelector: {}}}"):
+        try:
+            says(page, "payments/lateNot realizedOn 0 of 1 Nodes. Waiting for node-2.")
+        finally:
+            scene.lab.kill("node-2/antrea-agent", "SIGCONT")
+        says(page, "All is well")
+
+
+def test_what_is_away_is_named_and_the_page_catches_up(page: Page, scene: Scene) -> None:
+    """The last one: aggregator and controller stay away."""
+    scene.api(lambda client: client.delete(resources.API_SERVICES.path("v1alpha1.flow.antrea.io")))
+    go(page, "Flows")
+    says(page, "No flow aggregator is installed")
+    scene.lab.stop_process("antrea-controller")
+    go(page, "Reachability")
+    link(page, "office to shop: blocked").click()
+    link(page, "office/client to shop/db: blocked").click()
+    says(page, "because the controller gave no answer")
+    with scene.without("api"):
+        says(page, "The Kubernetes API cannot be read")
+        expect(link(page, "office/client to shop/db: blocked")).to_be_visible()
+    says(page, "antrea-controller does not answer")
+    scene.api(lambda client: client.delete(resources.NETWORK_POLICIES.path("db", "shop")))
+    expect(link(page, "office/client to shop/db: open")).to_be_visible()
