@@ -62,20 +62,26 @@ class State:
 
     def __init__(self, graph: Graph) -> None:
         self._graph = graph
+        self._ends: dict[tuple[Key, int], End | None] = {}
+        self._rules: dict[tuple[str, frozenset[str]], Rules] = {}
         self._standings: dict[LabelSet, Standing] = {}
         self._policies: set[bytes] = set()  # whose rules have been read
         self._by_target: dict[tuple[str, str], list[Rule]] = {}  # by direction and applied-to group
 
-    def end(self, key: Key) -> End | None:
-        """None where policies do not apply to the pod: it has ended, or uses the network of its node."""
-        endpoint = self._graph.pod(*key)
-        if endpoint is None or endpoint.address is None:
-            return None
-        return end_of(endpoint, self._standing(endpoint))
+    def end(self, key: Key, version: int) -> End | None:
+        """With its addresses of one family. None where it has none, or policies do not apply to the pod: it
+        has ended, or uses the network of its node."""
+        if (key, version) not in self._ends:
+            endpoint = self._graph.pod(*key)
+            if endpoint is None or endpoint.address is None:
+                return None
+            end = end_of(endpoint, self._standing(endpoint))
+            self._ends[key, 4], self._ends[key, 6] = _of(4, end), _of(6, end)
+        return self._ends[key, version]
 
     def explain(self, difference: Difference) -> tuple[Direction, Direction]:
         """One of the connections that differ, as it is in this state: egress, then ingress."""
-        ends = [_sure(_of(difference.versions[0], self.end(key))) for key in difference.example]
+        ends = [_sure(self.end(key, difference.versions[0])) for key in difference.example]
         source, destination = ends
         outward, inward = self.rules(EGRESS, source.targets), self.rules(INGRESS, destination.targets)
         return (
@@ -99,9 +105,11 @@ class State:
             yield from rules
 
     def rules(self, way: str, targets: frozenset[str]) -> Rules:
-        """The rules of one direction for who is in these applied-to groups."""
-        found = {rule: None for target in targets for rule in self._by_target.get((way, target), ())}
-        return Rules.of(found, way, targets)
+        """The rules of one direction for an `end` that is in these applied-to groups."""
+        if (way, targets) not in self._rules:
+            found = {rule: None for target in targets for rule in self._by_target.get((way, target), ())}
+            self._rules[way, targets] = Rules.of(found, way, targets)
+        return self._rules[way, targets]
 
 
 class Classes:
@@ -113,7 +121,7 @@ class Classes:
     ) -> None:
         self._keys = sorted(ports)
         # Asking for the ends is what makes the states read the rules.
-        ends = [(_of(version, before.end(key)), _of(version, after.end(key))) for key in self._keys]
+        ends = [(before.end(key, version), after.end(key, version)) for key in self._keys]
         borders = _Borders(rule for state in (before, after) for rule in state.all_rules())
         found: dict[object, tuple[End, End, list[int]]] = {}
         for number, (old, new) in enumerate(ends):
@@ -133,10 +141,10 @@ class Classes:
         return tuple(map(self._keys.__getitem__, numbers))
 
 
-def _of(version: int, end: End | None) -> End | None:
+def _of(version: int, end: End) -> End | None:
     """The end with its addresses of one family; None: it has none."""
-    addresses = tuple(each for each in end.addresses if each.version == version) if end is not None else ()
-    return end._replace(addresses=addresses) if end is not None and addresses else None
+    addresses = tuple(each for each in end.addresses if each.version == version)
+    return end._replace(addresses=addresses) if addresses else None
 
 
 def _sure(end: End | None) -> End:
