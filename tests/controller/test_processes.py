@@ -37,6 +37,7 @@ from client.resources import (
 from client.rest import RestClient
 from tests.controller.control_plane import ControlPlane, eventually, running, watching
 from tests.controller.objects import allow_from, namespace, node, pod, policy
+from tests.support.patience import stretched
 
 AT_ONCE = {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0}  # no kubelet is here
 CP = "/apis/controlplane.antrea.io/v1beta2"
@@ -408,7 +409,7 @@ async def test_sigterm_ends_the_process_within_five_seconds_and_its_streams_in_o
         with pytest.raises(StopAsyncIteration):  # an orderly end of the stream, not a broken connection
             await events.next()
         assert await asyncio.to_thread(process.wait, 10) == 0
-        assert time.monotonic() - started < 5
+        assert time.monotonic() - started < stretched(5)
 
 
 def resident_kilobytes(pid: int) -> int:

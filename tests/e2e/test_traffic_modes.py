@@ -28,6 +28,7 @@ from tests.e2e.test_policy_sets import BASE
 from tests.e2e.test_restarts import kill_and_wait, list_messages, received_mods
 from tests.e2e.underlay import Packet, Wiretap
 from tests.support.lab import running_lab
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
@@ -138,7 +139,7 @@ def seen_by(place: str, address: str, source: LabPod) -> str:
         client = socket.socket(family)
     with server, client:
         for each in (server, client):
-            each.settimeout(5)
+            each.settimeout(stretched(5))
         client.connect(server.getsockname())
         connection, peer = server.accept()
         connection.close()

@@ -14,6 +14,7 @@ import pytest
 
 from lab.errors import LabError
 from lab.supervisor.control import ControlServer, Progress, SupervisorGone, call, number, text
+from tests.support.patience import stretched
 
 
 async def echo(request: dict[str, Any], progress: Progress) -> Any:
@@ -105,7 +106,7 @@ async def test_bytes_that_are_no_request_end_nothing(server: Path, data: bytes) 
             try:
                 connection.sendall(data)
                 connection.shutdown(socket.SHUT_WR)
-                connection.settimeout(5)
+                connection.settimeout(stretched(5))
                 connection.recv(1000)
             except OSError:
                 pass

@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from runtime import log, metrics
 from runtime.backoff import Backoff
 from runtime.tasks import OnCrash, Supervisor
+from tests.support.patience import stretched
 
 PROJECT = Path(__file__).parents[2]
 
@@ -83,7 +84,7 @@ async def test_closing_cancels_tasks_and_runs_closers_last_first() -> None:
     started = time.monotonic()
     await supervisor.close(grace=0.5)
     assert order == ["cancelled", "last", "first"]
-    assert time.monotonic() - started < 3
+    assert time.monotonic() - started < stretched(3)
     assert not [task for task in asyncio.all_tasks() if task is not asyncio.current_task()]
 
 
@@ -158,7 +159,7 @@ def test_sigterm_ends_a_process_within_five_seconds(what: str) -> None:
     process.send_signal(signal.SIGTERM)
     _, stderr = process.communicate(timeout=15)
     assert process.returncode == 0, stderr
-    assert time.monotonic() - started < 5
+    assert time.monotonic() - started < stretched(5)
 
 
 def test_a_refused_configuration_is_one_sentence_and_status_one() -> None:

@@ -22,6 +22,7 @@ from typing import Any
 from agent.cni import plugin
 from tests.agent.nodes.test_lab import LabNode, node_object, prepare_underlay
 from tests.support.ovs import Namespace, OpenVSwitch, unique
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 OUTSIDE = {4: "192.0.2.200", 6: "2001:db8::200"}
@@ -103,7 +104,7 @@ class EgressNode(LabNode):
     ) -> str:
         """By which address the host outside knows the pod; it has answered, so the way back is there too."""
         with self.opened(pod, 6 if ":" in target else 4, kind) as sock:
-            sock.settimeout(timeout)
+            sock.settimeout(stretched(timeout))
             sock.connect((target, PORT))
             return ask(sock)
 

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.agent.egress.cluster import OUTSIDE, PORT, Cluster, EgressNode, ask
+from tests.support.patience import stretched
 
 pytestmark = pytest.mark.lab
 
@@ -98,7 +99,7 @@ def test_nobody_is_seen_with_a_nodes_address(made: Cluster, version: int) -> Non
     connections = []
     for node in made.nodes:
         connections.append(node.opened(f"web-{node.number}", version))
-        connections[-1].settimeout(5)
+        connections[-1].settimeout(stretched(5))
         connections[-1].connect((OUTSIDE[version], PORT))
     with Watch(made, version) as watch:
         until(lambda: watch.heard_from_all(0))

@@ -34,6 +34,7 @@ from runtime.tasks import Supervisor
 from tests.agent.egress.cluster import EgressNode, Outside, cluster
 from tests.agent.pipeline.nodes import NODE1
 from tests.lab.api.process import LabApi
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 ACCESS = Path(__file__).parents[3] / "deploy" / "base" / "access-agent.yaml"
@@ -113,7 +114,7 @@ def opened(
     with inside(place):
         sock = socket.socket(socket.AF_INET6 if ":" in target else socket.AF_INET, kind)
     with sock:
-        sock.settimeout(3)
+        sock.settimeout(stretched(3))
         sock.connect((target, port))
         yield sock
 

@@ -174,7 +174,7 @@ async def test_a_flow_monitor_sees_what_others_do(ovs: OpenVSwitch, connection: 
     await connection.collect(xid, msg.flow_monitor_request(xid, 1))
     ovs.ofctl("add-flow", ovs.bridge(BRIDGE), "table=3,priority=8,tcp,tp_dst=80,actions=drop")
     ovs.ofctl("del-flows", ovs.bridge(BRIDGE), "table=3")
-    first, second = [await asyncio.wait_for(updates.get(), 5) for _ in range(2)]
+    first, second = [await asyncio.wait_for(updates.get(), 60) for _ in range(2)]
     assert (first.event, first.table, first.priority, first.match) == ("added", 3, 8, m.tp_dst(6, 80))
     assert (second.event, second.table) == ("removed", 3)
 

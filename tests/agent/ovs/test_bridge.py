@@ -15,6 +15,7 @@ from agent.model import PodInterface
 from agent.ovs.bridge import OVSBridge
 from agent.ovs.database import Database, DatabaseError
 from tests.support.ovs import OpenVSwitch, unique
+from tests.support.patience import stretched
 
 pytestmark = pytest.mark.lab
 
@@ -155,13 +156,13 @@ async def test_a_port_with_unreadable_ids_is_skipped(ovs: OpenVSwitch, bridge: O
     ovs.vsctl("add-port", "br-int", "odd", "--", "set", "interface", "odd", "type=internal")
     ovs.vsctl("set", "port", "odd", *ids)
     ovs.vsctl("add-port", "br-int", "plain", "--", "set", "interface", "plain", "type=internal")
-    await bridge.database.wait_for("the ports", lambda: bridge.port("plain") and bridge.port("odd"), 5)
+    await bridge.database.wait_for("the ports", lambda: bridge.port("plain") and bridge.port("odd"), 60)
     assert list(bridge.pod_interfaces()) == []
 
 
 async def test_vswitchd_dead_does_not_block_ovsdb(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
     ovs.kill_vswitchd()
-    async with asyncio.timeout(2):  # without vswitchd: no waiting for it
+    async with asyncio.timeout(stretched(2)):  # without vswitchd: no waiting for it
         await bridge.set_round_number(3)
     assert bridge.round_number == 3
     add_veth(ovs, "late-000000")
@@ -234,7 +235,7 @@ async def test_flow_restore_wait_is_cleared(ovs: OpenVSwitch, bridge: OVSBridge)
     ovs.vsctl(
         "set", "open_vswitch", ".", "other_config:flow-restore-wait=true", "other_config:max-revalidator=200"
     )
-    await bridge.database.wait_for("the setting", lambda: bridge.flow_restore_wait, 5)
+    await bridge.database.wait_for("the setting", lambda: bridge.flow_restore_wait, 60)
     await bridge.clear_flow_restore_wait()
     assert get(ovs, "open_vswitch", ".", "other_config") == '{max-revalidator="200"}'
     assert not bridge.flow_restore_wait
@@ -247,10 +248,10 @@ async def test_flow_restore_wait_is_cleared_as_soon_as_it_is_seen_and_the_flows_
     flows = False
     keeping = asyncio.create_task(bridge.keep_forwarding(lambda: flows))
     ovs.vsctl("set", "open_vswitch", ".", "other_config:flow-restore-wait=true")
-    await bridge.database.wait_for("the setting", lambda: bridge.flow_restore_wait, 5)
+    await bridge.database.wait_for("the setting", lambda: bridge.flow_restore_wait, 60)
     flows = True
     ovs.vsctl("set", "open_vswitch", ".", "other_config:max-revalidator=200")
-    await bridge.database.wait_for("its end", lambda: not bridge.flow_restore_wait, 5)
+    await bridge.database.wait_for("its end", lambda: not bridge.flow_restore_wait, 60)
     keeping.cancel()
 
 

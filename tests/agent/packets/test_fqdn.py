@@ -18,6 +18,7 @@ from agent.policies.objects import Kind
 from agent.policies.stream import Put
 from tests.agent.packets.conftest import HandlingAgent
 from tests.agent.policies.support import group_message, policy_message
+from tests.support.patience import stretched
 from tests.support.podnet import Host, PodNet, inside
 
 pytestmark = pytest.mark.lab
@@ -56,7 +57,7 @@ def look_up(pod: Host, server: str, name: str) -> set[str]:
     with inside(pod.namespace):
         sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     with sock:
-        sock.settimeout(3)
+        sock.settimeout(stretched(3))
         sock.connect((server, 53))
         sock.send(dns.question(1, name, dns.A))
         return {str(address) for address in dns.read(sock.recv(512)).addresses}

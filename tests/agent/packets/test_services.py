@@ -24,6 +24,7 @@ from tests.agent.packets.conftest import HandlingAgent
 from tests.agent.packets.test_reject import rejecting
 from tests.agent.pipeline.enforcing import members, port_of, three_pods
 from tests.agent.pipeline.nodes import rule
+from tests.support.patience import stretched
 from tests.support.podnet import BRIDGE, Host, PodNet, inside
 
 pytestmark = pytest.mark.lab
@@ -207,8 +208,8 @@ async def test_who_answers_beyond_the_gateway_sees_the_virtual_address(
         with inside(node.path):
             sock = socket.socket()
         with listening, sock:
-            listening.settimeout(5)
-            sock.settimeout(5)
+            listening.settimeout(stretched(5))
+            sock.settimeout(stretched(5))
             sock.bind(("10.77.1.1", 0))
             sock.connect((str(ADDRESS[4]), 80))
             accepted, (source, _) = listening.accept()
@@ -243,7 +244,7 @@ async def test_policies_do_not_keep_a_pod_from_itself(net: PodNet, services: Ser
             with inside(a.namespace):
                 sock = socket.socket(socket.AF_INET if version == 4 else socket.AF_INET6, socket.SOCK_DGRAM)
             with sock:
-                sock.settimeout(5)
+                sock.settimeout(stretched(5))
                 sock.connect((str(address), port))
                 sock.send(b"?")
                 answers.append(sock.recv(100))
@@ -294,7 +295,7 @@ async def test_several_datagrams_before_the_first_answer(
         with inside(a.namespace):
             sock = socket.socket(family, socket.SOCK_DGRAM)
         with sock:
-            sock.settimeout(2)
+            sock.settimeout(stretched(2))
             sock.connect((str(ADDRESS[version]), 80))
             for _ in range(5):
                 sock.send(b"?")

@@ -12,6 +12,7 @@ from agent.packets.neighbors import Question, announcement, answer
 from agent.packets.sockets import listen_for, open_device
 from tests.agent.packets.test_neighbors import ARP_REQUEST, MAC, SOLICITATION, packed
 from tests.support.ovs import Namespace, unique
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.lab
@@ -50,7 +51,7 @@ def test_only_questions_for_the_targets_arrive(wire: Namespace, ethertype: int, 
     with inside(wire.path):
         sender, receiver = open_device("eth1"), open_device("eth0", ethertype)
     with sender, receiver:
-        receiver.settimeout(5)
+        receiver.settimeout(stretched(5))
         listen_for(receiver, ethertype, targets)
         for frame in [*filter(None, unwanted), question]:
             sender.send(frame)

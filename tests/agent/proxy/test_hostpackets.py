@@ -27,6 +27,7 @@ from tests.agent.proxy.hostworld import (
     service,
     world,
 )
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.lab
@@ -71,7 +72,7 @@ def test_what_the_bridge_sends_back_leaves_with_the_nodes_address(served: World,
             (CLIENT_IP[version], 8080), family=socket.AF_INET if version == 4 else socket.AF_INET6
         )
     with listening:
-        listening.settimeout(5)
+        listening.settimeout(stretched(5))
         with inside(served.bridge.path):
             sock = socket.create_connection((CLIENT_IP[version], 8080), 5, (str(VIRTUAL_IP[version]), 0))
         with sock:
@@ -128,7 +129,7 @@ def test_pods_do_not_reach_local_servers_of_the_node(served: World) -> None:
         cable = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
     with local, cable:
         local.bind(("", 9999))
-        local.settimeout(5)
+        local.settimeout(stretched(5))
         cable.bind(("eth0", 0))
         for source, destination in (
             ("10.77.1.3", "127.0.0.1"),

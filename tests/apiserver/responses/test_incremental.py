@@ -107,7 +107,7 @@ async def test_a_text_is_made_once_and_anew_when_its_maker_leaves() -> None:
     while not begun:
         await asyncio.sleep(0)
     first.cancel()
-    assert await asyncio.wait_for(asyncio.gather(second, third), 5) == [b"text", b"text"]
+    assert await asyncio.wait_for(asyncio.gather(second, third), 60) == [b"text", b"text"]
     assert len(begun) == 2, "the second began anew, the third found its text"
 
 

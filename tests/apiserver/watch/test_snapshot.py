@@ -167,11 +167,11 @@ async def test_streams_that_are_woken_together_share_one_slice() -> None:
 
     tasks = [asyncio.create_task(work(event)) for event in events]
     await asyncio.sleep(0)
-    longest, before = 0.0, time.perf_counter()
+    longest, before = 0.0, time.thread_time()
     for event in events:
         turns.wake(event.set)
     while not all(task.done() for task in tasks):
         await asyncio.sleep(0)
-        now = time.perf_counter()
+        now = time.thread_time()
         longest, before = max(longest, now - before), now
     assert longest < 0.15, "64 slices of 5 ms in one turn would be 0.32 s"

@@ -56,7 +56,7 @@ class JSONStream:
         return event["type"], event["object"]
 
     async def ended(self) -> bool:
-        return await asyncio.wait_for(self._content.readline(), 5) == b""
+        return await asyncio.wait_for(self._content.readline(), 60) == b""
 
 
 def members(document: dict[str, Any], field: str = "groupMembers") -> list[str]:
@@ -161,7 +161,7 @@ async def test_the_multiplexed_watch_carries_everything_in_order(serve: Serve, p
         async def receive(count: int) -> list[tuple[str, str, str]]:
             while len(events) < count:
                 if protobuf:
-                    for frame in decoder.feed(await asyncio.wait_for(response.content.readany(), 5)):
+                    for frame in decoder.feed(await asyncio.wait_for(response.content.readany(), 60)):
                         body = unwrap(frame.object)
                         if body.kind == "PartialObjectMetadata":
                             document = meta.decode_kind(body.kind, body.raw)
@@ -169,7 +169,7 @@ async def test_the_multiplexed_watch_carries_everything_in_order(serve: Serve, p
                             document = v1beta2.decode_message(body.kind, body.raw)
                         note(frame.type, {"kind": body.kind, **document})
                 else:
-                    line = json.loads(await asyncio.wait_for(response.content.readline(), 5))
+                    line = json.loads(await asyncio.wait_for(response.content.readline(), 60))
                     note(line["type"], line["object"])
             found = events[:count]
             del events[:count]

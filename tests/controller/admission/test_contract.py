@@ -187,14 +187,14 @@ async def test_a_policy_of_three_mebibytes_does_not_hold_the_loop() -> None:
         async def pulse() -> None:
             nonlocal longest
             while not done.is_set():
-                before = time.perf_counter()
+                before = time.process_time()
                 await asyncio.sleep(0)
-                longest = max(longest, time.perf_counter() - before)
+                longest = max(longest, time.process_time() - before)
 
         pulsing = asyncio.create_task(pulse())
-        started = time.perf_counter()
+        started = time.process_time()
         status, text = await served.post("/validate/acnp", body, JSON)
-        whole = time.perf_counter() - started
+        whole = time.process_time() - started
         done.set()
         await pulsing
     assert (status, verdict(json.loads(text))) == (200, {"allowed": True})

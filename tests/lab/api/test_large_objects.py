@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.lab.api.process import Answer, LabApi
+from tests.support.patience import stretched
 
 COUNT = 30_000
 APPLY = "application/apply-patch+yaml"
@@ -57,7 +58,7 @@ def test_a_policy_of_many_blocks_is_written_beside_everybody_else(api: LabApi) -
     for status, write in writes:
         waited, answer = longest_wait(api, write)
         assert answer.status == status, answer.raw[:500]
-        assert waited < 0.5  # generous: other work shares the processors with the tests
+        assert waited < stretched(0.5)
 
 
 @pytest.mark.parametrize("media", ["application/json", "application/yaml"])

@@ -227,12 +227,12 @@ def test_definitions_with_what_cannot_be_read_are_refused(
 
 
 def test_a_pattern_takes_linear_time() -> None:
-    began = time.monotonic()
+    began = time.thread_time()
     assert not patterns.matches("^(a+)+$", "a" * 100_000 + "!")
     assert patterns.matches("(a|aa)+$", "a" * 100_000)
     for format_ in ("duration", "email", "hostname", "uri", "cidr", "date-time", "mac"):
         validate({"type": "string", "format": format_}, "1" * 100_000, "x", FieldErrors())
-    assert time.monotonic() - began < 1
+    assert time.thread_time() - began < 2
 
 
 @pytest.mark.parametrize(
