@@ -115,7 +115,8 @@ class Cluster:
         for name in ("controller-manager", "apiserver", "etcd"):
             process = self.processes.pop(name, None)
             if process is not None:
-                await asyncio.to_thread(_end, process)
+                process.kill()  # its state goes with it
+                await asyncio.to_thread(process.wait)
 
     async def restart_apiserver(self) -> None:
         await asyncio.to_thread(_end, self.processes.pop("apiserver"))

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
 from tests.kubernetes.cluster import Cluster, running
+
+
+@pytest.fixture(scope="package", autouse=True)
+def _one_thread_each() -> Iterator[None]:
+    """Other tiers run beside this one, and Go's threads take a sixth more time looking for work."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("GOMAXPROCS", "1")
+        yield
 
 
 @pytest_asyncio.fixture
