@@ -8,7 +8,7 @@ from duckdb import DuckDBPyConnection
 
 from aggregator.sinks.columnar import COLUMNS
 from apis.flow.query import MAX_LIMIT, TOP, FlowQuery
-from apis.flow.record import Flow, FlowType, RuleAction
+from apis.flow.record import Flow, FlowType, PolicyType, RuleAction
 
 LONGEST_TEXT = 1024
 LONGEST_SINCE = 10 * 366 * 86400
@@ -101,7 +101,7 @@ class Question:
         namespace, _, name = self._query.policy.rpartition("/")
         stops = f"{side}NetworkPolicyRuleAction >= {RuleAction.DROP:d}"
         named = f"{side}NetworkPolicyName = {self._value(name)}"
-        isolated = f"{side}NetworkPolicyName = '' AND {stops}"
+        isolated = f"{side}NetworkPolicyType <= {PolicyType.NETWORK_POLICY:d} AND {stops}"
         if namespace:
             place = self._value(namespace)
             named += f" AND {side}NetworkPolicyNamespace = {place}"

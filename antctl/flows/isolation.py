@@ -1,7 +1,8 @@
 """What a Kubernetes NetworkPolicy stopped.
 
-It has no rule that denies: it isolates Pods, and the record of what is dropped there names no policy. So
-``--policy`` asks for those records as well, and keeps the ones at Pods that the policy selects today.
+It has no rule that denies: it isolates Pods, and the record of what is dropped there names just one of the
+policies that do, or none if it comes from upstream's agent. So ``--policy`` asks for all those records, and
+keeps the ones at Pods that the policy selects today.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from antctl.flows.cluster import Cluster
 from antctl.flows.printing import note
 from apis.flow import words
 from apis.flow.query import FlowQuery
-from apis.flow.record import Flow
+from apis.flow.record import Flow, PolicyType
 from apis.kubernetes import enforcement
 from apis.labels import LabelSelector, from_label_selector
 
@@ -38,7 +39,7 @@ class Isolation:
             for direction in each["spec"].get("policyTypes") or ()
         }
         for what in cluster.forbidden:
-            note(f"you may not list {what}, so what a NetworkPolicy stops by isolating Pods is not shown")
+            note(f"you may not list {what}, so what a NetworkPolicy stops by isolating Pods may be missing")
 
     def sift(self, flows: Sequence[Flow]) -> list[Flow]:
         return [flow for flow in flows if not self.policies or self._concerns(flow)]
@@ -49,7 +50,7 @@ class Isolation:
             if named and (decision.stops or not self._denied):
                 return True
             selector = self.policies.get((getattr(flow, f"{end}_pod_namespace"), decision.direction))
-            if selector is not None and decision.stops and not decision.name:
+            if selector is not None and decision.stops and decision.type <= PolicyType.NETWORK_POLICY:
                 labels = self._cluster.labels(flow, end)
                 if labels is None or selector.matches(labels):
                     return True

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import sys
 from collections.abc import Iterable, Sequence
@@ -17,6 +16,7 @@ from apis.flow.query import KEPT, FlowSum
 from apis.flow.record import Flow
 from apis.flow.words import printable, verdict
 
+REMEMBERED = 100_000  # lines
 _connection = attrgetter(
     "source_ip", "source_transport_port", "destination_ip", "destination_transport_port",
     "protocol_identifier", "flow_start_seconds",
@@ -30,6 +30,7 @@ def note(text: str) -> None:
 class Printer:
     def __init__(self, form: str, sums: bool) -> None:
         self._form, self._sums = form, sums
+        self._said: set[int] = set()
         fields = (*KEPT, msgspec.structs.fields(FlowSum)[-1]) if sums else KEPT
         self._values = attrgetter(*(field.name for field in fields))
         if form == "csv":
@@ -42,8 +43,18 @@ class Printer:
             lines = [printable(msgspec.json.encode(flow).decode()) + "\n" for flow in flows]
         else:
             width = _width()
-            lines = [sentences.lines(flow, width) for flow in (flows if self._sums else _latest(flows))]
+            lines = [sentences.lines(flow, width) for flow in (flows if self._sums else self._news(flows))]
         click.echo("".join(lines), nl=False)
+
+    def _news(self, flows: Sequence[Flow]) -> Iterable[Flow]:
+        """Not those that would repeat a line, as the record of a connection's end often does."""
+        for flow in _latest(flows):
+            line = hash((_connection(flow), sentences.sentence(flow)))
+            if line not in self._said:
+                if len(self._said) >= REMEMBERED:
+                    self._said.clear()
+                self._said.add(line)
+                yield flow
 
 
 def _latest(flows: Sequence[Flow]) -> Iterable[Flow]:
@@ -51,11 +62,11 @@ def _latest(flows: Sequence[Flow]) -> Iterable[Flow]:
     kept: dict[object, Flow] = {}
     for flow in reversed(flows):
         kept.setdefault((_connection(flow), flow.http_vals, verdict(flow)), flow)
-    return reversed(kept.values())
+    return sorted(kept.values(), key=attrgetter("flow_end_seconds"), reverse=True)[::-1]
 
 
 def _width() -> int | None:
     """In a pipe a flow is one line, for grep."""
-    if sys.stdout.isatty() or "COLUMNS" in os.environ:
+    if sys.stdout.isatty():
         return max(20, shutil.get_terminal_size().columns)
     return None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import textwrap
 from datetime import datetime
 
@@ -58,7 +59,8 @@ def _phrases(flow: Flow) -> list[str]:
         said.append(f"via Egress {flow.egress_name}" + (f" as {flow.egress_ip}" if flow.egress_ip else ""))
     said[-1] += ":"
     *details, last = [words.verdict(flow), *amounts(flow), *requests(flow)]
-    return [words.printable(each) for each in (*said, *(f"{detail}," for detail in details), last)]
+    said += [*(f"{detail}," for detail in details), last]
+    return [part for each in said for part in re.split(" (?=and )", words.printable(each))]
 
 
 def amounts(flow: Flow) -> list[str]:

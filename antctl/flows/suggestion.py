@@ -90,7 +90,7 @@ class Suggestion:
                     self._allow(target, "ingress", each, port)
 
     def policies(self, audit: bool) -> list[Object]:
-        specs: dict[str, Object] = {"default-deny": {"podSelector": {}}}
+        specs: dict[str, Object] = {}
         for (own, direction), peers in sorted(self._rules.items()):
             by_ports = defaultdict(list)
             for peer in sorted(peers, key=str):
@@ -102,6 +102,7 @@ class Suggestion:
                 }
                 for ports, written in sorted(by_ports.items())
             ]
+        specs["default-deny"] = {"podSelector": {}}  # last, or it stops everything while the rest is applied
         metadata = {"namespace": self._namespace, "labels": SUGGESTED}
         if audit:
             metadata["annotations"] = STAGED

@@ -25,7 +25,7 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     denied: bool = False
     allowed: bool = False
     policy: str = ""  # name, or namespace/name
-    isolation: bool = False  # with ``policy``: also what was dropped for want of a rule, which names none
+    isolation: bool = False  # with ``policy``: also what was dropped for want of a rule, whatever it names
     egress: str = ""
     since: int = 0  # seconds before now
     top: str = ""  # one of TOP: sums, the largest first; else the newest records, the newest last

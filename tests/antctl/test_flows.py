@@ -17,6 +17,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from antctl import main
+from antctl.flows.printing import Printer
 from apis.flow.query import GROUP, VERSION
 from apiserver.request import Context
 from runtime.yamlwriting import dump
@@ -95,7 +96,7 @@ async def antctl(tmp_path: Path, capsys: Any, monkeypatch: pytest.MonkeyPatch) -
             f"user: {{token: t}}}}], clusters: [{{name: a, cluster: {{server: '{served.url}'}}}}]}}"
         )
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
-        monkeypatch.delenv("COLUMNS", raising=False)
+        monkeypatch.setenv("COLUMNS", "80")
         yield Antctl(served, capsys)
 
 
@@ -113,7 +114,7 @@ async def test_sentences(antctl: Antctl, monkeypatch: pytest.MonkeyPatch) -> Non
         "12:00:00 shop/web → 192.0.2.9 TCP/80 via Egress out as 192.0.2.40: allowed, 1 connection, "
         "7 packets, 1.2 kB sent, 300 B back\n"
     )
-    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     assert (await antctl("flows")).splitlines() == [
         "12:00:00 shop/web → shop/db TCP/5432 via Service shop/db:",
         "    allowed by K8sNetworkPolicy:shop/db, 2.4 kB sent, 300 B back",
@@ -127,7 +128,7 @@ async def test_sentences(antctl: Antctl, monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 async def test_what_came_from_the_network_stays_text(antctl: Antctl, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     huge = json.dumps({"0": {"url": NASTY + "x" * 2**20}})
     await put(antctl.store, flow("shop/" + "w" * 253, http_vals=huge, flow_end_seconds=2**63))
     await put(antctl.store, flow(egress_name=NASTY, http_vals="@SUM(1)"))
@@ -155,6 +156,17 @@ async def test_a_networkpolicy_stops_what_is_dropped_at_the_pods_it_isolates(ant
         "12:00:00 office/pc → shop/db TCP/1: dropped by ingress isolation (no NetworkPolicy allows it), "
         "7 packets\n"
     )
+    await put(
+        antctl.store, *(flow(port=4 + kind, **decided("ingress", 2, "shop/other", kind)) for kind in (1, 2))
+    )
+    assert re.findall(r"TCP/(\d)", await antctl("flows --policy db --denied")) == ["1", "5"]
+
+
+def test_a_follower_repeats_no_line(capsys: pytest.CaptureFixture[str]) -> None:
+    printer, first = Printer("text", sums=False), flow()
+    for record in (first, replace(first, flow_end_reason=3), replace(first, octet_total_count=9), flow()):
+        printer.write([record])
+    assert len(capsys.readouterr().out.splitlines()) == 3
 
 
 async def test_refusals_say_what_to_do(antctl: Antctl) -> None:
@@ -221,7 +233,7 @@ async def test_a_suggestion_names_addresses_and_tells_what_it_leaves_out(antctl:
     )
     policies = list(yaml.safe_load_all(await antctl("flows -n shop --suggest-policy --audit")))
     assert [p["metadata"]["annotations"] for p in policies] == [{"policy.antrea.io/enforcement": "audit"}] * 2
-    assert policies[1]["spec"] == yaml.safe_load("""
+    assert policies[0]["spec"] == yaml.safe_load("""
         podSelector: {matchLabels: {app: db}}
         policyTypes: [Ingress, Egress]
         ingress: [{from: [{ipBlock: {cidr: "2001:db8::1/128"}}], ports: [{protocol: TCP, port: 5432}]}]
