@@ -1,0 +1,52 @@
+"""docs/flows.md in a lab: real packets, agents, the aggregator, `antctl flows`, and its policies in force."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+from aggregator import config
+from lab.directory import write_atomically
+from lab.supervisor.flows import configuration_file
+from tests.docs.pages import blocks
+from tests.docs.reader import SKIP, LabReader
+from tests.support.lab import command, running_lab
+
+
+@pytest.mark.lab
+@pytest.mark.timeout(900)
+def test_from_packets_to_policies(tmp_path: Path) -> None:
+    with running_lab("flows", flows=True) as lab, (tmp_path / "live").open("w") as live:
+        path = configuration_file(lab.directory)
+        logger = {"flowLogger": {"enable": True, "path": str(tmp_path / "log")}}
+        write_atomically(path, yaml.safe_dump(yaml.safe_load(path.read_text()) | logger))
+        reader = LabReader(tmp_path, lab)
+        following = [command("antctl"), "flows", "-f", "-n", "shop", "-k", lab.kubeconfig]
+        with subprocess.Popen(following, stdout=live) as follower:
+            try:
+                reader.follow("flows.md", {"antctl flows -f": SKIP})
+                reader.run("antrea-lab probe shop/web office/client:80  # prints: timeout")
+                for to in ("service/shop/db:5432", "kube-system/dns:53/udp", "outside:80"):
+                    reader.run(f"antrea-lab probe shop/web {to}  # prints: allowed")
+                reader.run(
+                    "cat live  # prints: via Service shop/db: allowed by K8sNetworkPolicy:shop/suggested-web"
+                )
+                reader.run("cat live  # prints: office/client TCP/80: dropped by K8sNetworkPolicy:shop/")
+            finally:
+                follower.terminate()
+        reader.run("cat log  # prints: Drop,K8sNetworkPolicy")
+        own = reader.run("kubectl get flows -n office --no-headers --as system:serviceaccount:office:default")
+        assert {"office/client" in line for line in own.splitlines()} == {True}
+
+
+def test_the_settings_shown_are_the_defaults(tmp_path: Path) -> None:
+    shown = [each.text for each in blocks("flows.md") + blocks("flow-sinks.md") if each.language == "yaml"]
+    (tmp_path / "conf").write_text("".join(shown))
+    assert config.load(str(tmp_path / "conf")) == config.AggregatorConfig(
+        click_house=config.ClickHouse(enable=True),
+        s3_uploader=config.S3Uploader(enable=True, bucket_name="flows"),
+        flow_logger=config.FlowLogger(enable=True),
+    )
