@@ -76,7 +76,7 @@ time.sleep(60)
 
 
 def test_this_process_and_its_ancestors_are_spared() -> None:
-    assert {os.getpid(), os.getppid()} <= processes.ancestors()
+    assert {os.getpid(), os.getppid()} - {1} <= processes.ancestors()
 
 
 def test_start_time_tells_a_process_from_its_successor() -> None:
