@@ -161,7 +161,7 @@ class RunningLab:
                     "the built-in Tiers are not there yet: Antrea's own policies are refused until they are"
                 )
                 return
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.1)
 
     async def _wait_aggregated(self, timeout: float = START_TIMEOUT) -> None:
         """Wait until the controller's API groups are there: kubectl remembers for long which ones are not."""
@@ -182,7 +182,7 @@ class RunningLab:
                     f"the API group of APIService {name} does not answer: {reason}; {child.spec.name} is "
                     f"{child.state}, last exit: {child.last_exit or 'none'}. Its log is {child.spec.log}"
                 )
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.1)
 
     def _open_api_socket(self) -> socket.socket:
         """The API's address on the host: loopback only. It stays open over the API's restarts."""
@@ -212,7 +212,7 @@ class RunningLab:
                 raise LabError(
                     f"the lab's Kubernetes API does not answer: {reason}. Its log is {child.spec.log}"
                 )
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.1)
 
     @property
     def client(self) -> RestClient:

@@ -9,6 +9,7 @@ would hold.
 from __future__ import annotations
 
 import base64
+import functools
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -129,11 +130,14 @@ def without_version(document: Document) -> Document:
     return {**document, "metadata": metadata}
 
 
+_decoded = functools.lru_cache(1024)(decode_message)  # old versions are looked at after every step
+
+
 def encoded(record: Record, resource: str, view: str | None) -> Document:
     """The record as a document; both encodings have to say the same."""
     document: Document = json.loads(record.encode(Media.JSON, view, "7"))
     message = record.encode(Media.PROTOBUF, view, "7")
-    assert decode_message(KINDS[resource], message) == document
+    assert _decoded(KINDS[resource], message) == document
     return without_version(document)
 
 

@@ -168,29 +168,30 @@ class Arena:
         all cells are probed once more, so that one that agreed too early is caught.
         """
         cells = self.cells(probes)
+        allowed = {str(cell) for cell in cells if self.expected(cell)}
         deadline = asyncio.get_running_loop().time() + stretched(settle) * self.patience
-        wrong = await self._disagreeing(cells)
+        wrong = await self._disagreeing(cells, allowed)
         while True:
             while wrong and asyncio.get_running_loop().time() < deadline:
                 await asyncio.sleep(0.1)
-                wrong = await self._disagreeing(wrong)
+                wrong = await self._disagreeing(wrong, allowed)
             if wrong:
                 break
-            wrong = await self._disagreeing(cells)
+            wrong = await self._disagreeing(cells, allowed)
             if not wrong:
                 return []
         return [
             f"{cell}: the policies say {'allowed' if self.expected(cell) else 'denied'}" for cell in wrong
         ]
 
-    async def _disagreeing(self, cells: Sequence[Cell]) -> list[Cell]:
+    async def _disagreeing(self, cells: Sequence[Cell], allowed: set[str]) -> list[Cell]:
         """Who connects is let through, whether or not the other end has had the time to answer. Silence where
         an answer is due may be that of a busy machine: those cells are asked again, alone and for longer."""
         results = await self._probe(cells)
         silent = [
             number
             for number, result in enumerate(results)
-            if result.outcome is Outcome.TIMEOUT and self.expected(cells[number])
+            if result.outcome is Outcome.TIMEOUT and str(cells[number]) in allowed
         ]
         again = await self._probe([cells[number] for number in silent], stretched(2 * PROBE_TIMEOUT))
         for number, result in zip(silent, again, strict=True):
@@ -198,7 +199,7 @@ class Arena:
         return [
             cell
             for cell, result in zip(cells, results, strict=True)
-            if result.outcome not in ((Outcome.ALLOWED, Outcome.MUTE) if self.expected(cell) else STOPPED)
+            if result.outcome not in ((Outcome.ALLOWED, Outcome.MUTE) if str(cell) in allowed else STOPPED)
         ]
 
     async def run(self, policies: PolicySet) -> list[str]:

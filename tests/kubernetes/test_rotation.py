@@ -122,6 +122,8 @@ class Load:
             self.counts["kubectl"] += 1
             if done.returncode:
                 self.failures.append(f"kubectl: {done.stderr}")
+            if self.counts["kubectl"] >= 10:
+                await asyncio.sleep(0.3)
 
     async def aggregated(self) -> None:
         while True:

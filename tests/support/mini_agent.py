@@ -281,7 +281,7 @@ def arm(holder: Any, name: str, moment: str) -> None:
     setattr(holder, name, asynchronous if asyncio.iscoroutinefunction(original) else synchronous)
 
 
-if __name__ == "__main__":
+def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("directory", type=Path)
     parser.add_argument("ovs_run_dir", type=Path)
@@ -293,3 +293,7 @@ if __name__ == "__main__":
     parser.add_argument("--datapath", default="netdev")
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:  # as the agent itself runs
         runner.run(run(parser.parse_args()))
+
+
+if __name__ == "__main__":
+    main()

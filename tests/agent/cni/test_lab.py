@@ -30,6 +30,11 @@ from tests.support.patience import end_within
 pytestmark = pytest.mark.lab
 
 ROOT = Path(__file__).resolve().parents[3]
+# With the libraries as the agent's command loads them, in a fifth less time.
+MINI_AGENT = (
+    "from agent import libraries; libraries.load(); "
+    "from lab.launch import launch; launch('tests.support.mini_agent')"
+)
 V4, V6 = "10.77.1.0/24", "fd00:10:77:1::/64"
 
 
@@ -45,7 +50,7 @@ class Node:
     pods: dict[str, Namespace] = field(default_factory=dict)
 
     def start_agent(self, *extra: str) -> None:
-        command = [sys.executable, "-m", "tests.support.mini_agent", str(self.directory)]
+        command = [sys.executable, "-c", MINI_AGENT, str(self.directory)]
         command += [str(self.ovs.run_dir), self.cidrs, *self.options(), *extra]
         with open(self.directory / "agent.log", "ab") as log:
             self.agent = subprocess.Popen(
