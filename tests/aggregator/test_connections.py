@@ -1,0 +1,256 @@
+"""Senders, collectors, the collector sink and the stream over real sockets, with peers that misbehave."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import grpc
+import pytest
+
+from aggregator import forwarding
+from aggregator.certificates import Identity
+from aggregator.collectors import ipfix
+from aggregator.collectors.exportservice import collect_grpc
+from aggregator.config import AggregatorConfig, CollectorTLS, FlowCollector
+from aggregator.metadata import Metadata
+from aggregator.pipeline import Pipeline
+from aggregator.streamservice import FlowStream
+from apis.flow import protobuf
+from apis.flow import v1alpha1_pb2 as pb
+from apis.flow.ipfix.encoder import Encoder
+from apiserver.certificates import create_authority, issue
+from client.flowsenders import ClientTLS, CollectorError, Format, connect
+from runtime.errors import ConfigurationError
+from tests.aggregator.collector import collecting, until
+from tests.aggregator.records import START, record, whole
+from tests.aggregator.test_wire import decoded, template
+from tests.kubernetes.cluster import free_ports
+
+HOST = "127.0.0.1"
+CA = create_authority("ca")
+IDENTITY = Identity(CA.certificate, issue(CA, "server", names=["server", HOST]))
+CLIENT, STRANGER = issue(CA, "agent", client=True), issue(create_authority("other"), "agent", client=True)
+TLS = ClientTLS(CA.certificate, "server", CLIENT.certificate, CLIENT.key)
+all_protocols = pytest.mark.parametrize("protocol", ["tcp", "udp", "tls", "grpc"])
+
+
+@pytest.fixture
+def port() -> int:
+    return free_ports(1)[0]
+
+
+@asynccontextmanager
+async def aggregating(protocol: str, port: int) -> AsyncIterator[Pipeline]:
+    pipeline = Pipeline(Metadata(""))
+    async with (
+        collect_grpc(pipeline, HOST, port, IDENTITY)
+        if protocol == "grpc"
+        else ipfix.collect_ipfix(pipeline, HOST, port, protocol, IDENTITY)
+    ):
+        yield pipeline
+
+
+async def failure(protocol: str, port: int, tls: ClientTLS = TLS, timeout: float = 30) -> str:
+    """Sends until that fails."""
+    with pytest.raises(CollectorError, match=f"{HOST}:{port}") as raised:
+        sender = await connect(HOST, port, protocol, observation_domain=1, tls=tls, timeout=timeout)
+        try:
+            for _ in range(2000):
+                await sender.send([whole(app_protocol_name="http", http_vals="x" * 50_000)])
+                await asyncio.sleep(0.002)
+        finally:
+            await sender.close()
+    return str(raised.value)
+
+
+@all_protocols
+async def test_records_arrive(protocol: str, port: int) -> None:
+    async with aggregating(protocol, port) as pipeline:
+        sender = await connect(HOST, port, protocol, observation_domain=1, tls=TLS)
+        await sender.send([whole(source_transport_port=number) for number in range(300)])
+        await sender.send([whole(app_protocol_name="http", http_vals="x" * (5 << 20))])
+        await until(lambda: len(pipeline.correlator.connections) == 301)
+        await sender.close()
+        await until(lambda: pipeline.exporters == 0)
+        assert (sender.shortened, pipeline.incidents.dropped) == (1, 0)
+        with pytest.raises(ConfigurationError, match=f"Cannot listen on port {port}"):
+            await aggregating(protocol, port).__aenter__()
+
+
+@all_protocols
+async def test_a_collector_that_is_away_or_goes_away(protocol: str, port: int) -> None:
+    await failure(protocol, port)
+    async with aggregating(protocol, port) as pipeline:
+        sending = asyncio.create_task(failure(protocol, port))
+        await until(lambda: pipeline.received)
+    assert "takes no records" in await sending
+
+
+@pytest.mark.parametrize("protocol", ["tls", "grpc"])
+async def test_both_sides_verify_certificates(protocol: str, port: int) -> None:
+    async with aggregating(protocol, port) as pipeline:
+        assert "hostname" in (await failure(protocol, port, replace(TLS, server_name="wrong"))).lower()
+        await failure(protocol, port, replace(TLS, ca=STRANGER.certificate))
+        await failure(protocol, port, replace(TLS, certificate=b"", key=b""))
+        await failure(protocol, port, replace(TLS, certificate=STRANGER.certificate, key=STRANGER.key))
+        assert pipeline.received == 0
+
+
+@pytest.mark.parametrize("protocol", ["tls", "grpc"])
+async def test_a_busy_aggregator_holds_its_exporters_back(protocol: str, port: int) -> None:
+    async with aggregating(protocol, port) as pipeline, pipeline.paused():
+        assert "no progress" in await failure(protocol, port, timeout=0.3)
+
+
+async def test_bad_exporters_are_counted_and_told(
+    port: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(ipfix, "STALL_SECONDS", 0.2)
+    good = b"".join(Encoder(0).encode([whole()], START))
+    async with aggregating("tcp", port) as pipeline:
+        for data, ends in (
+            (good + b"GET / HTTP", False),
+            (template(8, 3) + good, True),
+            (good[:-9], True),
+            (good[:-9], False),
+        ):
+            reader, writer = await asyncio.open_connection(HOST, port)
+            writer.write(data)
+            if ends:
+                writer.write_eof()
+            with suppress(ConnectionError):
+                await reader.read()
+            writer.close()
+    counts = {kind: count for kind, count in pipeline.incidents.counts.items() if count}
+    assert (pipeline.received, counts) == (2, {"malformed": 2, "template": 1, "connection": 1})
+    assert "this is not IPFIX" in caplog.text
+    assert f"{HOST} is dropped: template 300 is refused" in caplog.text
+
+
+async def test_lost_datagrams_are_counted_and_templates_come_again(port: int) -> None:
+    async with aggregating("udp", port) as pipeline:
+        announced, first, _, _, fourth = Encoder(0, size=1).encode([whole()] * 4, START)
+        with socket.socket(type=socket.SOCK_DGRAM) as sock:
+            for each in (b"?", announced, first, fourth):
+                sock.sendto(each, (HOST, port))
+        sender = await connect(HOST, port, "udp", observation_domain=1, form=Format(template_refresh=0))
+        await sender.send([whole()])
+        await until(lambda: pipeline.received == 3)
+        assert (pipeline.incidents.counts["lost"], pipeline.incidents.counts["malformed"]) == (2, 1)
+    async with aggregating("udp", port) as restarted:
+        await sender.send([whole()])
+        await until(lambda: restarted.received)
+    await sender.close()
+
+
+@asynccontextmanager
+async def forwarding_to(
+    port: int, certificates: Path = Path(), **keys: Any
+) -> AsyncIterator[forwarding.CollectorSink]:
+    section = FlowCollector(address=f"{HOST}:{port}", observation_domain_id=0, **keys)
+    config = AggregatorConfig(
+        flow_collector=section, record_buffer_size=300, certificate_dir=str(certificates)
+    )
+    sink = forwarding.CollectorSink(config, "")
+    task = asyncio.create_task(sink.run())
+    try:
+        yield sink
+    finally:
+        task.cancel()
+        with suppress(asyncio.CancelledError):
+            await task
+
+
+async def test_the_newest_records_wait_for_a_collector(port: int, caplog: pytest.LogCaptureFixture) -> None:
+    async with forwarding_to(port, record_format="JSON", include_k8s_names=False) as sink:
+        sink.take([whole(source_transport_port=number) for number in range(400)])
+        assert "cannot be reached" in await until(lambda: sink.problem)
+        async with collecting(port) as collector:
+            await until(lambda: len(collector.records()) == sink.sent == 300)
+    first = collector.records()[0]
+    assert (first["sourceTransportPort"], first["proxySnatIPv4"], "sourcePodName" in first) == (
+        100,
+        "0.0.0.0",
+        False,
+    )
+    assert (sink.dropped, sink.problem) == (100, "")
+    assert "the oldest are dropped" in caplog.text
+
+
+@pytest.mark.parametrize("closes", [False, True], ids=["slow", "closing in a record"])
+async def test_after_a_failure_a_new_connection_begins_with_its_template(
+    closes: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(forwarding, "TIMEOUT", 30 if closes else 0.5)
+    async with collecting() as collector, forwarding_to(collector.port) as sink:
+        collector.reading = False
+        sink.take([*[whole(source_pod_labels="x" * 60_000)] * 256, whole()])
+        await until(lambda: collector.streams)
+        collector.reading = True
+        if closes:
+            collector.hang_up()
+        data = bytes(await until(lambda: sink.sent and collector.streams[-1]))
+    first = int.from_bytes(data[2:4])
+    assert (decoded([data[:first], data[first:]]), sink.dropped) == ([whole()], 256)
+
+
+async def test_the_sink_takes_its_certificates_from_mounted_secrets(tmp_path: Path) -> None:
+    tls = CollectorTLS(enable=True, ca_secret_name="ca", client_secret_name="own", server_name="wrong")
+    async with (
+        collecting(tls=IDENTITY.mutual_tls()) as collector,
+        forwarding_to(collector.port, tmp_path, tls=tls, record_format="JSON") as sink,
+    ):
+        sink.take([whole()])
+        await until(lambda: "mount ca.crt of the Secret ca" in sink.problem)
+        (tmp_path / "flow-collector").mkdir()
+        for name, data in (("ca.crt", TLS.ca), ("tls.crt", TLS.certificate), ("tls.key", TLS.key)):
+            (tmp_path / "flow-collector" / name).write_bytes(data)
+        await until(lambda: "not valid for 'wrong'" in sink.problem)
+        tls.server_name = "server"
+        await until(collector.records)
+
+
+async def test_readers_filter_and_follow_the_stream(port: int) -> None:
+    stream = FlowStream(4)
+    stream.take([whole(1, source_pod_labels='{"app":"web"}'), record(2, end=9, source_ip="192.0.2.1")])
+    credentials, direct = grpc.ssl_channel_credentials(CA.certificate), [("grpc.enable_http_proxy", 0)]
+    async with (
+        stream.serving(HOST, port, IDENTITY),
+        grpc.aio.secure_channel(f"{HOST}:{port}", credentials, direct) as channel,
+    ):
+        call = channel.unary_stream(
+            f"/{protobuf.STREAM_SERVICE}/GetFlows",
+            pb.GetFlowsRequest.SerializeToString,
+            pb.GetFlowsResponse.FromString,
+        )
+
+        async def found(*filters: Any, **request: Any) -> list[int]:
+            answers = call(pb.GetFlowsRequest(filters=filters, **request))
+            return [flow.stats.packet_total_count async for answer in answers for flow in answer.flows]
+
+        assert await found() == [1, 2]
+        assert await found(max_count=1) == await found({"pod_label_selector": "app=web"}) == [1]
+        assert await found({"namespaces": ["shop"]}) == await found({"service_names": ["api"]}) == [1]
+        assert await found(since={"seconds": START + 6}) == await found({"ips": ["192.0.2.0/24"]}) == [2]
+        assert await found({"namespaces": ["shop"], "direction": pb.FLOW_FILTER_DIRECTION_TO}) == []
+        assert await found({"pod_names": ["web"]}, {"flow_types": [pb.FLOW_TYPE_INTER_NODE]}) == []
+        for wrong in (
+            {"ips": ["x"]},
+            {"pod_label_selector": "a in"},
+            {"service_names": ["a"], "direction": 1},
+        ):
+            with pytest.raises(grpc.RpcError, match="INVALID_ARGUMENT"):
+                await found(wrong)
+
+        following = call(pb.GetFlowsRequest(follow=True))
+        await following.read()
+        stream.take([whole(flow_end_seconds_from_source_node=1, octet_total_count_from_source_node=7)] * 10)
+        late = await following.read()
+        assert (len(late.flows), late.dropped_count) == (4, 6)
+        assert late.flows[0].aggregation.stats_from_source.octet_total_count == 7

@@ -1,0 +1,146 @@
+"""Records as bytes: read by Wireshark, read back, and damaged."""
+
+from __future__ import annotations
+
+import shutil
+import struct
+import subprocess
+from contextlib import suppress
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from apis.flow import protobuf
+from apis.flow import v1alpha1_pb2 as pb
+from apis.flow.ipfix.decoder import Decoder, TemplateError
+from apis.flow.ipfix.encoder import Encoder
+from apis.flow.ipfix.templates import Templates
+from apis.flow.record import Flow
+from apis.flow.values import MalformedError, Memo, observation_domain
+from tests.aggregator.records import START, record, whole
+
+SAMPLES = [
+    whole(egress_name="égress", egress_ip="192.0.2.9", proxy_snat_ip="10.10.1.1", proxy_snat_port=9),
+    record(2**40, source_ip="fd00::1", destination_ip="fd00::2"),
+    *(whole(app_protocol_name="http", http_vals="x" * size) for size in (254, 255, 3000)),
+]
+ADDRESSES = (8, 4, 12, 4)
+
+
+def decoded(messages: list[bytes]) -> list[Flow]:
+    decoder = Decoder()
+    return [flow for each in messages for flow in decoder.decode(each)]
+
+
+def message(set_id: int, body: bytes) -> bytes:
+    return struct.pack("!HH12xHH", 10, 20 + len(body), set_id, 4 + len(body)) + body
+
+
+def template(*fields: int, number: int = 300) -> bytes:
+    return message(2, struct.pack(f"!{2 + len(fields)}H", number, len(fields) // 2, *fields))
+
+
+@pytest.mark.skipif(not shutil.which("tshark"), reason="needs tshark, which tools/setup installs")
+def test_wireshark_reads_every_template(tmp_path: Path) -> None:
+    capture = struct.pack("<IHH8xII", 0xA1B2C3D4, 2, 4, 65535, 228)  # pcap of bare IPv4
+    for domain, mode in enumerate(("Agent", "Aggregate", "Proxy")):
+        for each in Encoder(domain, Templates(mode, uids=domain > 0)).encode(SAMPLES, START):
+            packet = struct.pack("!BxH4xBB10x3H2x", 0x45, 28 + len(each), 64, 17, 4739, 4739, 8 + len(each))
+            capture += struct.pack("<8xII", *[28 + len(each)] * 2) + packet + each
+    (tmp_path / "pcap").write_bytes(capture)
+    words = ["tshark", "-n", "-r", tmp_path / "pcap", "-o", "cflow.max_template_fields:0", "-T", "pdml"]
+    tree = ElementTree.fromstring(subprocess.check_output(words))
+
+    def shown(name: str, attribute: str = "show") -> list[str]:
+        return [field.attrib[attribute] for field in tree.iterfind(f".//field[@name='{name}']")]
+
+    assert shown("_ws.expert.message") == [], "nothing is malformed or out of sequence"
+    assert shown("cflow.srcaddr") == ["10.10.1.2"] * 12
+    assert shown("cflow.dstaddrv6") == ["fd00::2"] * 3
+    assert shown("cflow.dstport") == ["8080"] * 15
+    assert shown("cflow.permanent_octets")[:3] == ["1000", "10000", str(100 * 2**40)]
+    private = "cflow.enterprise_private_entry"
+    entries = list(zip(shown(private, "showname"), map(bytes.fromhex, shown(private, "value")), strict=True))
+    for number, values in (
+        (101, [b"web"] * 4),
+        (153, ["égress".encode()]),
+        (156, [each.http_vals.encode() for each in SAMPLES[2:]]),
+    ):
+        assert [value for name, value in entries if f" Type {number}:" in name and value] == values * 3
+
+
+def test_what_is_written_is_read() -> None:
+    assert decoded(Encoder(0).encode(SAMPLES, START)) == SAMPLES
+    assert protobuf.decode(protobuf.encode(SAMPLES, 0, START)) == SAMPLES
+    full = whole(source_pod_uid="11111111-2222-4333-8444-555555555555", throughput=5, source_pod_labels="{}")
+    assert decoded(Encoder(0, Templates("Aggregate", uids=True)).encode([full], START)) == [full]
+    assert observation_domain(b"foobar") == 0x31F0B262  # a test vector of FNV
+
+
+def test_the_whole_schema_reads_what_the_shallow_one_writes() -> None:
+    full, bare = pb.ExportRequest.FromString(protobuf.encode([whole(), Flow()], 7, START)).flows
+    assert (full.k8s.source_pod_name, full.ip.source, full.end_ts.seconds) == ("web", b"\n\n\1\2", START + 5)
+    assert (full.reverse_stats.octet_total_count, full.ipfix.observation_domain_id) == (10000, 7)
+    for part in ("ipfix", "start_ts", "end_ts", "ip", "transport", "k8s", "stats", "reverse_stats"):
+        assert bare.HasField(part), "upstream's aggregator relies on it"
+
+
+def test_messages_keep_to_their_size() -> None:
+    encoder = Encoder(0, size=512, limit=512)
+    flows = [
+        whole(app_protocol_name="http", http_vals="x" * 2**20),
+        whole(egress_name="x" * 600),
+        *[whole()] * 9,
+    ]
+    messages = encoder.encode(flows, START)
+    assert max(map(len, messages)) <= 512
+    assert (len(decoded(messages)), encoder.shortened, encoder.dropped) == (10, 1, 1)
+
+
+def test_a_foreign_template_with_unknown_and_reduced_elements_and_padding() -> None:
+    data = b"\2ab" + bytes([10, 0, 0, 1, 10, 0, 0, 2]) + b"\1\0\0" + b"\0\0"
+    assert decoded([template(999, 65535, *ADDRESSES, 85, 3), message(300, data)]) == [
+        Flow(source_ip="10.0.0.1", destination_ip="10.0.0.2", octet_total_count=65536)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("messages", "reason"),
+    [
+        ([template(8, 3, 12, 4)], "sourceIPv4Address cannot have 3 bytes"),
+        ([template(*ADDRESSES, 7, 65535)], "sourceTransportPort cannot have"),
+        ([template(999, 0)], "lacks the source's"),
+        ([template(*ADDRESSES * 65)], "more than 128 fields"),
+        ([template(*ADDRESSES, number=2)], "reserved"),
+        ([template(*ADDRESSES, number=300 + n) for n in range(17)], "has 16 already"),
+        ([template(*ADDRESSES), template(), message(300, bytes(8))], "template 300 was not sent"),
+    ],
+)
+def test_a_template_is_refused(messages: list[bytes], reason: str) -> None:
+    with pytest.raises(TemplateError, match=reason):
+        decoded(messages)
+
+
+@settings(deadline=None, max_examples=200)
+@given(st.integers(0, 400), st.binary(min_size=1, max_size=4))
+def test_damage_is_malformed_or_gives_records_that_can_be_sent_on(at: int, noise: bytes) -> None:
+    def damaged(data: bytes) -> bytes:
+        return data[:at] + noise + data[at + len(noise) :]
+
+    announced, data = Encoder(0).encode([whole()] * 2, START)
+    flows = []
+    for messages in ([damaged(announced), data], [announced, damaged(data)], [announced, data[:at]]):
+        with suppress(MalformedError):
+            flows += decoded(messages)
+    with suppress(MalformedError):
+        flows += protobuf.decode(damaged(protobuf.encode([whole()] * 2, 0, START)))
+    assert len(decoded(Encoder(0).encode(flows, START))) == len(flows)
+
+
+def test_remembered_values_are_bounded() -> None:
+    memo = Memo(bytes.decode, budget=10_000)
+    assert all(memo[b"%1000d" % number].strip() == str(number) for number in range(100))
+    assert len(memo) <= 10
