@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import signal
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
@@ -96,8 +98,13 @@ class Aggregator:
         access.write_token()
 
     async def _renew(self, certificates: Certificates) -> None:
+        asked = asyncio.Event()
+        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, asked.set)
         while True:
-            await asyncio.sleep(CERTIFICATE_SECONDS)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CERTIFICATE_SECONDS):
+                    await asked.wait()
+            asked.clear()
             self._identity = await _insist(certificates.sync)
             if self._identity.pair != self._tls.pair:
                 self._tls.reload(self._identity.pair)

@@ -8,7 +8,7 @@ spec:
   selector: {matchLabels: {app: flow-aggregator}}
   template:
     metadata:
-      labels: {app: flow-aggregator}
+      labels: {app: flow-aggregator, component: flow-aggregator}
     spec:
       serviceAccountName: flow-aggregator
       nodeSelector: {kubernetes.io/os: linux}

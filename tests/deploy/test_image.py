@@ -53,6 +53,7 @@ def test_it_has_every_command_of_the_project(root: Path) -> None:
     ("words", "status", "expected"),
     [
         (("antrea-controller", "--version"), 0, "antrea-controller v2.7.0"),
+        (("flow-aggregator", "--version"), 0, "flow-aggregator v2.7.0"),
         (("antrea-controller", "--config=/nowhere"), 1, "/nowhere cannot be read"),
         (("antrea-agent", "--version"), 0, "antrea-agent v2.7.0"),
         (("antctl", "version"), 1, "antctlVersion: v2.7.0"),

@@ -40,6 +40,7 @@ from client.resources import (
 from tests.docs.pages import code
 from tests.kubernetes.cluster import CONTROLLERS, Cluster
 from tests.kubernetes.external_node import Server
+from tests.kubernetes.flow_aggregator import aggregate
 from tests.kubernetes.kubelet import Kubelet
 from tests.kubernetes.ordinary_pods import OrdinaryPods, cni
 from tests.support.fileserver import documented, file_server
@@ -262,7 +263,7 @@ class Scenario:
         await self.older_agents()
         await self.antctl()
         await asyncio.gather(self.checked(), Server(self).join())
-        await self.renewed()
+        await asyncio.gather(self.renewed(), aggregate(self))
         await self.node_gone()
 
     async def old_tier(self) -> bool:
@@ -298,9 +299,9 @@ class Scenario:
         found = await self.cluster.get(CONFIG_MAPS.path("antrea-config", "kube-system"))
         self.result["settings"] = found["data"]
 
-    async def started(self, component: str) -> dict[str, Any]:
+    async def started(self, component: str, namespace: str = "kube-system") -> dict[str, Any]:
         """The Pod of a component, running and ready as its probes say."""
-        path, query = PODS.path(namespace="kube-system"), {"labelSelector": f"component={component}"}
+        path, query = PODS.path(namespace=namespace), {"labelSelector": f"component={component}"}
 
         async def made() -> Any:
             return (await self.cluster.get(path, **query))["items"]

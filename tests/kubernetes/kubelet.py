@@ -71,7 +71,7 @@ class Kubelet:
         """Whether the container's liveness or readiness probe succeeds now (httpGet to localhost)."""
         get = container[f"{kind}Probe"]["httpGet"]
         port = next(p["containerPort"] for p in container["ports"] if p["name"] == get["port"])
-        url = f"{get['scheme'].lower()}://{get['host']}:{port}{get['path']}"
+        url = f"{get['scheme'].lower()}://{get.get('host', self.address)}:{port}{get['path']}"
         try:
             # kubelet does not verify certificates of probes either.
             with urllib.request.urlopen(url, timeout=5, context=ssl._create_unverified_context()) as answer:
@@ -162,7 +162,12 @@ class Kubelet:
             path, kind = volume["hostPath"]["path"], volume["hostPath"].get("type", "")
             return self._host_path(path, kind)
         folder.mkdir(parents=True, exist_ok=True)
-        if "configMap" in volume:
+        if "projected" in volume:
+            for source in volume["projected"]["sources"]:
+                if "secret" in source:
+                    source["secret"]["secretName"] = source["secret"]["name"]
+                await self._volume(pod, {"name": volume["name"], **source})
+        elif "configMap" in volume:
             document = await self.cluster.get(CONFIG_MAPS.path(volume["configMap"]["name"], namespace))
             for key, text in document["data"].items():
                 (folder / key).write_text(text)
@@ -207,6 +212,8 @@ class Kubelet:
             "KUBERNETES_SERVICE_PORT": str(self.cluster.port),
         }
         for variable in container.get("env", ()):
+            if variable.get("valueFrom", {}).get("secretKeyRef", {}).get("optional"):
+                continue  # no test has such a Secret
             value: Any = variable.get("value", "")
             if "valueFrom" in variable:
                 value = pod

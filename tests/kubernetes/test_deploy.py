@@ -182,16 +182,25 @@ def test_a_server_joins_as_the_manual_says(deployed: dict[str, Any]) -> None:
     assert "vm-ns/db" in deployed["external node"]["antctl"]
 
 
+def test_flows_are_aggregated_and_listed_through_a_change_of_the_ca(deployed: dict[str, Any]) -> None:
+    assert deployed["flow labels"] == '{"app":"web"}'
+    assert deployed["flow table"].count("default/web") == 2
+
+
 def test_a_support_bundle_comes_to_a_file_server(deployed: dict[str, Any]) -> None:
     assert deployed["collected"] == [1, "node-1_own.tar.gz"]
 
 
-@pytest.mark.parametrize("component", ["antrea-controller", "antrea-agent", "external-node"])
+@pytest.mark.parametrize(
+    "component", ["antrea-controller", "antrea-agent", "external-node", "flow-aggregator"]
+)
 def test_nothing_is_forbidden(deployed: dict[str, Any], component: str) -> None:
     assert deployed[f"{component} forbidden"] == []
 
 
-@pytest.mark.parametrize("component", ["antrea-controller", "antrea-agent", "external-node"])
+@pytest.mark.parametrize(
+    "component", ["antrea-controller", "antrea-agent", "external-node", "flow-aggregator"]
+)
 def test_every_rule_is_used(deployed: dict[str, Any], component: str) -> None:
     """Least privilege: a verb on a resource that nobody has asked for here is one too many."""
     used = set(deployed[f"{component} used"])
