@@ -65,7 +65,7 @@ class Reports(Collector):
         figures = {
             "numRecordsExported": pipeline.exported,
             "numRecordsReceived": pipeline.received,
-            "numRecordsDropped": pipeline.incidents.dropped + sum(sink.dropped for sink in sinks.values()),
+            "numRecordsDropped": pipeline.dropped,
             "numFlows": len(pipeline.correlator.connections),
             "numConnToCollector": pipeline.exporters,
             **{f"with{word}Exporter": name in sinks for name, word in _EXPORTERS.items()},

@@ -146,9 +146,10 @@ class Correlator:
         for _ in range(most):
             if key := _oldest(self._unpaired, now - self.patience):
                 flow = self.connections[key].flow
-                text = "Only one node has reported the flow from %s to %s, which goes out as it is"
-                self._incidents.note("unpaired", text, flow.source_ip, flow.destination_ip)
                 self._tell(key, flow)
+                if flow.source_pod_name and flow.destination_pod_name:  # kubelet's probes have one half only
+                    text = "Only one node has reported the flow from %s to %s, which goes out as it is"
+                    self._incidents.note("unpaired", text, flow.source_ip, flow.destination_ip)
             elif key := _oldest(self._untold, now - self.active):
                 self._tell(key, self.connections[key].flow)
             elif (key := next(iter(self.connections), None)) and self.connections[

@@ -53,6 +53,15 @@ class CollectorSink:
         self._waiting.set()
 
     async def run(self) -> None:
+        try:
+            await self._keep_connected()
+        finally:
+            if self._queue:
+                logger.warning("flowCollector ends with %d records unsent", len(self._queue))
+                self.dropped += len(self._queue)
+                self._queue.clear()
+
+    async def _keep_connected(self) -> None:
         backoff = Backoff(reset_after=60)
         while True:
             try:

@@ -50,18 +50,19 @@ def describe_service(flow: Flow, half: Flow) -> None:
 
 
 def count(flow: Flow, half: Flow) -> None:
-    """Both nodes see the same packets: what is new is what goes beyond the highest total so far."""
-    if half.packet_total_count > flow.packet_total_count:
-        flow.packet_delta_count += half.packet_total_count - flow.packet_total_count
+    """Both nodes see the same packets: new is what goes beyond the highest total so far. But no more than the
+    node itself calls new: the other may have begun counting later."""
+    if (gain := half.packet_total_count - flow.packet_total_count) > 0:
+        flow.packet_delta_count += min(gain, half.packet_delta_count)
         flow.packet_total_count = half.packet_total_count
-    if half.octet_total_count > flow.octet_total_count:
-        flow.octet_delta_count += half.octet_total_count - flow.octet_total_count
+    if (gain := half.octet_total_count - flow.octet_total_count) > 0:
+        flow.octet_delta_count += min(gain, half.octet_delta_count)
         flow.octet_total_count = half.octet_total_count
-    if half.reverse_packet_total_count > flow.reverse_packet_total_count:
-        flow.reverse_packet_delta_count += half.reverse_packet_total_count - flow.reverse_packet_total_count
+    if (gain := half.reverse_packet_total_count - flow.reverse_packet_total_count) > 0:
+        flow.reverse_packet_delta_count += min(gain, half.reverse_packet_delta_count)
         flow.reverse_packet_total_count = half.reverse_packet_total_count
-    if half.reverse_octet_total_count > flow.reverse_octet_total_count:
-        flow.reverse_octet_delta_count += half.reverse_octet_total_count - flow.reverse_octet_total_count
+    if (gain := half.reverse_octet_total_count - flow.reverse_octet_total_count) > 0:
+        flow.reverse_octet_delta_count += min(gain, half.reverse_octet_delta_count)
         flow.reverse_octet_total_count = half.reverse_octet_total_count
 
 

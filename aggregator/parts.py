@@ -100,6 +100,7 @@ class Parts:
                 yield
             finally:
                 del self._pipeline.sinks[name]
+        self._pipeline.dropped_by_former_sinks += sink.dropped
 
     @asynccontextmanager
     async def _stream(self, config: AggregatorConfig, identity: Identity) -> AsyncIterator[None]:

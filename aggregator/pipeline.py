@@ -29,10 +29,11 @@ class Pipeline:
         self.metadata = metadata
         self.incidents = Incidents()
         self.sinks: dict[str, Sink] = {}
-        self.received = self.exported = self.exporters = 0
+        self.received = self.exported = self.exporters = self.dropped_by_former_sinks = 0
         self._ready: list[Flow] = []
         self.correlator = Correlator(metadata.enrich, self._ready.append, self.incidents)
         self._proxy = False
+        self._batch = STEP
         self._turn = asyncio.Lock()  # however many exporters send, sinks and API get every other step
 
     def configure(self, config: AggregatorConfig) -> None:
@@ -77,14 +78,23 @@ class Pipeline:
             self._ready += sound
         else:
             self.correlator.take(sound, time.monotonic())
-        if len(self._ready) >= STEP:
+        if len(self._ready) >= self._batch:
             self._deliver()
 
     @asynccontextmanager
     async def paused(self) -> AsyncIterator[None]:
         """Exporters wait, so that a sink can be replaced without a gap."""
         async with self._turn:
-            yield
+            self._batch = 40 * STEP  # datagrams cannot be made to wait
+            try:
+                yield
+            finally:
+                self._batch = STEP
+
+    @property
+    def dropped(self) -> int:
+        by_sinks = sum(sink.dropped for sink in self.sinks.values())
+        return self.incidents.dropped + self.dropped_by_former_sinks + by_sinks
 
     @property
     def busy(self) -> bool:

@@ -100,6 +100,13 @@ def test_ports_used_again_and_a_new_verdict_are_new_flows() -> None:
     ]
 
 
+def test_a_node_that_counts_anew_does_not_have_old_packets_told_again() -> None:
+    bench = Bench()
+    bench.at(0, from_source(1000), from_destination(1000))
+    [flow] = bench.at(5, from_destination(0, flow_start_seconds=START + 9), from_source(1005, 5, 10))
+    assert (flow.packet_total_count, flow.packet_delta_count) == (1005, 5)
+
+
 def test_requests_that_both_nodes_see_are_told_once() -> None:
     halves = [
         half(app_protocol_name="http", http_vals=text)
