@@ -6,9 +6,9 @@ import json
 from pathlib import Path
 
 from benchmarks import common
-from benchmarks.flowexport import node, store
+from benchmarks.flowexport import aggregator, node, store
 
-PARTS = [node, store]
+PARTS = [node, aggregator, store]
 
 
 def main() -> None:

@@ -24,7 +24,7 @@ from aggregator.streamservice import FlowStream
 from apis.flow import protobuf
 from apis.flow import v1alpha1_pb2 as pb
 from apis.flow.ipfix.encoder import Encoder
-from apiserver.certificates import create_authority, issue
+from apiserver.certificates import KeyPair, ServingTLS, create_authority, issue
 from client.flowsenders import ClientTLS, CollectorError, Format, connect
 from runtime.errors import ConfigurationError
 from tests.aggregator.collector import collecting, until
@@ -254,3 +254,21 @@ async def test_readers_filter_and_follow_the_stream(port: int) -> None:
         late = await following.read()
         assert (len(late.flows), late.dropped_count) == (4, 6)
         assert late.flows[0].aggregation.stats_from_source.octet_total_count == 7
+
+
+async def test_a_ca_as_upstream_leaves_it_can_sign(tmp_path: Path) -> None:
+    """It has an RSA key, and a key identifier that is not the usual hash."""
+    words = "req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout key -out crt -config /dev/null"
+    for extension in (
+        "basicConstraints=critical,CA:true",
+        "keyUsage=keyCertSign",
+        "subjectKeyIdentifier=0102",
+    ):
+        words += f" -addext {extension}"
+    await (await asyncio.create_subprocess_exec("openssl", *words.split(), cwd=tmp_path)).wait()
+    authority = KeyPair((tmp_path / "crt").read_bytes(), (tmp_path / "key").read_bytes())
+    async with collecting(tls=ServingTLS(issue(authority, "server", names=[HOST])).context) as collector:
+        sender = await connect(
+            HOST, collector.port, "tls", observation_domain=1, tls=ClientTLS(authority.certificate)
+        )
+        await sender.close()

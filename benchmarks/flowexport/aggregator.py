@@ -1,0 +1,97 @@
+"""The aggregator: both halves of 100,000 connections between 1,000 pairs of Pods, from bytes into a sink.
+
+Records are those that come in; half as many go out. Reading from sockets is not in the figures.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import tempfile
+import time
+import tracemalloc
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from functools import cache
+from pathlib import Path
+
+from aggregator.config import AggregatorConfig, FlowCollector
+from aggregator.forwarding import CollectorSink
+from aggregator.metadata import Metadata
+from aggregator.pipeline import Pipeline
+from aggregator.sink import Sink
+from apis.flow import protobuf
+from apis.flow.ipfix.decoder import Decoder
+from apis.flow.ipfix.encoder import Encoder
+from benchmarks import common
+from benchmarks.flowexport import store
+from tests.aggregator.collector import collecting
+from tests.aggregator.records import START, from_destination, from_source
+
+FLOWS, PAIRS, BATCH = 100_000, 1000, 250
+CLUSTER = "11111111-2222-4333-8444-555555555555"
+TITLE = f"The aggregator, with {FLOWS:,} connections"
+ROWS = [
+    "aggregator: memory",
+    "aggregator: IPFIX to nothing",
+    *(f"aggregator: gRPC to {sink}" for sink in ("nothing", "IPFIX", "JSON", *store.SINKS)),
+]
+COLUMNS = ["what", "records/s", "records/processor s", "dropped", "MB/100,000 flows"]
+
+
+@cache
+def messages(wire: str) -> list[bytes]:
+    found, encoder = [], Encoder(1)
+    for first in range(0, FLOWS, BATCH):
+        sources, destinations = [], []
+        for port, pod in (divmod(number, PAIRS) for number in range(first, first + BATCH)):
+            key = {"source_ip": f"10.11.{pod >> 8}.{pod & 255}", "source_transport_port": 40000 + port}
+            sources.append(from_source(1000, source_pod_name=f"web-6d4b75cb6d-{pod:05}", **key))
+            destinations.append(from_destination(1000, **key))
+        for batch in (sources, destinations):
+            found += encoder.encode(batch, START) if wire == "IPFIX" else [protobuf.encode(batch, 1, START)]
+    return found
+
+
+@asynccontextmanager
+async def sinks_named(name: str) -> AsyncIterator[dict[str, Sink]]:
+    if name == "nothing":
+        yield {}
+    elif name in store.SINKS:
+        with tempfile.TemporaryDirectory() as folder, store.sink_named(name, Path(folder)) as sink:
+            yield {name: sink}
+    else:
+        async with collecting() as collector:
+            section = FlowCollector(address=f"127.0.0.1:{collector.port}", record_format=name)
+            yield {name: CollectorSink(AggregatorConfig(flow_collector=section), CLUSTER)}
+
+
+async def aggregate(wire: str, name: str) -> dict[str, float]:
+    pipeline, incoming = Pipeline(Metadata(CLUSTER)), messages(wire)
+    decode = Decoder().decode if wire == "IPFIX" else protobuf.decode
+    async with sinks_named(name) as sinks:
+        pipeline.sinks = sinks
+        tasks = [asyncio.create_task(sink.run()) for sink in sinks.values()]
+        began, before = time.perf_counter(), time.process_time()
+        for message in incoming:
+            await pipeline.feed(decode, [message], "")
+        await pipeline.flush()
+        for task in tasks:
+            task.cancel()  # a sink delivers what it holds before it ends
+            await asyncio.wait([task])
+        took, used = time.perf_counter() - began, time.process_time() - before
+    assert pipeline.exported == FLOWS
+    dropped = sum(sink.dropped for sink in sinks.values())
+    return {"records/s": 2 * FLOWS / took, "records/processor s": 2 * FLOWS / used, "dropped": dropped}
+
+
+def measure(row: str, progress: common.Progress) -> dict[str, float]:
+    wire, _, sink = row.removeprefix("aggregator: ").partition(" to ")
+    if sink:
+        return asyncio.run(aggregate(wire, sink))
+    messages("gRPC")
+    tracemalloc.start()
+    try:
+        asyncio.run(aggregate("gRPC", "nothing"))
+        return {"MB/100,000 flows": tracemalloc.get_traced_memory()[1] / 1e6}
+    finally:
+        tracemalloc.stop()
