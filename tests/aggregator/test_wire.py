@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import struct
 import subprocess
@@ -20,7 +21,8 @@ from apis.flow.ipfix.encoder import Encoder
 from apis.flow.ipfix.templates import Templates
 from apis.flow.record import Flow
 from apis.flow.values import MalformedError, Memo, observation_domain
-from tests.aggregator.records import START, record, whole
+from tests.aggregator.records import START, from_destination, record, whole
+from tests.aggregator.test_correlation import Bench
 
 SAMPLES = [
     whole(egress_name="égress", egress_ip="192.0.2.9", proxy_snat_ip="10.10.1.1", proxy_snat_port=9),
@@ -144,3 +146,23 @@ def test_remembered_values_are_bounded() -> None:
     memo = Memo(bytes.decode, budget=10_000)
     assert all(memo[b"%1000d" % number].strip() == str(number) for number in range(100))
     assert len(memo) <= 10
+
+
+def recorded(mode: str) -> list[bytes]:
+    """What Antrea v2.7.0 sent for ``from_source()`` and ``from_destination()``: two templates, records."""
+    text = (Path(__file__).parents[1] / "data" / "ipfix-messages.json").read_text()
+    return [bytes.fromhex(each) for each in json.loads(text)[mode]]
+
+
+@pytest.mark.parametrize("mode", ["Agent", "Aggregate", "Proxy"])
+def test_templates_and_records_are_upstreams_byte_for_byte(mode: str) -> None:
+    theirs = recorded(mode)[:3]
+    ours = Encoder(0, Templates(mode, uids=mode == "Proxy")).encode([*decoded(theirs), SAMPLES[1]], START)
+    assert [each[16:] for each in ours[:3]] == [each[16:] for each in theirs]
+
+
+def test_the_record_of_upstreams_agent_is_joined_as_upstream_joins_it() -> None:
+    [theirs], bench = decoded(recorded("Aggregate")[:3]), Bench()
+    bench.metadata.cluster = theirs.cluster_uuid
+    theirs.original_observation_domain_id = 7  # the agent's
+    assert bench.at(0, *decoded(recorded("Agent")), from_destination()) == [theirs]
