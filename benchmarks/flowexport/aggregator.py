@@ -6,6 +6,7 @@ Records are those that come in; half as many go out. Reading from sockets is not
 from __future__ import annotations
 
 import asyncio
+import logging
 import tempfile
 import time
 import tracemalloc
@@ -74,6 +75,8 @@ async def aggregate(wire: str, name: str) -> dict[str, float]:
         began, before = time.perf_counter(), time.process_time()
         for message in incoming:
             await pipeline.feed(decode, [message], "")
+            while name in ("IPFIX", "JSON") and pipeline.exported - sinks[name].sent > 4 * BATCH:
+                await asyncio.sleep(0.001)  # the collector reads in this very loop
         await pipeline.flush()
         for task in tasks:
             task.cancel()  # a sink delivers what it holds before it ends
@@ -85,6 +88,7 @@ async def aggregate(wire: str, name: str) -> dict[str, float]:
 
 
 def measure(row: str, progress: common.Progress) -> dict[str, float]:
+    logging.getLogger("werkzeug").setLevel(logging.ERROR)
     wire, _, sink = row.removeprefix("aggregator: ").partition(" to ")
     if sink:
         return asyncio.run(aggregate(wire, sink))
