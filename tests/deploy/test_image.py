@@ -88,6 +88,17 @@ def test_no_module_is_compiled_at_a_start(root: Path) -> None:
     assert done.stdout == "[]\n", done
 
 
+def test_it_has_the_libraries_of_the_flow_store_and_the_sinks(root: Path) -> None:
+    script = (
+        "import botocore.session, clickhouse_driver.compression.lz4, duckdb\n"
+        "for service in 's3', 'sts':\n"
+        "    botocore.session.Session().create_client(service, 'x', endpoint_url='http://127.0.0.1:1')"
+    )
+    login = {"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"}
+    done = run(root, "python3", "-c", script, AWS_EC2_METADATA_DISABLED="true", **login)
+    assert done.returncode == 0, done.stderr
+
+
 def test_the_cni_plugins_are_installed_on_the_host(root: Path) -> None:
     (root / "etc/antrea/antrea-cni.conflist").write_text("{}")
     done = run(root, "install_cni", SKIP_LOADING_KERNEL_MODULES="1")
