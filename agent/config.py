@@ -318,11 +318,6 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
     remarks = notes(loaded, gates, heeded, source, "antrea-agent") + value.flow_exporter.remarks(
         source, gates
     )
-    if value.encryption != "none" and not value.pod_cidrs:
-        remarks += (
-            f"podCIDRs is not set in {source}: packets for pods of a node that this agent has not heard of "
-            "yet leave unencrypted. Write the cluster's pod ranges there",
-        )
     return Settings(
         config=value,
         gates=gates,

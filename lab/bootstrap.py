@@ -10,7 +10,7 @@ from pathlib import Path
 from client.resources import SERVICE_ACCOUNTS
 from client.rest import RestClient
 from lab import apply
-from lab.addressing import API_PORT, CONTROL_ADDRESS, controller_addresses
+from lab.addressing import API_PORT, CONTROL_ADDRESS, cluster_cidrs, controller_addresses
 from lab.api import credentials
 from lab.directory import LabDirectory, LabFacts, NodeDirectory
 from lab.errors import LabError
@@ -27,6 +27,7 @@ MANIFESTS = (
     ),
 )
 IPSEC_ACCESS = _ROOT / "deploy" / "overlays" / "ipsec-certificates" / "access.yaml"
+POD_RANGES_ACCESS = _ROOT / "deploy" / "components" / "pod-ranges" / "access.yaml"
 COMPONENTS = ("antrea-controller", "antrea-agent")
 CRD_TIMEOUT = 15.0
 
@@ -92,6 +93,17 @@ def endpoints(
     ]
 
 
+def kubeadm_config(facts: LabFacts) -> apply.Document:
+    """Where agents that encrypt find the cluster's pod ranges."""
+    ranges = ",".join(cluster_cidrs(facts.family))
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "kubeadm-config", "namespace": "kube-system"},
+        "data": {"ClusterConfiguration": f"networking:\n  podSubnet: {ranges}\n"},
+    }
+
+
 def direct_to(port: int, documents: list[apply.Document]) -> None:
     """Makes what calls the controller through its Service use this port: a Service of type ExternalName has
     none of its own to translate. For APIServices, admission and conversion webhooks."""
@@ -110,6 +122,8 @@ async def apply_all(client: RestClient, facts: LabFacts) -> None:
     documents = apply.read(MANIFESTS) + controller_service(facts)
     if facts.feature_gates.get("IPsecCertAuth", facts.feature_gates.get("AllAlpha")):
         documents += apply.read([IPSEC_ACCESS])
+    if facts.encryption != "none":
+        documents += [*apply.read([POD_RANGES_ACCESS]), kubeadm_config(facts)]
     if not facts.with_nodes:
         direct_to(facts.controller_port, documents)
     await apply.apply_all(client, documents)

@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterable
 from typing import ClassVar
 
-from agent.encryption.guard import TABLE, UNENCRYPTED, Guard, Tunnels
-from agent.encryption.status import Status
+from agent.encryption.guard import TABLE, UNENCRYPTED, Guard, Tunnels, confine_pods
+from agent.encryption.ranges import REMEDY, PodRanges, outside
+from agent.encryption.status import Problem, Status
 from agent.feature import Feature
 from agent.nodes.hostwatch import Concern
 from agent.nodes.nft import NftError, Table
+from agent.nodes.objects import NodeFacts
 from agent.shared import Agent
 from runtime import log
+from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
 
 logger = log.get(__name__)
 
 COUNTING = 10.0  # seconds between looks at the counters
+DISCOVERING = 600.0  # seconds between looks at the cluster's pod ranges
 PATIENCE = 30.0  # seconds that a pod waits until the other nodes are known
 
 
@@ -32,26 +37,31 @@ class Encryption(Feature):
         self.status = Status(self.mode)
         self.figures = [self.status]
         agent.conditions.append(self.status.condition)
-        self._guard = Guard(
-            self.tunnels,
-            UNENCRYPTED[settings.encryption],
-            agent.node.gateway_name,
-            settings.pod_cidrs,
-            settings.run_dir / "encrypted-cidrs.json",
-        )
+        node, directory = agent.node, settings.run_dir
+        memory = directory / "pod-ranges.json"
+        self._ranges = PodRanges(settings.pod_cidrs, node.pod_cidrs, node.transport_ips, memory)
+        self._guard = Guard(self.tunnels, UNENCRYPTED[settings.encryption], node.gateway_name, directory)
         self._guarded = agent.host.watch.follow(Concern(tables=(self._guard.table,)))
         agent.nodes.on_change(self._guarded.notify)
 
     async def restore(self) -> None:
-        """Before the first flow leads into a tunnel."""
+        """Before the first flow leads into a tunnel. Raises ConfigurationError."""
+        reasons = await self._ranges.discover(self.agent.kube) if self._ranges.missing else []
+        if missing := self._ranges.missing:
+            await confine_pods(self.agent.node.gateway_name)
+            raise ConfigurationError(
+                f"{self.mode} needs the cluster's pod range that contains {missing[0]}, or packets for pods "
+                f"of a new Node would leave unencrypted. It was not found ({'; '.join(reasons)}): {REMEDY}."
+            )
         await self.agent.host.watch.start()
-        await self._guard.apply(None)
+        await self._guard.apply(self._ranges.known, None)
 
     def start(self, supervisor: Supervisor) -> None:
         supervisor.start("encryption-guard", self._keep_guard)
+        supervisor.start("pod-ranges", self._follow_ranges)
 
     async def before_traffic(self, pod_uid: str) -> bool:
-        """What is for a node that was never known leaves by the way for everybody outside, and readable."""
+        """What is for a node that is not known yet would be dropped."""
         try:
             await asyncio.wait_for(self.agent.nodes.synced.wait(), PATIENCE)
         except TimeoutError:
@@ -62,12 +72,28 @@ class Encryption(Feature):
         """Packets that the kernel was to encrypt and had no key for. Raises OSError."""
         raise NotImplementedError
 
+    async def _follow_ranges(self) -> None:
+        await self.agent.nodes.synced.wait()
+        while True:
+            await self._ranges.discover(self.agent.kube)
+            self._guarded.notify()
+            await asyncio.sleep(DISCOVERING)
+
+    def _gap(self, nodes: Iterable[NodeFacts]) -> Problem | None:
+        """The next node may get its pods from where this one has them."""
+        for node in nodes:
+            if cidrs := outside(node.pod_cidrs, self._ranges.known):
+                message = f"{cidrs[0]} of {node.name} is in none of the known pod ranges: {REMEDY}"
+                return Problem("PodRangesIncomplete", message)
+        return None
+
     async def _keep_guard(self) -> None:
         while True:
             known = self.agent.nodes.known
-            cidrs = None if known is None else [cidr for node in known.values() for cidr in node.pod_cidrs]
+            nodes = None if known is None else list(known.values())
             try:
-                await self._guard.apply(cidrs)
+                await self._guard.apply(self._ranges.known, nodes)
+                self.status.set_gap(await asyncio.to_thread(self._gap, nodes or ()))
                 self.status.dropped |= await self._guard.dropped()
                 self.status.dropped["no_key"] = await self.dropped_without_key()
             except (NftError, OSError, TimeoutError) as error:

@@ -9,18 +9,22 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import ipaddress
 import json
 import socket
 import time
 from collections.abc import Collection, Iterable
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from agent.container.files import replace_file
-from agent.model import IPNetwork
+from agent.model import IPAddress, IPNetwork
 from agent.nodes.nft import NftError, Table
 from runtime.errors import ConfigurationError
+
+if TYPE_CHECKING:
+    from agent.nodes.objects import NodeFacts
 
 TABLE = "inet antrea-encryption"
 PORTS = {"geneve": 6081, "vxlan": 4789}
@@ -70,8 +74,24 @@ async def guard_new_tunnels(mode: str, tunnels: Tunnels, gateway: str) -> None:
         ) from error
 
 
-def ruleset(tunnels: Tunnels, unencrypted: Unencrypted, gateway: str, pods: Collection[IPNetwork]) -> str:
-    """The table's chains."""
+async def confine_pods(gateway: str) -> None:
+    """Where any address may be a pod's, no packet of a pod is routed off the node, until the next
+    ``Guard.apply``. Raises NftError, OSError, TimeoutError."""
+    await Table(TABLE).change(
+        f"add chain {TABLE} confined {{ type filter hook forward priority 300; policy accept; }}\n"
+        f"flush chain {TABLE} confined\n"
+        f'add rule {TABLE} confined iifname "{gateway}" oifname != "{gateway}" counter drop\n'
+    )
+
+
+def ruleset(
+    tunnels: Tunnels,
+    unencrypted: Unencrypted,
+    gateway: str,
+    pods: Collection[IPNetwork],
+    nodes: Collection[IPAddress] = (),
+) -> str:
+    """The table's chains. ``nodes``: addresses within ``pods`` that are no pod's."""
     leaving = [f'{tunnels.match} {unencrypted.leaving} counter drop comment "unencrypted_out"']
     arriving = [f'{tunnels.match} {unencrypted.arriving} counter drop comment "unencrypted_in"']
     # Of all types: while tunnelType is changed, peers still send the one for which there is no port any more.
@@ -85,6 +105,8 @@ def ruleset(tunnels: Tunnels, unencrypted: Unencrypted, gateway: str, pods: Coll
         cidrs: list[Any] = [cidr for cidr in pods if cidr.version == version]
         if cidrs:
             listed = ", ".join(map(str, ipaddress.collapse_addresses(cidrs)))
+            if spared := ", ".join(sorted(str(ip) for ip in nodes if ip.version == version)):
+                leaving.append(f"{family} daddr {{ {spared} }} accept")
             leaving.append(
                 f'{family} daddr {{ {listed} }} oifname != {{ "lo", "{gateway}" }} '
                 'counter drop comment "unknown_node"'
@@ -119,29 +141,45 @@ class PodCIDRs:
                 replace_file(self._path, text.encode(), 0o600)
 
 
-class Guard:
-    """Keeps the table. ``cluster``: the CIDRs from which nodes get theirs, as far as they are configured."""
+class NodeAddresses:
+    """Those that lie in the cluster's pod ranges. On disk, because the Kubernetes API may be at one."""
 
-    def __init__(
-        self,
-        tunnels: Tunnels,
-        unencrypted: Unencrypted,
-        gateway: str,
-        cluster: Collection[IPNetwork],
-        memory: Path,
-    ) -> None:
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self.spared: set[IPAddress] = set()
+        with contextlib.suppress(OSError, ValueError, TypeError):
+            self.spared = set(map(ipaddress.ip_address, json.loads(path.read_bytes())))
+
+    def update(self, nodes: Iterable[NodeFacts], ranges: Collection[IPNetwork]) -> None:
+        addresses = (ip for node in nodes for ip in (*node.node_ips, *node.transport_ips, *node.external_ips))
+        spared = {ip for ip in addresses if any(ip in each for each in ranges)}
+        if spared != self.spared:
+            self.spared = spared
+            with contextlib.suppress(OSError):
+                replace_file(self._path, json.dumps(list(map(str, spared))).encode(), 0o600)
+
+
+class Guard:
+    """Keeps the table. What it remembers is in ``directory``."""
+
+    def __init__(self, tunnels: Tunnels, unencrypted: Unencrypted, gateway: str, directory: Path) -> None:
         self.table = Table(TABLE)
-        self._cidrs = PodCIDRs(memory)
-        self._ruleset = lambda: ruleset(tunnels, unencrypted, gateway, [*cluster, *self._cidrs.left])
+        self._cidrs = PodCIDRs(directory / "encrypted-cidrs.json")
+        self._addresses = NodeAddresses(directory / "nodes-in-pod-ranges.json")
+        self._ruleset = functools.partial(ruleset, tunnels, unencrypted, gateway)
         self._counted: dict[str, int] = {}  # by the present rules
         self._earlier = dict.fromkeys(COUNTERS, 0)  # by those that they have replaced
         self._applied = ""
 
-    async def apply(self, pod_cidrs: Collection[IPNetwork] | None) -> None:
-        """None: the nodes are not known. Raises NftError, OSError, TimeoutError."""
-        if pod_cidrs is not None:
-            await asyncio.to_thread(self._cidrs.update, pod_cidrs, time.time())
-        rules = await asyncio.to_thread(self._ruleset)
+    def _rules(self, ranges: Collection[IPNetwork], nodes: Collection[NodeFacts] | None) -> str:
+        if nodes is not None:
+            self._cidrs.update((cidr for node in nodes for cidr in node.pod_cidrs), time.time())
+            self._addresses.update(nodes, ranges)
+        return self._ruleset([*ranges, *self._cidrs.left], self._addresses.spared)
+
+    async def apply(self, ranges: Collection[IPNetwork], nodes: Collection[NodeFacts] | None) -> None:
+        """``ranges``: the cluster's. None: nodes are not known. Raises NftError, OSError, TimeoutError."""
+        rules = await asyncio.to_thread(self._rules, ranges, nodes)
         disturbed = self.table.disturbed()
         if disturbed or rules != self._applied:
             if self._applied and not disturbed:

@@ -31,6 +31,7 @@ class Status(Collector):
         self._mode = mode
         self._peers: Mapping[str, Problem | None] | None = None
         self._own: Problem | None = None
+        self._gap: Problem | None = None
         self.dropped: dict[str, int] = {}  # packets, by reason
 
     def update(self, peers: Mapping[str, Problem | None], own: Problem | None = None) -> None:
@@ -44,6 +45,12 @@ class Status(Collector):
             say("%s: %s", self._mode, _sentence(problem, names))
         self._peers, self._own = peers, own
 
+    def set_gap(self, gap: Problem | None) -> None:
+        """What could leave readable although all peers have keys."""
+        if gap is not None and gap != self._gap:
+            logger.warning("%s: %s", self._mode, gap.message)
+        self._gap = gap
+
     def condition(self) -> dict[str, str]:
         groups = _grouped(self._peers or {})
         problems = sorted(filter(None, groups), key=lambda problem: (problem == NEGOTIATING, problem))
@@ -52,6 +59,9 @@ class Status(Collector):
             problems.insert(0, self._own)
             if self._own not in groups:
                 sentences.insert(0, self._own.message)
+        if self._gap is not None:
+            problems.append(self._gap)
+            sentences.append(self._gap.message)
         if self._peers is None:
             status, reason, sentences = "Unknown", "Starting", ["the other Nodes are not known yet"]
         elif problems:

@@ -241,8 +241,6 @@ def agent_configuration(directory: LabDirectory, facts: LabFacts, node: NodeDire
     own = own_settings(directory, facts, node)
     # Without kube-proxy nothing else leads from outside to a pod.
     preferred: dict[str, Any] = {"nodePortLocal": {"enable": True}}
-    if facts.encryption != "none":
-        preferred["podCIDRs"] = ",".join(cluster_cidrs(facts.family))
     if facts.encryption == "ipsec" and facts.feature_gates.get("IPsecCertAuth"):
         preferred["ipsec"] = {"authenticationMode": "cert"}
     return agentsettings.merged(own, agentsettings.merged(facts.agent_settings, preferred))

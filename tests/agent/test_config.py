@@ -268,11 +268,6 @@ def test_wireguard(tmp_path: Path) -> None:
     assert (settings.encryption, settings.config.wire_guard.port, settings.notes) == ("wireguard", 51900, ())
 
 
-def test_encryption_without_the_clusters_pod_ranges_says_what_stays_readable(tmp_path: Path) -> None:
-    (note,) = load(tmp_path, "trafficEncryptionMode: wireGuard").notes
-    assert "podCIDRs is not set" in note
-
-
 def test_a_file_of_ones_own_cannot_turn_an_overlays_encryption_off(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("ANTREA_REQUIRE_ENCRYPTION", "wireGuard")
     with pytest.raises(ConfigurationError, match="write wireGuard, or use an overlay without encryption"):

@@ -33,6 +33,7 @@ T = TypeVar("T")
 
 SECRET = b"for pods only. "
 PATIENCE = 180.0  # seconds; agents start within them
+UNKNOWN = ("10.10.99.2", "fd00:10:10:99::2")  # pods of a node that nobody has heard of
 KINDS = {
     (socket.IPPROTO_ESP, 0): "ESP",
     (socket.IPPROTO_UDP, 4500): "ESP in UDP",
@@ -241,8 +242,9 @@ class Cluster:
 
 @contextmanager
 def cluster(encryption: str, family: str, **options: Any) -> Iterator[Cluster]:
-    """Whose pods talk to one another for as long as it lives."""
+    """Whose pods talk to one another, and to ``UNKNOWN``, for as long as it lives."""
     with running_lab("secret", family=family, datapath="kernel", encryption=encryption, **options) as lab:
         made = Cluster(lab)
-        with made.underlay.socket, talking((made.a, made.b.ips[0]), (made.b, made.a.ips[-1])):
+        unknown = [(made.b, UNKNOWN[":" in address]) for address in made.b.ips]
+        with made.underlay.socket, talking((made.a, made.b.ips[0]), (made.b, made.a.ips[-1]), *unknown):
             yield made

@@ -1,0 +1,138 @@
+"""The ranges from which the cluster's nodes get their pod CIDRs, also those nodes that are still to come.
+
+Kubernetes has no API for them. Where podCIDRs does not name them, they are read from the settings of its
+components, and kept on disk for an agent that starts without the Kubernetes API.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import re
+from collections.abc import Callable, Collection, Iterable
+from ipaddress import ip_network
+from pathlib import Path
+from typing import Any
+
+from agent.container.files import replace_file
+from agent.model import IPAddress, IPNetwork
+from client.errors import ApiError, ConnectionFailed
+from client.resources import CONFIG_MAPS, PODS
+from client.rest import RestClient
+from runtime import log, userfiles
+from runtime.errors import ConfigurationError
+
+logger = log.get(__name__)
+
+NAMESPACE = "kube-system"
+PATIENCE = 10.0  # seconds for each answer
+REMEDY = "set podCIDRs in antrea-agent.conf to all ranges from which Nodes get their pod CIDRs"
+
+
+def _flag(pods: Any) -> str:
+    containers = [each for pod in pods["items"] for each in pod["spec"]["containers"]]
+    words = [word for each in containers for word in (*each.get("command", ()), *each.get("args", ()))]
+    return ",".join(re.findall(r"--cluster-cidr[= ]([\w.:/,]+)", " ".join(words)))
+
+
+def _setting(file: str, *keys: str) -> Callable[[Any], str]:
+    def read(config_map: Any) -> str:
+        value: Any = userfiles.document(config_map["data"][file], file)
+        for key in keys:
+            value = value[key]
+        return str(value)
+
+    return read
+
+
+# Who gives the CIDRs out comes first; the others only repeat it.
+SOURCES = (
+    (
+        "the Pods of kube-controller-manager",
+        PODS.path(namespace=NAMESPACE),
+        {"labelSelector": "component=kube-controller-manager", "resourceVersion": "0"},
+        _flag,
+    ),
+    (
+        "the ConfigMap kubeadm-config",
+        CONFIG_MAPS.path("kubeadm-config", NAMESPACE),
+        None,
+        _setting("ClusterConfiguration", "networking", "podSubnet"),
+    ),
+    (
+        "the ConfigMap kube-proxy",
+        CONFIG_MAPS.path("kube-proxy", NAMESPACE),
+        None,
+        _setting("config.conf", "clusterCIDR"),
+    ),
+)
+
+
+def outside(cidrs: Iterable[IPNetwork], ranges: Collection[IPNetwork]) -> list[IPNetwork]:
+    return [cidr for cidr in cidrs if not any(cidr[0] in each and cidr[-1] in each for each in ranges)]
+
+
+class PodRanges:
+    """``own`` and ``addresses`` are this node's. A range that lacks its pods is outdated, and one that has
+    its address would cut it off from its network: neither is believed."""
+
+    def __init__(
+        self,
+        configured: Collection[IPNetwork],
+        own: Collection[IPNetwork],
+        addresses: Collection[IPAddress],
+        memory: Path,
+    ) -> None:
+        """Raises ConfigurationError."""
+        self._configured, self._addresses, self._memory = configured, addresses, memory
+        self._sought = outside(own, configured)
+        for each in configured:
+            if address := self._address_in(each):
+                raise ConfigurationError(
+                    f"podCIDRs has {each}, which contains this Node's address {address}: with encryption "
+                    "its network would be out of reach. Write ranges that only pods have."
+                )
+        self._found: list[IPNetwork] = []
+        with contextlib.suppress(OSError, ValueError, TypeError):
+            self._found = self._believed(json.loads(memory.read_bytes()), self._sought)
+
+    @property
+    def known(self) -> list[IPNetwork]:
+        return [*self._configured, *self._found]
+
+    @property
+    def missing(self) -> list[IPNetwork]:
+        """Those of this node's pod CIDRs whose range is not known."""
+        return outside(self._sought, self._found)
+
+    async def discover(self, kube: RestClient) -> list[str]:
+        """Returns why sources were of no use. What is known stays unless all ranges are found again."""
+        found: list[IPNetwork] = []
+        reasons = []
+        for name, path, query, read in SOURCES:
+            if not (sought := outside(self._sought, found)):
+                break
+            try:
+                text = read(json.loads(await asyncio.wait_for(kube.get(path, query), PATIENCE)))
+                found += self._believed(map(str.strip, text.split(",")), sought)
+                reasons.append(f"{name}: {text[:200]} lacks this Node's pods or contains its address")
+            except ApiError as error:
+                reasons.append(f"{name}: {error.reason or error.status}")
+            except (ConnectionFailed, TimeoutError):
+                return [*reasons, "the Kubernetes API does not answer"]
+            except (LookupError, TypeError, ValueError, userfiles.UserFileError):
+                reasons.append(f"{name}: no range")
+        if found != self._found and not outside(self._sought, found):
+            self._found, texts = found, [str(each) for each in found]
+            logger.info("The cluster's pod ranges are %s", ", ".join(texts))
+            with contextlib.suppress(OSError):  # the next agent asks again
+                await asyncio.to_thread(replace_file, self._memory, json.dumps(texts).encode(), 0o600)
+        return reasons
+
+    def _believed(self, texts: Iterable[str], sought: list[IPNetwork]) -> list[IPNetwork]:
+        ranges = dict.fromkeys(ip_network(text, strict=False) for text in texts)
+        return [each for each in ranges if outside(sought, [each]) != sought and not self._address_in(each)]
+
+    def _address_in(self, network: IPNetwork) -> IPAddress | None:
+        return next((address for address in self._addresses if address in network), None)
