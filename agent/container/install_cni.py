@@ -68,6 +68,19 @@ def load_module(name: str) -> str | None:
     return None if done.returncode == 0 else done.stderr.strip() or f"modprobe ended with {done.returncode}"
 
 
+def has_datapath() -> bool:
+    """Built into the kernel, it is not in /sys/module, and modprobe knows of it only from /lib/modules."""
+    from pyroute2 import GenericNetlinkSocket, NetlinkError
+    from pyroute2.netlink import genlmsg
+
+    try:
+        with GenericNetlinkSocket() as netlink:
+            netlink.bind("ovs_datapath", genlmsg)
+    except (NetlinkError, OSError):
+        return False
+    return True
+
+
 @click.command("install_cni", context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--host", default="/host", show_default=True, help="where the host's directories are mounted")
 @click.option("--conflist", default="/etc/antrea/antrea-cni.conflist", show_default=True)
@@ -107,7 +120,7 @@ def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path, wh
     skip = set(os.environ.get("SKIP_CNI_BINARIES", "").replace(",", " ").split())
     mode = file_mode()
     wanted = os.environ.get("SKIP_LOADING_KERNEL_MODULES") not in ("1", "true")
-    if wanted and (problem := load_module("openvswitch")) is not None:
+    if wanted and (problem := load_module("openvswitch")) is not None and not has_datapath():
         raise InstallError(
             f"the kernel module openvswitch cannot be loaded: {problem}. On a kernel without it set "
             "ovsDatapathType: netdev and SKIP_LOADING_KERNEL_MODULES=1"

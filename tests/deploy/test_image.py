@@ -19,18 +19,8 @@ PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 @pytest.fixture(scope="module")
 def root(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The image's file system, unpacked as a runtime does it."""
-    layout, root = tmp_path_factory.mktemp("layout"), tmp_path_factory.mktemp("root")
-    subprocess.run(["tar", "-xf", image.archive(), "-C", layout], check=True)
-    index = json.loads((layout / "index.json").read_text())
-
-    def blob(digest: str) -> Path:
-        return layout / "blobs" / digest.replace(":", "/")
-
-    manifest = json.loads(blob(index["manifests"][0]["digest"]).read_text())
-    for layer in manifest["layers"]:
-        assert blob(layer["digest"]).stat().st_size == layer["size"]
-        subprocess.run(["tar", "-xf", blob(layer["digest"]), "-C", root], check=True)
+    root = tmp_path_factory.mktemp("root")
+    image.unpack(image.archive(), root)
     return root
 
 

@@ -16,6 +16,7 @@ import pytest
 
 from lab.handle import Lab
 from lab.probing import Prober
+from tests.deploy import image
 from tests.e2e import flowlab
 from tests.e2e.runner import Arena
 from tests.kernel import guest, kernel
@@ -107,6 +108,9 @@ def pytest_runtestloop(session: pytest.Session) -> None:
             release.source()
         with contextlib.suppress(binaries.Unavailable):
             binaries.require("kube-proxy")
+            if any("containers" in item.name for item in session.items) and image.why_not() is None:
+                binaries.require("kubectl")
+                image.keep_unpacked()
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
@@ -119,6 +123,7 @@ def lab() -> Iterator[Lab]:
     """Two nodes on the kernel datapath, in both families; one lab for all tests."""
     gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True, "L7NetworkPolicy": True}
     gates |= {"FlowExporter": True, "L7FlowExporter": True}  # idle until a test names a destination
+    gates |= {"ExternalNode": True}
     with running_lab(
         "kernel",
         nodes=2,

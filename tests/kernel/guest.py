@@ -24,6 +24,7 @@ from tests.kernel import kernel
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 INSIDE = "ANTREA_KERNEL_GUEST"  # in the environment of what runs in the guest
+INHERITED = ("PYTHONPATH", "ANTREA_SEED", "CI", "XDG_CACHE_HOME")
 MEMORY = "2G"
 TIME_LIMIT = 3600.0  # seconds for all of a guest's life
 GRACE = 5.0
@@ -79,7 +80,7 @@ class Guest:
             "GUEST_MODULE": self._module,
             "GUEST_SECONDS": str(int(TIME_LIMIT) + 30),
             INSIDE: "1",
-            **{key: os.environ[key] for key in ("PYTHONPATH", "ANTREA_SEED", "CI") if key in os.environ},
+            **{key: os.environ[key] for key in INHERITED if key in os.environ},
         }
         init = self.directory / "init"
         exports = [f"export {key}={shlex.quote(value)}" for key, value in environment.items()]

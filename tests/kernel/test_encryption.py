@@ -18,12 +18,13 @@ import pytest
 
 from agent.ipsec.ports import port_name
 from agent.nodes.objects import WIREGUARD_ANNOTATION
-from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES, SECRETS
+from client.resources import CONFIG_MAPS, EGRESSES, EXTERNAL_IP_POOLS, NODES, SECRETS
 from lab import apply
 from lab.addressing import OUTSIDE
+from lab.bootstrap import kubeadm_config
 from lab.inventory import LabPod
 from tests.e2e.test_egress import pool_and_egress
-from tests.kernel import encrypted
+from tests.kernel import containers, encrypted
 from tests.kernel.encrypted import PATIENCE, Cluster, answers, connect, reaches, until
 from tests.support.lab import command, print_logs
 
@@ -86,6 +87,19 @@ def check_installation(cluster: Cluster) -> str:
     environment = {**os.environ, "KUBECONFIG": str(cluster.lab.kubeconfig)}
     done = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
     return done.stdout + done.stderr
+
+
+def runs_in_containers(cluster: Cluster, overlay: str, kind: str, mode: str) -> None:
+    """node-2 does, with a pod that its CNI server has attached."""
+    with containers.agent_pod(cluster, "node-2", overlay) as pod:
+        until(lambda: f"{mode}: encrypted with node-1" in pod.log("antrea-agent"))
+        (new,) = cluster.pods(**{overlay: "node-2"})
+        until(lambda: reaches(new, cluster.a.ips[0]))
+        assert "readable" not in cluster.underlay.seen()
+        with connect(new, cluster.a.ips[0]) as connection:
+            assert answers(connection)
+        assert cluster.underlay.seen() == {kind}
+        pod.probe()
 
 
 def test_ipsec_with_certificates_in_geneve(cluster: Cluster) -> None:
@@ -152,6 +166,12 @@ def test_without_charon_packets_have_its_keys_or_are_dropped_and_counted(cluster
     until(lambda: all(cluster.dropped("node-1", reason) > before[reason] for reason in reasons))
 
 
+@pytest.mark.soak
+def test_the_containers_of_the_overlay_ipsec_certificates(cluster: Cluster) -> None:
+    cluster.configure("node-1", tunnelType="gre")
+    runs_in_containers(cluster, "ipsec-certificates", "ESP", "IPsec")
+
+
 def test_ipsec_with_a_pre_shared_key_in_gre_and_a_node_with_another_key(cluster: Cluster) -> None:
     cluster.configure(**PSK_IN_GRE)
     carries_whole_packets(cluster, "ESP")
@@ -165,6 +185,11 @@ def test_ipsec_with_a_pre_shared_key_in_gre_and_a_node_with_another_key(cluster:
         with cluster.agent_with_key("node-1", new):
             cluster.established()
             assert answers(connection)
+
+
+def test_the_containers_of_the_overlay_ipsec(cluster: Cluster) -> None:
+    cluster.configure("node-1", **PSK_IN_GRE)
+    runs_in_containers(cluster, "ipsec", "ESP", "IPsec")
 
 
 @pytest.mark.soak
@@ -185,6 +210,18 @@ def test_an_agent_without_a_key_ends_and_says_why(cluster: Cluster) -> None:
     with cluster.agent_with_key("node-2", "") as agent:
         assert agent.wait(PATIENCE) != 0
         assert "IPsec has no pre-shared key: ANTREA_IPSEC_PSK is empty" in cluster.log("node-2")
+
+
+@pytest.mark.soak
+def test_an_agent_that_finds_no_pod_ranges_ends_and_lets_no_pod_out(cluster: Cluster) -> None:
+    cluster.configure(**PSK_IN_GRE)
+    cluster.api(lambda client: client.delete(CONFIG_MAPS.path("kubeadm-config", "kube-system")))
+    (cluster.lab.directory.node("node-2").run / "pod-ranges.json").unlink()
+    with cluster.agent_with_key("node-2", "any") as agent:
+        assert agent.wait(PATIENCE) != 0
+        assert "kube-proxy: NotFound): set podCIDRs in antrea-agent.conf" in cluster.log("node-2")
+        assert not reaches(cluster.b, OUTSIDE[4])
+        cluster.api(lambda client: apply.apply_all(client, [kubeadm_config(cluster.lab.directory.facts())]))
 
 
 @pytest.mark.soak
@@ -227,6 +264,12 @@ def test_a_connection_outlives_wireguards_key_vswitchd_and_the_agent(cluster: Cl
         cluster.established()
         assert answers(connection)
     assert key() == second
+
+
+@pytest.mark.soak
+def test_the_containers_of_the_overlay_wireguard(cluster: Cluster) -> None:
+    cluster.configure("node-1", **WIREGUARD)
+    runs_in_containers(cluster, "wireguard", "WireGuard", "WireGuard")
 
 
 def test_switched_off_nothing_stays_and_the_listener_reads_along(shared: Cluster) -> None:
