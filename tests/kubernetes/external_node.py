@@ -104,7 +104,7 @@ class Server:
         [lines] = documented("Install the agent on the server", "sh")
         await self._shell("\n".join(re.findall("^install .*", lines, re.MULTILINE)))
         settings = self._root / "etc/antrea/antrea-agent.conf"
-        own = f"ovsRunDir: {self._ovs.run_dir}\n"
+        own = f"ovsRunDir: {self._ovs.run_dir}\novsDatapathType: netdev\n"
         settings.write_text(self._moved(settings.read_text()) + own)
 
     def _start(self) -> subprocess.Popen[bytes]:

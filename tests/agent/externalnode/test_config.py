@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import json
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +21,14 @@ SSH = {"direction": "ingress", "protocol": "tcp", "cidr": "192.0.2.0/24", "port"
 def test_all_of_the_shipped_file_has_an_effect() -> None:
     settings = load(str(DEPLOY / "antrea-agent.conf"))
     assert (settings.external, settings.notes) == (True, ())
+
+
+@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="this machine has no systemd")
+def test_systemd_understands_all_of_the_unit(tmp_path: Path) -> None:
+    unit = tmp_path / "antrea-agent.service"
+    unit.write_text((DEPLOY / unit.name).read_text().replace("/opt/antrea", sys.prefix))
+    done = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True)
+    assert (done.returncode, unit.name in done.stderr) == (0, False), done.stderr
 
 
 @pytest.mark.parametrize(
