@@ -70,6 +70,7 @@ kernel-soak: setup
 
 generate: setup
 	$(PY) -m openapi.generate
+	$(PY) -m deploy.helm.generate
 
 bench: setup
 	$(PY) -m benchmarks.computation

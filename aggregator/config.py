@@ -14,7 +14,7 @@ from runtime.config import Section
 from runtime.settings import check_address
 
 DEFAULT_PATH = "/etc/flow-aggregator/flow-aggregator.conf"
-_READ_ONCE = (
+READ_ONCE = (
     "mode", "flowAggregatorAddress", "apiServer", "flowStore", "listen", "clientConnection", "runDir",
     "certificateDir",
 )  # fmt: skip
@@ -171,7 +171,7 @@ def load(path: str) -> AggregatorConfig:
 def needing_restart(old: AggregatorConfig, new: AggregatorConfig) -> list[str]:
     """The keys that differ and are read only at the start."""
     before, now = msgspec.to_builtins(old), msgspec.to_builtins(new)
-    return [key for key in _READ_ONCE if before[key] != now[key]]
+    return [key for key in READ_ONCE if before[key] != now[key]]
 
 
 def _fill_defaults(section: Section) -> None:

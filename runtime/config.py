@@ -102,7 +102,7 @@ def _walk(data: dict[str, Any], shape: type[Section], prefix: str, source: str, 
                 f"{source} has the key {path!r}, which is not known: remove it or correct its spelling{hint}"
                 + ("" if hint else ".")
             )
-        kind, is_inert = _unwrap(field.type)
+        kind, is_inert = unwrap(field.type)
         if data[key] is None:
             del data[key]  # "key:" with nothing behind it is what a commented-out value leaves
         elif isinstance(kind, type) and issubclass(kind, Section) and isinstance(data[key], dict):
@@ -116,7 +116,7 @@ def _walk(data: dict[str, Any], shape: type[Section], prefix: str, source: str, 
             inert.append(path)
 
 
-def _unwrap(annotation: Any) -> tuple[Any, bool]:
+def unwrap(annotation: Any) -> tuple[Any, bool]:
     """The type inside Annotated and ``| None``, and whether it is marked inert."""
     inert = False
     while True:

@@ -18,7 +18,7 @@ import pytest
 from hypothesis import settings
 
 from tests.cluster import prepare
-from tests.deploy import image
+from tests.deploy import helm, image
 from tests.kernel import guest
 from tests.kubernetes import binaries
 
@@ -82,7 +82,11 @@ def pytest_collection() -> Generator[None, object, object]:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> None:
     """What tiers are made of is built before the first test, whose time limit it would exceed."""
-    for marker, build in (("kubernetes", binaries.provide), ("cluster", prepare.prepare)):
+    for marker, build in (
+        ("kubernetes", binaries.provide),
+        ("kubernetes", helm.require),
+        ("cluster", prepare.prepare),
+    ):
         wanted = [item for item in session.items if item.get_closest_marker(marker)]
         if all(item.get_closest_marker("skip") for item in wanted) or session.config.option.collectonly:
             continue

@@ -49,6 +49,6 @@ def running(nodes: int = 2, gates: Mapping[str, bool] = {}) -> Iterator[Cluster]
         say("the nodes run")
         for node in members:
             plane.machine.until(*plane.command("get", "node", node.name))
-        installation.install(plane, members, directory / "my-cluster", gates)
+        installation.install(plane, members, directory / "helm", gates)
         say("antrea-py is ready")
         yield Cluster(directory, plane, members)

@@ -1,54 +1,31 @@
-"""The project in a cluster, as docs/install.md says: an overlay of one's own beside the checkout."""
+"""The project in a cluster, installed as docs/helm.md says."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping
 from pathlib import Path
-
-import yaml
+from typing import Any
 
 from tests.cluster.controlplane import ADDRESS, ControlPlane
 from tests.cluster.node import Node
-from tests.deploy.image import NAME, ROOT
+from tests.deploy import helm
+from tests.deploy.image import NAME
 
 MANIFESTS = Path(__file__).with_name("manifests")
 # There is no kube-proxy, so agents and controller take the API server's own address.
 API = f"https://{ADDRESS}:6443"
-SETTINGS = {
-    "antrea-agent.conf": {
-        "ovsDatapathType": "netdev",
-        "kubeAPIServerOverride": API,
-        "antreaProxy": {"proxyAll": True},
-    },
-    "antrea-controller.conf": {"kubeAPIServerOverride": API},
+REPOSITORY, _, TAG = NAME.rpartition(":")
+VALUES: dict[str, Any] = {
+    "image": {"repository": REPOSITORY, "tag": TAG},
+    "ovs": {"datapathType": "netdev"},
+    "kubeAPIServerOverride": API,
+    "antreaProxy": {"proxyAll": True},
 }
 
 
-def overlay(directory: Path, gates: Mapping[str, bool] = {}) -> Path:
-    """The directory ``my-cluster`` of docs/install.md. ``gates`` are the controller's."""
-    directory.mkdir()
-    base = os.path.relpath(ROOT / "deploy/overlays/userspace-datapath", directory)
-    image, _, tag = NAME.rpartition(":")
-    kustomization = {
-        "apiVersion": "kustomize.config.k8s.io/v1beta1",
-        "kind": "Kustomization",
-        "resources": [base],
-        "images": [{"name": "antrea-py", "newName": image, "newTag": tag}],
-        "configMapGenerator": [
-            {
-                "name": "antrea-config",
-                "namespace": "kube-system",
-                "behavior": "merge",
-                "files": list(SETTINGS),
-            }
-        ],
-    }
-    (directory / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))
-    for name, settings in SETTINGS.items():
-        more = {"featureGates": dict(gates)} if gates and name == "antrea-controller.conf" else {}
-        (directory / name).write_text(yaml.safe_dump(settings | more))
-    return directory
+def follow(heading: str, plane: ControlPlane, directory: Path, **values: Any) -> str:
+    """A section of docs/helm.md, with more values; what it prints."""
+    return plane.machine.shell(helm.script(heading, directory, plane.admin, VALUES | values))
 
 
 def install(plane: ControlPlane, nodes: list[Node], directory: Path, gates: Mapping[str, bool] = {}) -> None:
@@ -57,7 +34,8 @@ def install(plane: ControlPlane, nodes: list[Node], directory: Path, gates: Mapp
     plane.kubectl(
         "create", "clusterrolebinding", "nodes", "--clusterrole=system:node", "--group=system:nodes"
     )
-    plane.kubectl("apply", "-k", overlay(directory, gates))
+    directory.mkdir()
+    follow("Install", plane, directory, featureGates=dict(gates))
     plane.kubectl("apply", "-f", MANIFESTS / "dns.yaml")
     for node in nodes:
         pods = plane.kubectl("get", "node", node.name, "-o", "jsonpath={.spec.podCIDR}")

@@ -13,6 +13,7 @@ import subprocess
 import sys
 
 from tests.cluster import images, programs
+from tests.deploy import helm
 from tests.kubernetes import binaries
 
 NEEDED = {
@@ -42,6 +43,7 @@ def why_not() -> str | None:
 def prepare() -> None:
     """Whoever comes while something is built waits for it. Raises binaries.Unavailable."""
     binaries.provide(binaries.BUILT + binaries.OF_NODES)
+    helm.require()
     try:
         images.archives()
     except (OSError, subprocess.CalledProcessError) as problem:

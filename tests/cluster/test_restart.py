@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import functools
 import json
+import re
 import subprocess
-from collections.abc import Iterator
+import sys
+import time
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 import pytest
 
 from tests.cluster.cluster import Cluster
-from tests.cluster.installation import MANIFESTS
+from tests.cluster.installation import MANIFESTS, follow
+from tests.deploy import helm
+from tests.deploy.helm import UPGRADE
+from tests.deploy.image import ROOT
 from tests.e2e import echo
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
@@ -18,6 +25,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
 # Seconds for the last messages. TCP sends them again, in ever longer intervals; UDP never.
 PATIENCE = {"tcp": 120, "udp": 2}
 SILENCE = 15.0  # seconds: about one, on a machine that has time
+EXPORTING = {"featureGates": {"FlowExporter": True}, "flowExporter": {"enable": True}}
 Counted = dict[str, float]  # sent, echoed, longest_gap (seconds)
 
 
@@ -49,7 +57,7 @@ def talking(cluster: Cluster, pod: str, protocol: str, host: str) -> Iterator[su
 
 
 def replace(
-    cluster: Cluster, workload: str, addresses: dict[str, str]
+    cluster: Cluster, workload: str, addresses: dict[str, str], begin: Callable[[], object]
 ) -> dict[tuple[str, str, str], Counted]:
     """What was said meanwhile, by who spoke, how and to whom."""
     with ExitStack() as stack:
@@ -58,7 +66,7 @@ def replace(
             for where, host in addresses.items()
             for pod, protocol in (("friend", "tcp"), ("friend", "udp"), ("stranger", "udp"))
         }
-        cluster.kubectl("-n", "kube-system", "rollout", "restart", workload)
+        begin()
         cluster.kubectl("-n", "kube-system", "rollout", "status", "--timeout=900s", workload)
         found = {
             key: json.loads(process.communicate("", timeout=180)[0]) for key, process in processes.items()
@@ -67,14 +75,56 @@ def replace(
     return found
 
 
-def test_replacing_the_agents_costs_no_packet(cluster: Cluster, addresses: dict[str, str]) -> None:
-    found = replace(cluster, "daemonset/antrea-agent", addresses)
+def test_helm_upgrade_keeps_edits_upgrades_crds_and_costs_no_packet(
+    cluster: Cluster, addresses: dict[str, str]
+) -> None:
+    kubectl = functools.partial(cluster.kubectl, "-n", "kube-system")
+    settings = kubectl("get", "configmap/antrea-config", "-o", r"jsonpath={.data.antrea-agent\.conf}")
+    edit = {"data": {"antrea-agent.conf": settings + "fqdnCacheMinTTL: 17\n"}}
+    kubectl("patch", "configmap/antrea-config", "-p", json.dumps(edit))
+    crds = ("get", "crd/egresses.crd.antrea.io", "-o", "jsonpath={.spec}")
+    current = kubectl(*crds)
+    assert "caBundle" in current
+    older = [{"op": "remove", "path": "/spec/versions/0/additionalPrinterColumns"}]
+    kubectl("patch", crds[1], "--type=json", "-p", json.dumps(older))
+
+    upgrade = functools.partial(follow, UPGRADE, cluster.plane, cluster.directory / "helm", **EXPORTING)
+    found = replace(cluster, "daemonset/antrea-agent", addresses, upgrade)
+
+    running = kubectl("exec", "daemonset/antrea-agent", "--", "cat", "/etc/antrea/antrea-agent.conf")
+    assert {"fqdnCacheMinTTL: 17", "  FlowExporter: true"} <= set(running.splitlines())
+    assert kubectl(*crds) == current
+    assert kubectl("get", "deployment/antrea-controller", "-o", "jsonpath={.metadata.generation}") == "1"
     for (pod, *_), counted in found.items():
         assert counted["echoed"] == (counted["sent"] if pod == "friend" else 0), found
 
 
+def test_the_flow_aggregators_chart_shows_a_conversation(cluster: Cluster, addresses: dict[str, str]) -> None:
+    """It stands here because the upgrade before it has given the agents these values already."""
+    plane = cluster.plane
+    for heading in (UPGRADE, "Install the flow aggregator"):
+        follow(heading, plane, cluster.directory / "helm", **EXPORTING)
+    antctl = ["env", "-C", ROOT, f"KUBECONFIG={plane.admin}", sys.executable, "-m", "antctl.main", "flows"]
+    try:
+        with talking(cluster, "friend", "tcp", addresses["service"]):
+            cluster.kubectl(
+                "wait", "--for=condition=Available", "--timeout=300s", "apiservice/v1alpha1.flow.antrea.io"
+            )
+            deadline = time.monotonic() + 300
+            while not re.search("friend.*server", (done := plane.machine.run(*antctl, check=False)).stdout):
+                assert time.monotonic() < deadline, done
+                time.sleep(2)
+        print(done.stdout)
+    finally:
+        print(cluster.kubectl("-n", "flow-aggregator", "logs", "deployment/flow-aggregator", check=False))
+        plane.machine.run(
+            helm.require(), f"--kubeconfig={plane.admin}", "uninstall", "-n", *["flow-aggregator"] * 2
+        )
+
+
 def test_replacing_open_vswitch_ends_no_conversation(cluster: Cluster, addresses: dict[str, str]) -> None:
-    found = replace(cluster, "daemonset/antrea-ovs", addresses)
+    restart = ("-n", "kube-system", "rollout", "restart", "daemonset/antrea-ovs")
+    found = replace(cluster, restart[-1], addresses, lambda: cluster.kubectl(*restart))
     for (pod, protocol, _), counted in found.items():
         if pod == "stranger":
             assert counted["echoed"] == 0, found

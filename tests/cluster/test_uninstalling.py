@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 
 from tests.cluster.cluster import Cluster
+from tests.deploy.image import ROOT
 from tests.docs.pages import code
 from tests.kubernetes import binaries
 
@@ -16,6 +19,11 @@ def documented() -> str:
 
 
 def test_what_the_manual_says_leaves_nothing_behind(cluster: Cluster) -> None:
+    """Without Helm's record of the release, the objects are those of an overlay."""
+    cluster.kubectl("-n", "kube-system", "delete", "secrets", "-l", "owner=helm")
+    (own := cluster.directory / "my-cluster").mkdir()
+    overlay = os.path.relpath(ROOT / "deploy/overlays/userspace-datapath", own.resolve())
+    (own / "kustomization.yaml").write_text(f"resources: [{overlay}]")
     kubectl = binaries.require("kubectl").parent
     beside = cluster.directory / "cp"  # my-cluster, as the checkout is in the manual
     setting = f"cd '{beside}'; export PATH='{kubectl}':$PATH KUBECONFIG='{cluster.plane.admin}'\n"

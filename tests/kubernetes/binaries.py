@@ -140,17 +140,16 @@ def provide(names: Sequence[str] = BUILT) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     with (directory / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if all(map(find, names)) or _fetch(directory / "packages"):
+        if all(map(find, names)) or fetch(directory / "packages", *(f"{each}={MINOR}" for each in PACKAGES)):
             return
         _build([name for name in names if find(name) is None], directory)
 
 
-def _fetch(target: Path) -> bool:
+def fetch(target: Path, *wanted: str) -> bool:
     """Ready-made from conda-forge; False where that cannot be had."""
     micromamba = shutil.which("micromamba")
     if micromamba is None:
         return False
-    wanted = [f"{package}={MINOR}" for package in PACKAGES]
     command = [micromamba, "create", "-q", "-y", "-p", str(target), "-c", "conda-forge", *wanted]
     done = subprocess.run(command, capture_output=True, text=True, timeout=_BUILD_SECONDS, check=False)
     if done.returncode != 0:

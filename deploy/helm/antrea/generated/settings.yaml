@@ -1,0 +1,128 @@
+# Written by `make generate`; do not edit.
+- {"value": "kubeAPIServerOverride", "default": "", "keys": {"antrea-agent.conf": "kubeAPIServerOverride", "antrea-controller.conf": "kubeAPIServerOverride"}}
+- {"value": "trafficEncapMode", "default": "encap", "keys": {"antrea-agent.conf": "trafficEncapMode"}}
+- {"value": "tunnelType", "default": "geneve", "keys": {"antrea-agent.conf": "tunnelType"}}
+- {"value": "tunnelPort", "default": 0, "keys": {"antrea-agent.conf": "tunnelPort"}}
+- {"value": "tunnelCsum", "default": false, "keys": {"antrea-agent.conf": "tunnelCsum"}}
+- {"value": "defaultMTU", "default": 0, "keys": {"antrea-agent.conf": "defaultMTU"}}
+- {"value": "transportInterface", "default": "", "keys": {"antrea-agent.conf": "transportInterface"}}
+- {"value": "transportInterfaceCIDRs", "default": [], "keys": {"antrea-agent.conf": "transportInterfaceCIDRs"}}
+- {"value": "hostGateway", "default": "antrea-gw0", "keys": {"antrea-agent.conf": "hostGateway"}}
+- {"value": "podCIDRs", "default": "", "keys": {"antrea-agent.conf": "podCIDRs"}}
+- {"value": "noSNAT", "default": false, "keys": {"antrea-agent.conf": "noSNAT"}}
+- {"value": "snatFullyRandomPorts", "default": false, "keys": {"antrea-agent.conf": "snatFullyRandomPorts"}}
+- {"value": "disableTXChecksumOffload", "default": false, "keys": {"antrea-agent.conf": "disableTXChecksumOffload"}}
+- {"value": "ovs.bridgeName", "default": "br-int", "keys": {"antrea-agent.conf": "ovsBridge"}}
+- {"value": "ovs.datapathType", "default": "system", "keys": {"antrea-agent.conf": "ovsDatapathType"}}
+- {"value": "ovs.hwOffload", "default": false, "keys": {}}
+- {"value": "trafficEncryptionMode", "default": "none", "keys": {"antrea-agent.conf": "trafficEncryptionMode"}}
+- {"value": "wireGuard.port", "default": 51820, "keys": {"antrea-agent.conf": "wireGuard.port"}}
+- {"value": "ipsec.authenticationMode", "default": "psk", "keys": {"antrea-agent.conf": "ipsec.authenticationMode"}}
+- {"value": "ipsec.udpEncapsulation", "default": false, "keys": {"antrea-agent.conf": "ipsec.udpEncapsulation"}}
+- {"value": "ipsec.csrSigner.autoApprove", "default": true, "keys": {"antrea-controller.conf": "ipsecCSRSigner.autoApprove"}}
+- {"value": "ipsec.csrSigner.selfSignedCA", "default": true, "keys": {"antrea-controller.conf": "ipsecCSRSigner.selfSignedCA"}}
+- {"value": "antreaProxy.enable", "default": true, "keys": {"antrea-agent.conf": "antreaProxy.enable"}}
+- {"value": "antreaProxy.proxyAll", "default": false, "keys": {"antrea-agent.conf": "antreaProxy.proxyAll"}}
+- {"value": "antreaProxy.nodePortAddresses", "default": [], "keys": {"antrea-agent.conf": "antreaProxy.nodePortAddresses"}}
+- {"value": "antreaProxy.skipServices", "default": [], "keys": {"antrea-agent.conf": "antreaProxy.skipServices"}}
+- {"value": "antreaProxy.proxyLoadBalancerIPs", "default": true, "keys": {"antrea-agent.conf": "antreaProxy.proxyLoadBalancerIPs"}}
+- {"value": "antreaProxy.serviceProxyName", "default": "", "keys": {"antrea-agent.conf": "antreaProxy.serviceProxyName"}}
+- {"value": "antreaProxy.defaultLoadBalancerMode", "default": "nat", "keys": {"antrea-agent.conf": "antreaProxy.defaultLoadBalancerMode"}}
+- {"value": "antreaProxy.disableServiceHealthCheckServer", "default": false, "keys": {"antrea-agent.conf": "antreaProxy.disableServiceHealthCheckServer"}}
+- {"value": "antreaProxy.serviceHealthCheckServerBindAddress", "default": "", "keys": {"antrea-agent.conf": "antreaProxy.serviceHealthCheckServerBindAddress"}}
+- {"value": "serviceCIDR", "default": "", "keys": {"antrea-agent.conf": "serviceCIDR"}}
+- {"value": "serviceCIDRv6", "default": "", "keys": {"antrea-agent.conf": "serviceCIDRv6"}}
+- {"value": "nodePortLocal.enable", "default": false, "keys": {"antrea-agent.conf": "nodePortLocal.enable"}}
+- {"value": "nodePortLocal.portRange", "default": "61000-62000", "keys": {"antrea-agent.conf": "nodePortLocal.portRange"}}
+- {"value": "egress.exceptCIDRs", "default": [], "keys": {"antrea-agent.conf": "egress.exceptCIDRs"}}
+- {"value": "egress.maxEgressIPsPerNode", "default": 255, "keys": {"antrea-agent.conf": "egress.maxEgressIPsPerNode"}}
+- {"value": "egress.snatFullyRandomPorts", "default": null, "keys": {"antrea-agent.conf": "egress.snatFullyRandomPorts"}}
+- {"value": "egress.uniqueMACForSubInterfaces", "default": true, "keys": {"antrea-agent.conf": "egress.uniqueMACForSubInterfaces"}}
+- {"value": "auditLogging.maxSize", "default": 500, "keys": {"antrea-agent.conf": "auditLogging.maxSize"}}
+- {"value": "auditLogging.maxBackups", "default": 3, "keys": {"antrea-agent.conf": "auditLogging.maxBackups"}}
+- {"value": "auditLogging.maxAge", "default": 28, "keys": {"antrea-agent.conf": "auditLogging.maxAge"}}
+- {"value": "auditLogging.compress", "default": true, "keys": {"antrea-agent.conf": "auditLogging.compress"}}
+- {"value": "dnsServerOverride", "default": "", "keys": {"antrea-agent.conf": "dnsServerOverride"}}
+- {"value": "fqdnCacheMinTTL", "default": 0, "keys": {"antrea-agent.conf": "fqdnCacheMinTTL"}}
+- {"value": "packetInRate", "default": 5000, "keys": {"antrea-agent.conf": "packetInRate"}}
+- {"value": "flowExporter.enable", "default": false, "keys": {"antrea-agent.conf": "flowExporter.enable"}}
+- {"value": "flowExporter.flowCollectorAddr", "default": "flow-aggregator/flow-aggregator:14739:grpc", "keys": {"antrea-agent.conf": "flowExporter.flowCollectorAddr"}}
+- {"value": "flowExporter.flowPollInterval", "default": "5s", "keys": {"antrea-agent.conf": "flowExporter.flowPollInterval"}}
+- {"value": "flowExporter.activeFlowExportTimeout", "default": "5s", "keys": {"antrea-agent.conf": "flowExporter.activeFlowExportTimeout"}}
+- {"value": "flowExporter.idleFlowExportTimeout", "default": "15s", "keys": {"antrea-agent.conf": "flowExporter.idleFlowExportTimeout"}}
+- {"value": "flowExporter.protocolFilter", "default": null, "keys": {"antrea-agent.conf": "flowExporter.protocolFilter"}}
+- {"value": "tlsCipherSuites", "default": "", "keys": {"antrea-agent.conf": "tlsCipherSuites", "antrea-controller.conf": "tlsCipherSuites"}}
+- {"value": "tlsMinVersion", "default": "", "keys": {"antrea-agent.conf": "tlsMinVersion", "antrea-controller.conf": "tlsMinVersion"}}
+- {"value": "clientCAFile", "default": "", "keys": {"antrea-controller.conf": "clientCAFile"}}
+- {"value": "agent.apiPort", "default": 10350, "keys": {"antrea-agent.conf": "apiPort"}}
+- {"value": "agent.clusterPort", "default": 10351, "keys": {"antrea-agent.conf": "clusterPort"}}
+- {"value": "agent.memberlist.gossipVerifyOutgoing", "default": true, "keys": {"antrea-agent.conf": "memberlist.gossipVerifyOutgoing"}}
+- {"value": "agent.memberlist.gossipVerifyIncoming", "default": true, "keys": {"antrea-agent.conf": "memberlist.gossipVerifyIncoming"}}
+- {"value": "agent.enablePrometheusMetrics", "default": true, "keys": {"antrea-agent.conf": "enablePrometheusMetrics"}}
+- {"value": "agent.kubeletRootDir", "default": "/var/lib/kubelet", "keys": {}}
+- {"value": "agent.antreaSysctlInit.enable", "default": false, "keys": {}}
+- {"value": "agent.antreaSysctlInit.hostSysctlDir", "default": "/etc/sysctl.d", "keys": {}}
+- {"value": "agent.antreaSysctlInit.resources", "default": {"requests": {"cpu": "50m"}}, "keys": {}}
+- {"value": "agent.antreaSysctlInit.securityContext.privileged", "default": true, "keys": {}}
+- {"value": "controller.apiPort", "default": 10349, "keys": {"antrea-controller.conf": "apiPort"}}
+- {"value": "controller.selfSignedCert", "default": true, "keys": {"antrea-controller.conf": "selfSignedCert"}}
+- {"value": "controller.enablePrometheusMetrics", "default": true, "keys": {"antrea-controller.conf": "enablePrometheusMetrics"}}
+- {"value": "enableBridgingMode", "default": false, "keys": {}}
+- {"value": "hostNetworkMode", "default": "iptables", "keys": {}}
+- {"value": "hostNetworkAcceleration.enable", "default": true, "keys": {}}
+- {"value": "multicast.enable", "default": false, "keys": {}}
+- {"value": "multicast.multicastInterfaces", "default": [], "keys": {}}
+- {"value": "multicast.igmpQueryVersions", "default": [1, 2, 3], "keys": {}}
+- {"value": "multicast.igmpQueryInterval", "default": "125s", "keys": {}}
+- {"value": "multicluster.enableGateway", "default": false, "keys": {}}
+- {"value": "multicluster.namespace", "default": "", "keys": {}}
+- {"value": "multicluster.enableStretchedNetworkPolicy", "default": false, "keys": {}}
+- {"value": "multicluster.enablePodToPodConnectivity", "default": false, "keys": {}}
+- {"value": "multicluster.trafficEncryptionMode", "default": "none", "keys": {}}
+- {"value": "multicluster.wireGuard.port", "default": 51821, "keys": {}}
+- {"value": "nodeIPAM.clusterCIDRs", "default": [], "keys": {}}
+- {"value": "nodeIPAM.serviceCIDR", "default": "", "keys": {}}
+- {"value": "nodeIPAM.serviceCIDRv6", "default": "", "keys": {}}
+- {"value": "nodeIPAM.nodeCIDRMaskSizeIPv4", "default": 24, "keys": {}}
+- {"value": "nodeIPAM.nodeCIDRMaskSizeIPv6", "default": 64, "keys": {}}
+- {"value": "secondaryNetwork.ovsBridges", "default": [], "keys": {}}
+- {"value": "testing.coverage", "default": false, "keys": {}}
+- {"value": "testing.simulator.enable", "default": false, "keys": {}}
+- {"value": "whereabouts.enable", "default": false, "keys": {}}
+- {"value": "featureGates.AntreaProxy", "default": null, "keys": {"antrea-agent.conf": "featureGates.AntreaProxy"}}
+- {"value": "featureGates.EndpointSlice", "default": null, "keys": {"antrea-agent.conf": "featureGates.EndpointSlice"}}
+- {"value": "featureGates.TopologyAwareHints", "default": null, "keys": {"antrea-agent.conf": "featureGates.TopologyAwareHints"}}
+- {"value": "featureGates.ServiceTrafficDistribution", "default": null, "keys": {"antrea-agent.conf": "featureGates.ServiceTrafficDistribution"}}
+- {"value": "featureGates.PreferSameTrafficDistribution", "default": null, "keys": {"antrea-agent.conf": "featureGates.PreferSameTrafficDistribution"}}
+- {"value": "featureGates.CleanupStaleUDPSvcConntrack", "default": null, "keys": {"antrea-agent.conf": "featureGates.CleanupStaleUDPSvcConntrack"}}
+- {"value": "featureGates.LoadBalancerModeDSR", "default": null, "keys": {"antrea-agent.conf": "featureGates.LoadBalancerModeDSR"}}
+- {"value": "featureGates.AntreaPolicy", "default": null, "keys": {"antrea-agent.conf": "featureGates.AntreaPolicy", "antrea-controller.conf": "featureGates.AntreaPolicy"}}
+- {"value": "featureGates.Traceflow", "default": null, "keys": {"antrea-agent.conf": "featureGates.Traceflow", "antrea-controller.conf": "featureGates.Traceflow"}}
+- {"value": "featureGates.PacketCapture", "default": false, "keys": {}}
+- {"value": "featureGates.FlowExporter", "default": null, "keys": {"antrea-agent.conf": "featureGates.FlowExporter"}}
+- {"value": "featureGates.NetworkPolicyStats", "default": null, "keys": {"antrea-agent.conf": "featureGates.NetworkPolicyStats", "antrea-controller.conf": "featureGates.NetworkPolicyStats"}}
+- {"value": "featureGates.NodePortLocal", "default": null, "keys": {"antrea-agent.conf": "featureGates.NodePortLocal"}}
+- {"value": "featureGates.Egress", "default": null, "keys": {"antrea-agent.conf": "featureGates.Egress", "antrea-controller.conf": "featureGates.Egress"}}
+- {"value": "featureGates.EgressTrafficShaping", "default": null, "keys": {"antrea-agent.conf": "featureGates.EgressTrafficShaping"}}
+- {"value": "featureGates.EgressSeparateSubnet", "default": null, "keys": {"antrea-agent.conf": "featureGates.EgressSeparateSubnet"}}
+- {"value": "featureGates.NodeIPAM", "default": false, "keys": {}}
+- {"value": "featureGates.AntreaIPAM", "default": false, "keys": {}}
+- {"value": "featureGates.Multicast", "default": false, "keys": {}}
+- {"value": "featureGates.Multicluster", "default": false, "keys": {}}
+- {"value": "featureGates.SecondaryNetwork", "default": false, "keys": {}}
+- {"value": "featureGates.ServiceExternalIP", "default": null, "keys": {"antrea-agent.conf": "featureGates.ServiceExternalIP", "antrea-controller.conf": "featureGates.ServiceExternalIP"}}
+- {"value": "featureGates.TrafficControl", "default": false, "keys": {}}
+- {"value": "featureGates.IPsecCertAuth", "default": null, "keys": {"antrea-agent.conf": "featureGates.IPsecCertAuth", "antrea-controller.conf": "featureGates.IPsecCertAuth"}}
+- {"value": "featureGates.ExternalNode", "default": null, "keys": {"antrea-agent.conf": "featureGates.ExternalNode", "antrea-controller.conf": "featureGates.ExternalNode"}}
+- {"value": "featureGates.SupportBundleCollection", "default": null, "keys": {"antrea-agent.conf": "featureGates.SupportBundleCollection", "antrea-controller.conf": "featureGates.SupportBundleCollection"}}
+- {"value": "featureGates.L7NetworkPolicy", "default": null, "keys": {"antrea-agent.conf": "featureGates.L7NetworkPolicy", "antrea-controller.conf": "featureGates.L7NetworkPolicy"}}
+- {"value": "featureGates.AdminNetworkPolicy", "default": null, "keys": {"antrea-controller.conf": "featureGates.AdminNetworkPolicy"}}
+- {"value": "featureGates.ClusterNetworkPolicy", "default": null, "keys": {"antrea-controller.conf": "featureGates.ClusterNetworkPolicy"}}
+- {"value": "featureGates.NodeNetworkPolicy", "default": null, "keys": {"antrea-agent.conf": "featureGates.NodeNetworkPolicy"}}
+- {"value": "featureGates.NodeLatencyMonitor", "default": false, "keys": {}}
+- {"value": "featureGates.BGPPolicy", "default": false, "keys": {}}
+- {"value": "featureGates.NFTablesHostNetworkMode", "default": false, "keys": {}}
+- {"value": "featureGates.AntreaNodeConfig", "default": false, "keys": {}}
+- {"value": "featureGates.L7FlowExporter", "default": null, "keys": {"antrea-agent.conf": "featureGates.L7FlowExporter"}}
+- {"value": "featureGates.AllAlpha", "default": null, "keys": {"antrea-agent.conf": "featureGates.AllAlpha", "antrea-controller.conf": "featureGates.AllAlpha"}}
+- {"value": "featureGates.AllBeta", "default": null, "keys": {"antrea-agent.conf": "featureGates.AllBeta", "antrea-controller.conf": "featureGates.AllBeta"}}

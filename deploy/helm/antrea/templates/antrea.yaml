@@ -1,0 +1,55 @@
+{{- /* The objects of the kustomize manifests (generated/), changed as the values say. */}}
+{{- $state := dict "top" . }}
+{{- include "antrea.configuration" $state }}
+
+{{- $objects := dict }}
+{{- range $name, $wanted := $state.parts }}
+  {{- if $wanted }}
+    {{- range $.Files.Get (printf "generated/%s.yaml" $name) | fromYamlArray }}
+      {{- if .target }}
+        {{- include "antrea.patch" (dict "object" (get $objects .target) "patch" .) }}
+      {{- else }}
+        {{- $_ := set $objects (list .kind .metadata.namespace .metadata.name | join "/") . }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- include "settings.write" (dict "state" $state "object" (get $objects "ConfigMap/kube-system/antrea-config")) }}
+
+{{- $agentFiles := list (get $state.files "antrea-agent.conf") (get $state.files "antrea-cni.conflist") }}
+{{- if and $state.sharedKey .Values.ipsec.psk }}
+  {{- $metadata := dict "name" "antrea-ipsec" "namespace" "kube-system" "labels" (dict "app" "antrea") }}
+  {{- $_ := set $objects "Secret" (dict "apiVersion" "v1" "kind" "Secret" "metadata" $metadata "data" (dict "psk" (b64enc .Values.ipsec.psk))) }}
+  {{- $agentFiles = append $agentFiles .Values.ipsec.psk }}
+{{- end }}
+
+{{- $agent := get $objects "DaemonSet/kube-system/antrea-agent" }}
+{{- include "antrea.daemon" (dict "top" . "object" $agent "files" $agentFiles) }}
+{{- range list $agent (get $objects "DaemonSet/kube-system/antrea-ovs") | compact }}
+  {{- include "antrea.workload" (dict "top" $ "object" . "values" $.Values.agent "image" $.Values.agentImage) }}
+  {{- /* antrea-ovs has its own way to roll, but must not roll where agents do not. */}}
+  {{- if or (eq .metadata.name "antrea-agent") (eq $.Values.agent.updateStrategy.type "OnDelete") }}
+    {{- $_ := set .spec "updateStrategy" $.Values.agent.updateStrategy }}
+  {{- end }}
+{{- end }}
+{{- include "antrea.host" (dict "top" . "pod" $agent.spec.template.spec) }}
+
+{{- $controller := get $objects "Deployment/kube-system/antrea-controller" }}
+{{- include "antrea.daemon" (dict "top" . "object" $controller "files" (list (get $state.files "antrea-controller.conf"))) }}
+{{- include "antrea.workload" (dict "top" . "object" $controller "values" .Values.controller "image" .Values.controllerImage) }}
+{{- $_ := set $controller.spec "replicas" .Values.controller.replicas }}
+{{- with .Values.controller.apiNodePort }}
+  {{- $service := (get $objects "Service/kube-system/antrea").spec }}
+  {{- $_ := set $service "type" "NodePort" }}
+  {{- $_ := set (first $service.ports) "nodePort" . }}
+{{- end }}
+
+{{- range $objects }}
+  {{- /* Helm never upgrades what is in crds/. Here it does, and must not delete them with all policies. */}}
+  {{- if eq .kind "CustomResourceDefinition" }}
+    {{- $_ := merge .metadata (dict "annotations" (dict "helm.sh/resource-policy" "keep")) }}
+  {{- end }}
+---
+{{ toYaml . }}
+{{- end }}

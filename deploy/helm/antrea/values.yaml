@@ -1,0 +1,230 @@
+# The names are those of Antrea's own chart; "(antrea-py)" marks additions. docs/helm.md is the manual.
+
+# -- Images
+
+# repository, tag and pullPolicy for all containers; each takes precedence over the two sections below.
+image: {}
+agentImage: {repository: antrea-py, tag: "", pullPolicy: IfNotPresent}
+controllerImage: {repository: antrea-py, tag: "", pullPolicy: IfNotPresent}
+# (antrea-py) For example [{name: my-registry}].
+imagePullSecrets: []
+
+# -- The release
+
+# (antrea-py) An upgrade keeps what was edited in the ConfigMap antrea-config. false: values alone decide.
+keepConfigEdits: true
+# (antrea-py) false: somebody else applies openapi/crds.
+crds: {install: true}
+# For example {NodeNetworkPolicy: true}. Each goes to the agent, the controller or both, as it is needed.
+featureGates: {}
+logVerbosity: 0
+# The URL of the Kubernetes API, for clusters without kube-proxy.
+kubeAPIServerOverride: ""
+
+# -- The pod network
+
+# encap, noEncap, hybrid or networkPolicyOnly.
+trafficEncapMode: encap
+# geneve, vxlan, gre or stt. Port 0 is the protocol's usual one.
+tunnelType: geneve
+tunnelPort: 0
+tunnelCsum: false
+# 0: the transport interface's, less the headers of tunnel and encryption.
+defaultMTU: 0
+# Which interface leads to other nodes, by name or by subnet; without either, the one with the Node's address.
+transportInterface: ""
+transportInterfaceCIDRs: []
+hostGateway: antrea-gw0
+# The cluster's pod ranges, with commas between them: for networkPolicyOnly, and where encryption finds none.
+podCIDRs: ""
+# With noEncap, pods keep their addresses outside of the cluster.
+noSNAT: false
+snatFullyRandomPorts: false
+disableTXChecksumOffload: false
+ovs:
+  bridgeName: br-int
+  # (antrea-py) netdev for kernels without the module openvswitch.
+  datapathType: system
+  hwOffload: false # no effect
+cni:
+  hostBinPath: /opt/cni/bin
+  # Chained behind Antrea's plugin.
+  plugins: {portmap: true, bandwidth: true}
+  # Of loopback, portmap and bandwidth: those that are not copied to the nodes.
+  skipBinaries: []
+  configFileMode: "644"
+
+# -- Encryption: docs/encryption.md
+
+# none, ipsec or wireGuard.
+trafficEncryptionMode: none
+wireGuard: {port: 51820}
+ipsec:
+  # psk, or cert with the feature gate IPsecCertAuth.
+  authenticationMode: psk
+  # Empty: you create the Secret antrea-ipsec.
+  psk: ""
+  # (antrea-py) ESP in UDP port 4500.
+  udpEncapsulation: false
+  csrSigner: {autoApprove: true, selfSignedCA: true}
+
+# -- Services and Egress: docs/services.md, docs/egress.md
+
+antreaProxy:
+  enable: true
+  # NodePorts and external addresses too, in the place of kube-proxy.
+  proxyAll: false
+  nodePortAddresses: []
+  # By namespace/name or ClusterIP.
+  skipServices: []
+  proxyLoadBalancerIPs: true
+  serviceProxyName: ""
+  # nat or dsr.
+  defaultLoadBalancerMode: nat
+  disableServiceHealthCheckServer: false
+  serviceHealthCheckServerBindAddress: ""
+# The ranges of ClusterIPs, where antreaProxy is off.
+serviceCIDR: ""
+serviceCIDRv6: ""
+nodePortLocal: {enable: false, portRange: 61000-62000}
+egress:
+  # Destinations for which no Egress applies.
+  exceptCIDRs: []
+  maxEgressIPsPerNode: 255
+  # null: as the value of that name above.
+  snatFullyRandomPorts: null
+  uniqueMACForSubInterfaces: true
+
+# -- Policies and flows
+
+# Rotation of np.log: megabytes, files, days.
+auditLogging: {maxSize: 500, maxBackups: 3, maxAge: 28, compress: true}
+# For rules with fqdn: whom agents ask, and for how many seconds an answer holds at least.
+dnsServerOverride: ""
+fqdnCacheMinTTL: 0
+# Packets a second that Open vSwitch may hand to the agent, of each kind.
+packetInRate: 5000
+webhooks:
+  # Gives each Namespace the label antrea.io/metadata.name.
+  labelsMutator: {enable: false}
+# Needs the feature gate FlowExporter.
+flowExporter:
+  enable: false
+  flowCollectorAddr: flow-aggregator/flow-aggregator:14739:grpc
+  flowPollInterval: 5s
+  activeFlowExportTimeout: 5s
+  idleFlowExportTimeout: 15s
+  # null: all protocols.
+  protocolFilter: null
+
+# -- The APIs of agent and controller
+
+tlsCipherSuites: ""
+tlsMinVersion: ""
+clientCAFile: ""
+
+# -- Workloads. `make generate` takes the defaults of scheduling, resources and capabilities from deploy/base.
+
+agent:
+  apiPort: 10350
+  clusterPort: 10351
+  memberlist: {gossipVerifyOutgoing: true, gossipVerifyIncoming: true}
+  enablePrometheusMetrics: true
+  # (antrea-py) Keys of antrea-agent.conf that have no value here.
+  extraConfig: {}
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: [
+    {key: CriticalAddonsOnly, operator: Exists},
+    {effect: NoSchedule, operator: Exists},
+    {effect: NoExecute, operator: Exists}]
+  affinity: {}
+  priorityClassName: system-node-critical
+  dnsPolicy: ""
+  updateStrategy: {type: RollingUpdate}
+  extraVolumes: []
+  # For nodes that have openvswitch loaded and let no container load modules.
+  dontLoadKernelModules: false
+  # The containers. extraEnv maps names to values; log files are limited in megabytes and in number.
+  installCNI:
+    extraEnv: {}
+    resources: {requests: {cpu: 100m}}
+    securityContext: {privileged: false, capabilities: [SYS_MODULE]}
+  antreaAgent:
+    extraArgs: []
+    extraEnv: {}
+    extraVolumeMounts: []
+    logFileMaxSize: 100
+    logFileMaxNum: 4
+    resources: {requests: {cpu: 200m, memory: 100Mi}}
+    securityContext: {privileged: true, capabilities: []}
+  antreaOVS:
+    extraArgs: []
+    extraEnv: {}
+    logFileMaxSize: 100
+    logFileMaxNum: 4
+    resources: {requests: {cpu: 200m}}
+    # With ovs.datapathType netdev it is always privileged.
+    securityContext: {privileged: false, capabilities: [SYS_NICE, NET_ADMIN, SYS_ADMIN, IPC_LOCK]}
+  antreaIPsec:
+    resources: {requests: {cpu: 50m}}
+    securityContext: {privileged: false, capabilities: [NET_ADMIN]}
+  kubeletRootDir: /var/lib/kubelet # no effect
+  antreaSysctlInit: # no effect
+    enable: false
+    hostSysctlDir: /etc/sysctl.d
+    resources: {requests: {cpu: 50m}}
+    securityContext: {privileged: true}
+
+controller:
+  # (antrea-py) Each needs a node of its own; docs/high-availability.md.
+  replicas: 1
+  apiPort: 10349
+  # Other than 0: the Service antrea has this NodePort.
+  apiNodePort: 0
+  # false: you provide the Secret antrea-controller-tls.
+  selfSignedCert: true
+  enablePrometheusMetrics: true
+  # (antrea-py) Keys of antrea-controller.conf that have no value here.
+  extraConfig: {}
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: [
+    {key: CriticalAddonsOnly, operator: Exists},
+    {key: node-role.kubernetes.io/master, effect: NoSchedule},
+    {key: node-role.kubernetes.io/control-plane, effect: NoSchedule},
+    {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 0}]
+  affinity: {}
+  priorityClassName: system-cluster-critical
+  antreaController:
+    extraArgs: []
+    extraEnv: {}
+    logFileMaxSize: 100
+    logFileMaxNum: 4
+    resources: {requests: {cpu: 200m, memory: 100Mi}}
+
+# -- No effect in antrea-py. Helm names those that you change, and refuses nodeIPAM.enable.
+
+enableBridgingMode: false
+hostNetworkMode: iptables
+hostNetworkAcceleration: {enable: true}
+multicast: {enable: false, multicastInterfaces: [], igmpQueryVersions: [1, 2, 3], igmpQueryInterval: 125s}
+multicluster:
+  enableGateway: false
+  namespace: ""
+  enableStretchedNetworkPolicy: false
+  enablePodToPodConnectivity: false
+  trafficEncryptionMode: none
+  wireGuard: {port: 51821}
+nodeIPAM:
+  enable: false
+  clusterCIDRs: []
+  serviceCIDR: ""
+  serviceCIDRv6: ""
+  nodeCIDRMaskSizeIPv4: 24
+  nodeCIDRMaskSizeIPv6: 64
+secondaryNetwork: {ovsBridges: []}
+testing: {coverage: false, simulator: {enable: false}}
+whereabouts: {enable: false}

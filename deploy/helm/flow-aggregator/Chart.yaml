@@ -1,0 +1,8 @@
+apiVersion: v2
+name: flow-aggregator
+description: Collects, stores and exports the flow records of antrea-py
+type: application
+version: 0.1.0
+appVersion: latest
+kubeVersion: ">= 1.23.0-0"
+keywords: [ipfix, observability]

@@ -1,0 +1,57 @@
+# Written by `make generate`; do not edit.
+- {"value": "mode", "default": "Aggregate", "keys": {"flow-aggregator.conf": "mode"}}
+- {"value": "activeFlowRecordTimeout", "default": "60s", "keys": {"flow-aggregator.conf": "activeFlowRecordTimeout"}}
+- {"value": "inactiveFlowRecordTimeout", "default": "90s", "keys": {"flow-aggregator.conf": "inactiveFlowRecordTimeout"}}
+- {"value": "aggregatorTransportProtocol", "default": "tls", "keys": {"flow-aggregator.conf": "aggregatorTransportProtocol"}}
+- {"value": "flowAggregatorAddress", "default": "", "keys": {"flow-aggregator.conf": "flowAggregatorAddress"}}
+- {"value": "recordBufferSize", "default": 8192, "keys": {"flow-aggregator.conf": "recordBufferSize"}}
+- {"value": "clusterID", "default": "", "keys": {"flow-aggregator.conf": "clusterID"}}
+- {"value": "recordContents.podLabels", "default": true, "keys": {"flow-aggregator.conf": "recordContents.podLabels"}}
+- {"value": "apiServer.apiPort", "default": 10348, "keys": {"flow-aggregator.conf": "apiServer.apiPort"}}
+- {"value": "apiServer.tlsCipherSuites", "default": "", "keys": {"flow-aggregator.conf": "apiServer.tlsCipherSuites"}}
+- {"value": "apiServer.tlsMinVersion", "default": "", "keys": {"flow-aggregator.conf": "apiServer.tlsMinVersion"}}
+- {"value": "flowStore.enable", "default": true, "keys": {"flow-aggregator.conf": "flowStore.enable"}}
+- {"value": "flowStore.maxSize", "default": 1024, "keys": {"flow-aggregator.conf": "flowStore.maxSize"}}
+- {"value": "flowStore.retention", "default": "6h", "keys": {"flow-aggregator.conf": "flowStore.retention"}}
+- {"value": "flowCollector.enable", "default": false, "keys": {"flow-aggregator.conf": "flowCollector.enable"}}
+- {"value": "flowCollector.address", "default": "", "keys": {"flow-aggregator.conf": "flowCollector.address"}}
+- {"value": "flowCollector.observationDomainID", "default": "", "keys": {"flow-aggregator.conf": "flowCollector.observationDomainID"}}
+- {"value": "flowCollector.recordFormat", "default": "IPFIX", "keys": {"flow-aggregator.conf": "flowCollector.recordFormat"}}
+- {"value": "flowCollector.templateRefreshTimeout", "default": "600s", "keys": {"flow-aggregator.conf": "flowCollector.templateRefreshTimeout"}}
+- {"value": "flowCollector.maxIPFIXMsgSize", "default": 0, "keys": {"flow-aggregator.conf": "flowCollector.maxIPFIXMsgSize"}}
+- {"value": "flowCollector.includeK8sNames", "default": true, "keys": {"flow-aggregator.conf": "flowCollector.includeK8sNames"}}
+- {"value": "flowCollector.includeK8sUIDs", "default": false, "keys": {"flow-aggregator.conf": "flowCollector.includeK8sUIDs"}}
+- {"value": "flowCollector.tls.enable", "default": false, "keys": {"flow-aggregator.conf": "flowCollector.tls.enable"}}
+- {"value": "flowCollector.tls.caSecretName", "default": "", "keys": {"flow-aggregator.conf": "flowCollector.tls.caSecretName"}}
+- {"value": "flowCollector.tls.clientSecretName", "default": "", "keys": {"flow-aggregator.conf": "flowCollector.tls.clientSecretName"}}
+- {"value": "flowCollector.tls.serverName", "default": "", "keys": {"flow-aggregator.conf": "flowCollector.tls.serverName"}}
+- {"value": "flowCollector.tls.minVersion", "default": "", "keys": {"flow-aggregator.conf": "flowCollector.tls.minVersion"}}
+- {"value": "clickHouse.enable", "default": false, "keys": {"flow-aggregator.conf": "clickHouse.enable"}}
+- {"value": "clickHouse.databaseURL", "default": "tcp://clickhouse-clickhouse.flow-visibility.svc:9000", "keys": {"flow-aggregator.conf": "clickHouse.databaseURL"}}
+- {"value": "clickHouse.commitInterval", "default": "8s", "keys": {"flow-aggregator.conf": "clickHouse.commitInterval"}}
+- {"value": "clickHouse.compress", "default": true, "keys": {"flow-aggregator.conf": "clickHouse.compress"}}
+- {"value": "clickHouse.debug", "default": false, "keys": {"flow-aggregator.conf": "clickHouse.debug"}}
+- {"value": "clickHouse.tls.insecureSkipVerify", "default": false, "keys": {"flow-aggregator.conf": "clickHouse.tls.insecureSkipVerify"}}
+- {"value": "clickHouse.tls.caCert", "default": false, "keys": {"flow-aggregator.conf": "clickHouse.tls.caCert"}}
+- {"value": "s3Uploader.enable", "default": false, "keys": {"flow-aggregator.conf": "s3Uploader.enable"}}
+- {"value": "s3Uploader.bucketName", "default": "", "keys": {"flow-aggregator.conf": "s3Uploader.bucketName"}}
+- {"value": "s3Uploader.bucketPrefix", "default": "", "keys": {"flow-aggregator.conf": "s3Uploader.bucketPrefix"}}
+- {"value": "s3Uploader.region", "default": "us-west-2", "keys": {"flow-aggregator.conf": "s3Uploader.region"}}
+- {"value": "s3Uploader.recordFormat", "default": "CSV", "keys": {"flow-aggregator.conf": "s3Uploader.recordFormat"}}
+- {"value": "s3Uploader.compress", "default": true, "keys": {"flow-aggregator.conf": "s3Uploader.compress"}}
+- {"value": "s3Uploader.maxRecordsPerFile", "default": 1000000, "keys": {"flow-aggregator.conf": "s3Uploader.maxRecordsPerFile"}}
+- {"value": "s3Uploader.uploadInterval", "default": "60s", "keys": {"flow-aggregator.conf": "s3Uploader.uploadInterval"}}
+- {"value": "flowLogger.enable", "default": false, "keys": {"flow-aggregator.conf": "flowLogger.enable"}}
+- {"value": "flowLogger.path", "default": "/tmp/antrea-flows.log", "keys": {"flow-aggregator.conf": "flowLogger.path"}}
+- {"value": "flowLogger.maxSize", "default": 100, "keys": {"flow-aggregator.conf": "flowLogger.maxSize"}}
+- {"value": "flowLogger.maxBackups", "default": 3, "keys": {"flow-aggregator.conf": "flowLogger.maxBackups"}}
+- {"value": "flowLogger.maxAge", "default": 0, "keys": {"flow-aggregator.conf": "flowLogger.maxAge"}}
+- {"value": "flowLogger.compress", "default": true, "keys": {"flow-aggregator.conf": "flowLogger.compress"}}
+- {"value": "flowLogger.recordFormat", "default": "CSV", "keys": {"flow-aggregator.conf": "flowLogger.recordFormat"}}
+- {"value": "flowLogger.prettyPrint", "default": true, "keys": {"flow-aggregator.conf": "flowLogger.prettyPrint"}}
+- {"value": "flowLogger.filters", "default": [], "keys": {"flow-aggregator.conf": "flowLogger.filters"}}
+- {"value": "flowStreamService.enable", "default": false, "keys": {"flow-aggregator.conf": "flowStreamService.enable"}}
+- {"value": "antreaNamespace", "default": "kube-system", "keys": {}}
+- {"value": "nameOverride", "default": "", "keys": {}}
+- {"value": "fullnameOverride", "default": "", "keys": {}}
+- {"value": "testing.coverage", "default": false, "keys": {}}

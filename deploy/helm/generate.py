@@ -1,0 +1,142 @@
+"""python -m deploy.helm.generate: brings the charts up to date with the manifests and the daemons' settings.
+
+Templates and values.yaml are written by hand. Objects, the schema and the defaults of workloads are not.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+import agent.features
+import controller.features
+from agent.config import AgentConfig
+from aggregator.config import READ_ONCE, AggregatorConfig
+from controller.config import ControllerConfig
+from deploy.helm import parts, values
+from deploy.helm.parts import Document
+from runtime.features import GATES, REMOVED
+
+CHARTS = Path(__file__).parent
+DEPLOY = CHARTS.parent
+NOTICE = "Written by `make generate`; do not edit."
+
+AGENT, CONTROLLER = "antrea-agent.conf", "antrea-controller.conf"
+FILES = {
+    AGENT: (
+        AgentConfig,
+        {"agent.": "", "ovs.bridgeName": "ovsBridge", "ovs.datapathType": "ovsDatapathType"},
+    ),
+    CONTROLLER: (ControllerConfig, {"controller.": "", "ipsec.csrSigner.": "ipsecCSRSigner."}),
+}
+IDLE = ("ovs.hwOffload", "agent.kubeletRootDir", "agent.antreaSysctlInit.", "testing.", "whereabouts.")
+CONTAINERS = {
+    "install-cni": "agent.installCNI",
+    "antrea-agent": "agent.antreaAgent",
+    "antrea-ovs": "agent.antreaOVS",
+    "antrea-ipsec": "agent.antreaIPsec",
+    "antrea-controller": "controller.antreaController",
+}
+
+
+def _rows(documents: Iterable[Document]) -> str:
+    return f"# {NOTICE}\n" + "".join(f"- {json.dumps(each)}\n" for each in documents)
+
+
+def _schema(shape: Document) -> str:
+    head = {"$schema": "http://json-schema.org/draft-07/schema#", "$comment": NOTICE}
+    return json.dumps(head | values.schema(shape)) + "\n"
+
+
+def _gates() -> Iterator[Document]:
+    """Each goes to the daemons that have it, if one of them heeds it."""
+    heeded = {
+        AGENT: {gate for each in agent.features.FEATURES for gate in each.gates},
+        CONTROLLER: {gate for each in controller.features.FEATURES if each.built for gate in each.gates},
+    }
+    for name, gate in (GATES | REMOVED).items():
+        files = {file for file in FILES if name in heeded[file]}
+        if files:
+            files |= {AGENT if letter == "A" else CONTROLLER for letter in gate.components}
+        key = f"featureGates.{name}"
+        yield {
+            "value": key,
+            "default": None if files else gate.locked,
+            "keys": dict.fromkeys(sorted(files), key),
+        }
+    for key in ("featureGates.AllAlpha", "featureGates.AllBeta"):
+        yield {"value": key, "default": None, "keys": dict.fromkeys(FILES, key)}
+
+
+def _workload_defaults(documents: Iterable[Document]) -> Iterator[tuple[str, Any]]:
+    containers = []
+    for document in documents:
+        containers += [each["items"][0] for each in document.get("operations", ()) if not each["field"]]
+        if section := {"DaemonSet": "agent", "Deployment": "controller"}.get(document.get("kind", "")):
+            pod = document["spec"]["template"]["spec"]
+            containers += [*pod.get("initContainers", ()), *pod["containers"]]
+            yield from ((f"{section}.{key}", value) for key, value in (document["spec"] | pod).items())
+    for container in containers:
+        section, context = CONTAINERS.get(container["name"]), container.get("securityContext", {})
+        yield f"{section}.resources", container.get("resources", {})
+        yield f"{section}.securityContext.privileged", context.get("privileged", False)
+        yield f"{section}.securityContext.capabilities", context.get("capabilities", {}).get("add", [])
+
+
+def _antrea() -> Iterator[tuple[str, str]]:
+    sources = [
+        DEPLOY / "base",
+        DEPLOY.parent / "openapi/crds",
+        *DEPLOY.glob("overlays/*"),
+        *DEPLOY.glob("components/*"),
+    ]
+    read = {source.name: list(parts.read(source)) for source in sources}
+    yield from ((f"generated/{name}.yaml", _rows(documents)) for name, documents in read.items() if documents)
+    yield "generated/antrea-cni.conflist", (DEPLOY / "base/config/antrea-cni.conflist").read_text()
+    of_manifests = dict(_workload_defaults(read["base"] + read["ipsec"]))
+    text = values.with_defaults((CHARTS / "antrea/values.yaml").read_text(), of_manifests)
+    yield "values.yaml", text
+    defaults, gates = yaml.safe_load(text), list(_gates())
+    del defaults["featureGates"]
+    yield "generated/settings.yaml", _rows([*values.settings(defaults, FILES, IDLE), *gates])
+    switches = {gate["value"].removeprefix("featureGates."): False for gate in gates}
+    yield (
+        "values.schema.json",
+        _schema(defaults | {"featureGates": switches, "image": defaults["agentImage"]}),
+    )
+
+
+def _flow_aggregator() -> Iterator[tuple[str, str]]:
+    source, file = DEPLOY / "flow-aggregator", "flow-aggregator.conf"
+    documents, shipped = list(parts.read(source)), (source / file).read_text()
+    yield "generated/objects.yaml", _rows(documents)
+    yield f"generated/{file}", shipped
+    yield "generated/read-once.yaml", _rows({"key": key} for key in READ_ONCE)
+    for name in ("templates/_settings.tpl", "templates/_environment.tpl"):
+        yield name, "{{- /* " + NOTICE + " */}}\n" + (CHARTS / "antrea" / name).read_text()
+    (pod,) = (each["spec"]["template"]["spec"] for each in documents if each["kind"] == "Deployment")
+    of_manifests = pod | dict(values.leaves(yaml.safe_load(shipped)))
+    of_manifests["flowAggregator.resources"] = pod["containers"][0]["resources"]
+    text = values.with_defaults((CHARTS / "flow-aggregator/values.yaml").read_text(), of_manifests)
+    yield "values.yaml", text
+    defaults, idle = yaml.safe_load(text), ("antreaNamespace", "nameOverride", "fullnameOverride", "testing.")
+    yield "generated/settings.yaml", _rows(values.settings(defaults, {file: (AggregatorConfig, {})}, idle))
+    yield "values.schema.json", _schema(defaults)
+
+
+def outdated() -> dict[Path, str]:
+    """Files, and what should be in them."""
+    charts = {"antrea": _antrea(), "flow-aggregator": _flow_aggregator()}
+    wanted = {CHARTS / chart / name: text for chart, files in charts.items() for name, text in files}
+    return {path: text for path, text in wanted.items() if not path.exists() or path.read_text() != text}
+
+
+if __name__ == "__main__":
+    for path, text in outdated().items():
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(text)
+        print(f"wrote {path.relative_to(DEPLOY.parent)}")

@@ -1,0 +1,89 @@
+"""What follows from a chart's values.yaml: its schema, and which key of which file each value sets."""
+
+from __future__ import annotations
+
+import typing
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import msgspec
+import yaml
+
+from deploy.helm.parts import Document
+from runtime import config
+
+_TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
+_OPEN = ("resources", "nodeSelector", "updateStrategy")  # Kubernetes knows their keys, as those of {}
+_DIGITS = ("tag", "configFileMode", "observationDomainID")  # texts that --set takes for numbers
+
+
+def _is_section(name: str, value: object) -> bool:
+    return isinstance(value, dict) and bool(value) and name not in _OPEN
+
+
+def leaves(values: Document, prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Dotted names, and defaults."""
+    for name, value in values.items():
+        if _is_section(name, value):
+            yield from leaves(value, f"{prefix}{name}.")
+        else:
+            yield prefix + name, value
+
+
+def schema(value: Any, name: str = "") -> Document:
+    """With it Helm refuses a misspelt name and a wrong type."""
+    if _is_section(name, value):
+        properties = {key: schema(each, key) for key, each in value.items()}
+        if not name:  # what a parent chart passes down
+            properties |= {"global": {}, "enabled": {}}
+        return {"type": "object", "additionalProperties": False, "properties": properties}
+    if name in _DIGITS:
+        return {"type": ["string", "integer"]}
+    return {} if value is None else {"type": _TYPES[type(value)]}
+
+
+def keys_of(shape: type[config.Section], prefix: str = "", inert: bool = False) -> dict[str, bool]:
+    """The dotted keys of a configuration file, and whether each has an effect."""
+    found = {}
+    for field in msgspec.structs.fields(shape):
+        kind, marked = config.unwrap(field.type)
+        key = prefix + field.encode_name
+        if typing.get_origin(kind) is None and issubclass(kind, config.Section):
+            found |= keys_of(kind, f"{key}.", inert or marked)
+        else:
+            found[key] = not (inert or marked)
+    return found
+
+
+def settings(
+    values: Document,
+    files: Mapping[str, tuple[type[config.Section], Mapping[str, str]]],
+    idle: tuple[str, ...],
+) -> Iterator[Document]:
+    """The rows that templates/_settings.tpl reads; one without keys has no effect.
+
+    ``files``: by name, a file's shape, and those beginnings of values' names that are others in it.
+    ``idle``: beginnings of values that neither a file nor a template has a use for."""
+    known = {file: keys_of(shape) for file, (shape, _) in files.items()}
+    for name, default in leaves(values):
+        keys = {}
+        for file, (_, renamed) in files.items():
+            old = next((each for each in renamed if name.startswith(each)), "")
+            if (key := renamed.get(old, "") + name.removeprefix(old)) in known[file]:
+                keys[file] = key
+        if keys or name.startswith(idle):
+            heeded = {file: key for file, key in keys.items() if known[file][key]}
+            yield {"value": name, "default": default, "keys": heeded}
+
+
+def with_defaults(text: str, defaults: Mapping[str, Any]) -> str:
+    """values.yaml with these defaults, which it has in flow style. Comments stay."""
+    present = dict(leaves(yaml.safe_load(text)))
+    for name, default in defaults.items():
+        if present.get(name, default) != default:
+            node = yaml.compose(text)
+            for part in name.split("."):
+                node = next(value for key, value in node.value if key.value == part)
+            written = yaml.safe_dump([default], default_flow_style=True, width=10_000).strip()[1:-1]
+            text = text[: node.start_mark.index] + written + text[node.end_mark.index :]
+    return text

@@ -1,0 +1,179 @@
+"""What the charts render: the objects of kustomize, and for each value an effect or a warning."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from deploy.helm import generate, values
+from runtime import config
+from tests.deploy import helm
+from tests.kubernetes import binaries
+
+rendering = pytest.mark.kubernetes
+
+IPSEC = "trafficEncryptionMode=ipsec,tunnelType=gre"
+VARIANTS = {
+    "base": "crds.install=true",
+    "overlays/hybrid": "trafficEncapMode=hybrid",
+    "overlays/no-encap": "trafficEncapMode=noEncap",
+    "overlays/network-policy-only": "trafficEncapMode=networkPolicyOnly",
+    "overlays/userspace-datapath": "ovs.datapathType=netdev",
+    "overlays/wireguard": "trafficEncryptionMode=wireGuard",
+    "overlays/ipsec": IPSEC,
+    "overlays/ipsec-certificates": f"{IPSEC},ipsec.authenticationMode=cert,featureGates.IPsecCertAuth=true",
+    "components/high-availability": "controller.replicas=3",
+    "components/namespace-label": "webhooks.labelsMutator.enable=true",
+}
+OF_HELM = ("checksum/config", "antrea.io/from-values", "helm.sh/resource-policy")
+
+
+def rendered(settings: str = "", given: Any = None) -> helm.Objects:
+    words = ("template", "-n", "kube-system", helm.CHARTS / "antrea", f"--set=crds.install=false,{settings}")
+    return helm.objects(helm.run(*words, values=given))
+
+
+def kustomized(directory: Path, crds: bool = False) -> helm.Objects:
+    texts = subprocess.check_output([binaries.require("kubectl"), "kustomize", directory], text=True)
+    of_crds = re.compile("^kind: CustomResourceDefinition|^  name: aggregate-", re.MULTILINE)
+    wanted = (text for text in texts.split("\n---\n") if crds or not of_crds.search(text))
+    return helm.objects("\n---\n".join(wanted))
+
+
+def essence(value: Any, name: str = "") -> Any:
+    """Without Helm's annotations, and with files as they are read."""
+    if name.endswith((".conf", ".conflist")):
+        return {key: each for key, each in (yaml.safe_load(value) or {}).items() if each is not None}
+    if not isinstance(value, dict):
+        return value
+    found = {key: essence(each, key) for key, each in value.items() if key not in OF_HELM}
+    return {key: each for key, each in found.items() if (key, each) != ("annotations", {})}
+
+
+def test_the_charts_are_up_to_date() -> None:
+    assert list(generate.outdated()) == [], "run `make generate`"
+
+
+def test_every_overlay_and_component_has_values() -> None:
+    found = {
+        f"{kind}/{name}" for kind in ("overlays", "components") for name in os.listdir(generate.DEPLOY / kind)
+    }
+    assert found - set(VARIANTS) == {"components/pod-ranges"}, "which is part of those that encrypt"
+
+
+def test_a_default_of_the_manifests_replaces_that_of_the_values() -> None:
+    text = "agent:\n  # why\n  resources: {requests: {cpu: 1}} # how\n"
+    changed = values.with_defaults(text, {"agent.resources": {"limits": {"cpu": 2}}, "agent.other": 1})
+    assert changed == "agent:\n  # why\n  resources: {limits: {cpu: 2}} # how\n"
+
+
+@rendering
+@pytest.mark.parametrize("variant", VARIANTS)
+def test_helm_and_kustomize_render_the_same(variant: str, tmp_path: Path) -> None:
+    base, own = (os.path.relpath(generate.DEPLOY / each, tmp_path.resolve()) for each in ("base", variant))
+    parts = {"resources": [base], "components": [own]} if "components" in variant else {"resources": [own]}
+    (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(parts))
+    assert essence(rendered(VARIANTS[variant])) == essence(kustomized(tmp_path, crds=variant == "base"))
+
+
+def marked(defaults: Any, *except_for: str) -> tuple[dict[str, Any], dict[str, str]]:
+    """Values that all differ from their defaults; and but for switches, a mark that only each one has."""
+    given: dict[str, Any] = {}
+    marks = {}
+    for number, (name, default) in enumerate(values.leaves(defaults), 7_000_000):
+        if default is not None and name not in except_for:
+            *path, key = name.split(".")
+            section, text = given, f"m{number}"
+            for part in path:
+                section = section.setdefault(part, {})
+            item = {"name": text} if "Volume" in key else text
+            section[key] = {bool: not default, int: number, str: text, list: [item], dict: {"m": text}}[
+                type(default)
+            ]
+            if not isinstance(default, bool):
+                marks[name] = str(number)
+    return given, marks
+
+
+def unheeded(marks: dict[str, str], found: helm.Objects, config_map: str) -> list[str]:
+    annotations = found[f"ConfigMap/{config_map}"]["metadata"].pop("annotations")
+    idle, text = annotations["antrea.io/values-without-effect"].split(", "), json.dumps(found)
+    return [name for name, mark in marks.items() if (mark in text) == (name in idle)]
+
+
+@rendering
+def test_every_value_arrives_or_is_said_to_have_no_effect() -> None:
+    defaults = yaml.safe_load((helm.CHARTS / "antrea/values.yaml").read_text())
+    elsewhere = ("image", "featureGates", "trafficEncapMode", "trafficEncryptionMode", "nodeIPAM.enable")
+    given, marks = marked(defaults, *elsewhere)
+    found = rendered("trafficEncryptionMode=ipsec", given)
+    assert found["Secret/antrea-ipsec"]["data"]["psk"]
+    assert unheeded(marks, found, "antrea-config") == ["ipsec.psk"], "which is nowhere in the clear"
+    assert not re.findall("host-lib-modules|SYS_MODULE|portmap|bandwidth", json.dumps(found))
+
+
+@rendering
+def test_the_same_holds_for_the_flow_aggregator() -> None:
+    chart = helm.CHARTS / "flow-aggregator"
+    template = ("template", "-n", "flow-aggregator", chart)
+    expected = kustomized(generate.DEPLOY / "flow-aggregator")
+    del expected["Namespace/flow-aggregator"]  # Helm keeps its release there
+    assert essence(helm.objects(helm.run(*template))) == essence(expected)
+
+    given, marks = marked(yaml.safe_load((chart / "values.yaml").read_text()), "mode")
+    given["flowCollector"]["observationDomainID"] = marks["flowCollector.observationDomainID"]
+    found = helm.objects(helm.run(*template, "--set=mode=Proxy", values=given))
+    assert unheeded(marks, found, "flow-aggregator-configmap") == ["replicas"], "the autoscaler decides"
+    with pytest.raises(helm.Refused, match="set mode=Proxy"):
+        helm.run(*template, "--set=replicas=2")
+
+
+@rendering
+def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
+    gates = ["Egress", "EgressSeparateSubnet", "ServiceExternalIP", "NodeNetworkPolicy", "ExternalNode"]
+    given = {
+        "featureGates": dict.fromkeys([*gates, "L7FlowExporter"], True),
+        "antreaProxy": {"proxyAll": True},
+        "kubeAPIServerOverride": "https://192.0.2.1:6443",
+        "transportInterface": 'a"\nb: {{ c }}',
+        "ipsec": {"psk": "changeme", "csrSigner": {"autoApprove": False}},
+    }
+    found = rendered(given=given)["ConfigMap/antrea-config"]
+    agent, controller = (
+        config.parse(found["data"][name], shape, name).value for name, (shape, _) in generate.FILES.items()
+    )
+    assert (agent.feature_gates, agent.antrea_proxy.proxy_all) == (dict.fromkeys(gates, True), True)
+    assert agent.transport_interface == given["transportInterface"]
+    assert set(controller.feature_gates) >= {"Egress", "ServiceExternalIP", "ExternalNode"}
+    assert controller.kube_api_server_override == agent.kube_api_server_override == "https://192.0.2.1:6443"
+    assert controller.ipsec_csr_signer.auto_approve is False
+    assert (
+        found["metadata"]["annotations"]["antrea.io/values-without-effect"] == "featureGates.L7FlowExporter"
+    )
+
+
+@rendering
+@pytest.mark.parametrize(
+    ("settings", "said"),
+    [
+        ("antreaProxy.proxyall=true", "proxyall"),
+        ("featureGates.Egres=true", "Egres"),
+        ("defaultMTU=large", "defaultMTU"),
+        ("trafficEncryptionMode=on", "write none, ipsec or wireGuard"),
+        (f"{IPSEC},trafficEncapMode=noEncap", "set trafficEncapMode=encap"),
+        (f"{IPSEC},ipsec.psk=changeme", "everybody knows"),
+        (f"{IPSEC},ipsec.authenticationMode=cert", "featureGates.IPsecCertAuth=true"),
+        ("nodeIPAM.enable=true", "--allocate-node-cidrs"),
+        ("agentImage.repository=antrea/antrea-agent-ubuntu", "an image of upstream Antrea"),
+    ],
+)
+def test_what_cannot_work_is_refused(settings: str, said: str) -> None:
+    with pytest.raises(helm.Refused, match=said):
+        rendered(settings)

@@ -1,0 +1,70 @@
+"""docs/helm.md on a real kube-apiserver, from kustomize to the end. tests/cluster runs the Pods."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from tests.deploy import helm
+from tests.deploy.helm import UPGRADE
+from tests.docs.pages import code
+from tests.kubernetes.cluster import Cluster
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
+
+
+def test_a_cluster_moves_to_helm_and_keeps_what_was_edited(cluster: Cluster, tmp_path: Path) -> None:
+    def follow(heading: str, **more: Any) -> str:
+        values = yaml.safe_load(code("helm.md", "Install", "yaml")[0]) | more
+        script = helm.script(heading, tmp_path, cluster.kubeconfig, values)
+        done = subprocess.run(["sh", "-ec", script], capture_output=True, text=True)
+        if done.returncode:
+            raise helm.Refused(done.stderr)
+        return done.stdout
+
+    def get(name: str, path: str) -> str:
+        return cluster.kubectl("-n", "kube-system", "get", name, "-o", f"jsonpath={{{path}}}").stdout
+
+    def settings() -> Any:
+        return yaml.safe_load(get("configmap/antrea-config", r".data.antrea-agent\.conf"))
+
+    def edit(text: str) -> None:
+        patch = json.dumps({"data": {"antrea-agent.conf": text}})
+        cluster.kubectl("-n", "kube-system", "patch", "configmap/antrea-config", "-p", patch)
+
+    containers = ("daemonset/antrea-agent", ".spec.template.spec.containers[*].name")
+    gates = {"featureGates": {"NodeNetworkPolicy": True}}
+    ipsec = {"trafficEncryptionMode": "ipsec", "tunnelType": "gre"}
+    cluster.kubectl("apply", "-k", str(helm.CHARTS.parent / "overlays/ipsec"))
+    printed = follow("Move from kustomize to Helm", multicast={"enable": True})
+    assert "no effect in antrea-py:\n  multicast.enable" in printed
+    assert "antrea-agent.conf: trafficEncryptionMode" in printed
+    assert "create secret generic antrea-ipsec" in printed
+    assert settings() == ipsec | gates
+    assert "antrea-ipsec" in get(*containers)
+
+    edit(yaml.safe_dump(ipsec | {"featureGates": {"Egress": False}, "antreaProxy": {"proxyAll": True}}))
+    follow(UPGRADE, tunnelType="vxlan", antreaProxy={"serviceProxyName": "own"})
+    assert settings() == {
+        "trafficEncryptionMode": "ipsec",
+        "tunnelType": "vxlan",
+        "featureGates": {"Egress": False},
+        "antreaProxy": {"proxyAll": True, "serviceProxyName": "own"},
+    }
+
+    edit("[damaged")
+    with pytest.raises(helm.Refused, match="replace it with --set keepConfigEdits=false"):
+        follow(UPGRADE)
+    follow(UPGRADE, keepConfigEdits=False)
+    assert settings() == gates
+    assert "antrea-ipsec" not in get(*containers)
+
+    follow("Uninstall")
+    kinds = "crds,daemonsets,clusterroles,roles,configmaps,apiservices,validatingwebhookconfigurations"
+    left = cluster.kubectl("get", "-A", kinds, "-l", "app=antrea", "-o", "jsonpath={.items[*].kind}").stdout
+    assert set(left.split()) == {"CustomResourceDefinition"}
