@@ -40,6 +40,7 @@ LINKS = {
     "usr/bin/awk": "mawk",
     "usr/local/bin/python3": "../../bin/python3",  # antrea-cni starts the interpreter that lies beside it
     "var/run": "/run",
+    "host/run": "var/run",  # a runtime may name a pod's network namespace by either path
 }
 FILES = {
     "etc/passwd": "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n",
