@@ -138,8 +138,9 @@ def test_the_same_holds_for_the_flow_aggregator() -> None:
 @rendering
 def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
     gates = ["Egress", "EgressSeparateSubnet", "ServiceExternalIP", "NodeNetworkPolicy", "ExternalNode"]
+    gates += ["AntreaProxy", "FlowExporter", "L7FlowExporter"]
     given = {
-        "featureGates": dict.fromkeys([*gates, "L7FlowExporter"], True),
+        "featureGates": dict.fromkeys([*gates, "Multicast"], True),
         "antreaProxy": {"proxyAll": True},
         "kubeAPIServerOverride": "https://192.0.2.1:6443",
         "transportInterface": 'a"\nb: {{ c }}',
@@ -154,9 +155,7 @@ def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
     assert set(controller.feature_gates) >= {"Egress", "ServiceExternalIP", "ExternalNode"}
     assert controller.kube_api_server_override == agent.kube_api_server_override == "https://192.0.2.1:6443"
     assert controller.ipsec_csr_signer.auto_approve is False
-    assert (
-        found["metadata"]["annotations"]["antrea.io/values-without-effect"] == "featureGates.L7FlowExporter"
-    )
+    assert found["metadata"]["annotations"]["antrea.io/values-without-effect"] == "featureGates.Multicast"
 
 
 @rendering
