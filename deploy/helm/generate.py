@@ -26,7 +26,7 @@ DEPLOY = CHARTS.parent
 NOTICE = "Written by `make generate`; do not edit."
 
 AGENT, CONTROLLER = "antrea-agent.conf", "antrea-controller.conf"
-FILES = {
+FILES: values.Files = {
     AGENT: (
         AgentConfig,
         {"agent.": "", "ovs.bridgeName": "ovsBridge", "ovs.datapathType": "ovsDatapathType"},
@@ -58,7 +58,7 @@ def _gates() -> Iterator[Document]:
         AGENT: {gate for each in agent.features.FEATURES for gate in each.gates},
         CONTROLLER: {gate for each in controller.features.FEATURES if each.built for gate in each.gates},
     }
-    for name, gate in (GATES | REMOVED).items():
+    for name, gate in {**GATES, **REMOVED}.items():
         files = {file for file in FILES if name in heeded[file]}
         if files:
             files |= {AGENT if letter == "A" else CONTROLLER for letter in gate.components}

@@ -16,6 +16,8 @@ _TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "
 _OPEN = ("resources", "nodeSelector", "updateStrategy")  # Kubernetes knows their keys, as those of {}
 _DIGITS = ("tag", "configFileMode", "observationDomainID")  # texts that --set takes for numbers
 
+Files = Mapping[str, tuple[type[config.Section], Mapping[str, str]]]
+
 
 def _is_section(name: str, value: object) -> bool:
     return isinstance(value, dict) and bool(value) and name not in _OPEN
@@ -44,7 +46,7 @@ def schema(value: Any, name: str = "") -> Document:
 
 def keys_of(shape: type[config.Section], prefix: str = "", inert: bool = False) -> dict[str, bool]:
     """The dotted keys of a configuration file, and whether each has an effect."""
-    found = {}
+    found: dict[str, bool] = {}
     for field in msgspec.structs.fields(shape):
         kind, marked = config.unwrap(field.type)
         key = prefix + field.encode_name
@@ -57,7 +59,7 @@ def keys_of(shape: type[config.Section], prefix: str = "", inert: bool = False) 
 
 def settings(
     values: Document,
-    files: Mapping[str, tuple[type[config.Section], Mapping[str, str]]],
+    files: Files,
     idle: tuple[str, ...],
 ) -> Iterator[Document]:
     """The rows that templates/_settings.tpl reads; one without keys has no effect.
@@ -81,7 +83,7 @@ def with_defaults(text: str, defaults: Mapping[str, Any]) -> str:
     present = dict(leaves(yaml.safe_load(text)))
     for name, default in defaults.items():
         if present.get(name, default) != default:
-            node = yaml.compose(text)
+            node: Any = yaml.compose(text)
             for part in name.split("."):
                 node = next(value for key, value in node.value if key.value == part)
             written = yaml.safe_dump([default], default_flow_style=True, width=10_000).strip()[1:-1]
