@@ -7,12 +7,12 @@ export PYTHONDONTWRITEBYTECODE :=
 PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@
 UNIT = not lab and not kernel and not soak and not image and not kubernetes and not cluster
 
-.PHONY: demo test quick setup browser lint types unit lab kernel kubernetes cluster conformance policy-conformance soak kernel-soak generate bench clean
+.PHONY: demo test quick setup test-tools lint types unit lab kernel kubernetes cluster conformance policy-conformance soak kernel-soak generate bench clean
 
 demo: setup
 	$(PY) -m lab.demo
 
-test: browser
+test: test-tools
 	@tools/tiers lab kernel lint types unit kubernetes cluster
 
 # What concerns the files that were changed, in three minutes.
@@ -22,8 +22,8 @@ quick: setup
 setup:
 	@tools/setup
 
-browser:
-	@tools/setup --browser
+test-tools:
+	@tools/setup --tests
 
 lint: setup
 	.venv/bin/ruff check .
@@ -38,7 +38,7 @@ unit: setup
 	$(PYTEST) -n auto --dist loadfile -m "$(UNIT)" $(PYTEST_ARGS)
 
 # Real Open vSwitch and real packets between network namespaces. Labs mostly wait, so two stand beside each other.
-lab: browser
+lab: test-tools
 	$(PYTEST) -n 2 --dist loadfile -m "lab and not soak and not kubernetes" $(PYTEST_ARGS)
 
 # Real packets through Open vSwitch's kernel datapath, in a guest kernel; `tools/setup --kernel` builds that.
@@ -62,7 +62,7 @@ policy-conformance: setup
 	$(PY) -m tests.cluster.policyapi '$(FOCUS)'
 
 # The long versions of the lab's tests, as CI runs them.
-soak: setup
+soak: test-tools
 	$(PYTEST) -n 2 --dist loadfile -m "soak and not kernel" $(PYTEST_ARGS)
 
 kernel-soak: setup

@@ -45,7 +45,7 @@ def template(*fields: int, number: int = 300) -> bytes:
     return message(2, struct.pack(f"!{2 + len(fields)}H", number, len(fields) // 2, *fields))
 
 
-@pytest.mark.skipif(not shutil.which("tshark"), reason="needs tshark, which tools/setup installs")
+@pytest.mark.skipif(not shutil.which("tshark"), reason="`tools/setup --tests` installs tshark")
 def test_wireshark_reads_every_template(tmp_path: Path) -> None:
     capture = struct.pack("<IHH8xII", 0xA1B2C3D4, 2, 4, 65535, 228)  # pcap of bare IPv4
     for domain, mode in enumerate(("Agent", "Aggregate", "Proxy")):

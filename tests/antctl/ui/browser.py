@@ -36,7 +36,7 @@ class Served(NamedTuple):
 def why_not() -> str | None:
     if shutil.which("chromium") and find_spec("playwright"):
         return None
-    return "the pages of antctl ui need chromium and playwright: `tools/setup --browser` installs them"
+    return "the pages of antctl ui need chromium and playwright: `tools/setup --tests` installs them"
 
 
 @contextmanager
