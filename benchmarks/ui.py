@@ -1,7 +1,7 @@
 """How quick ``antctl ui`` is in Chromium, with 10,000 pods and 5,000 policies in a real kube-apiserver.
 
 Each of 100 Namespaces has 50 applications of two Pods, and a policy for each that admits the one before it.
-The controller runs; no agent does, so no policy is realized, and the overview lists them all. Times are the
+The controller runs; no agent does, so no policy is realized. Times are the
 browser's: from the navigation, or the input, to the frame that has the answer. A first page has no cache.
 """
 
@@ -75,11 +75,12 @@ def jobs() -> Iterator[str]:
             yield load.job(("POST", path, text), ("PUT", f"{path}/pod-{number}/status", text))
 
 
-def times(browser: Browser, ui: Served, row: str) -> list[float]:
+def times(browser: Browser, ui: Served, row: str, settle: float = 1.5) -> list[float]:
     what, _, name = row.partition(": ")
     path, selector = PAGES[name]
     with browser.new_context(viewport=DESK) as context:
         page = context.new_page()
+        time.sleep(settle)  # Chromium is busy with a new profile for a while
         page.add_init_script(f"{UNTIL} window.there = until({selector!r});")
         page.goto(ui.address.replace("/?", f"{path}?"), timeout=120_000)
         first = page.evaluate("there")
@@ -93,7 +94,7 @@ def measure(kubeconfig: Path, rows: list[str], repeat: int) -> list[common.Row]:
     with chromium() as browser:
         began = time.monotonic()
         with served("antctl", "-k", str(kubeconfig)) as ui:
-            times(browser, ui, ROWS[0])
+            times(browser, ui, ROWS[0], settle=0)
             found: list[common.Row] = [
                 {"what": "from the command to the overview", "median ms": 1000 * (time.monotonic() - began)}
             ]

@@ -22,6 +22,7 @@ from runtime.errors import ConfigurationError
 logger = log.get("antctl.ui")
 
 Key = tuple[str, str]  # namespace, name
+OVERDUE = 3.0  # seconds without a watch after which what is known no longer counts as live
 
 
 class Changes:
@@ -153,8 +154,10 @@ class _Scope(RestClient):
 
     @asynccontextmanager
     async def stream(self, path: str, **options: Any) -> AsyncIterator[Stream]:
+        overdue = asyncio.get_running_loop().call_later(OVERDUE, self._overdue)
         try:
             async with self._rest.stream(path, **options) as stream:
+                overdue.cancel()
                 self.refused.clear()
                 self._note("")
                 yield stream
@@ -171,6 +174,12 @@ class _Scope(RestClient):
         except (ConnectionFailed, ConfigurationError) as error:
             self._note(str(error))
             raise ConnectionFailed(str(error)) from error
+        finally:
+            overdue.cancel()
+
+    def _overdue(self) -> None:
+        if self.loaded and not self.problem:
+            self._note(f"{self.endpoint.url} has not answered yet.")
 
     def _note(self, problem: str) -> None:
         self._backoff.maximum = 3 if problem else 60  # an outage ends sooner than a kind gets installed

@@ -32,9 +32,13 @@ class OverviewPage(Page):
         cluster = self.cluster
         if cluster.outage:
             return None
+        unknown = sum(cluster.realization.of(each).tone == "off" for each in cluster.policies.search())
+        caveat = (
+            f"The status of {counted(unknown, 'policy', 'policies')} is not known yet." if unknown else ""
+        )
         if found:
             tone = "bad" if any(each.tone == "bad" for each in found) else "warn"
-            return notice(tone, f"{counted(len(found), 'thing needs', 'things need')} attention.")
+            return notice(tone, f"{counted(len(found), 'thing needs', 'things need')} attention.", caveat)
         if cluster.pods.forbidden:
             return notice(
                 "info",
@@ -46,12 +50,8 @@ class OverviewPage(Page):
             each.restricted for each in (cluster.agents, cluster.controllers, cluster.egresses)
         ):
             return notice("info", "No problems in what you may see.", cluster.blind_spots)
-        if unknown := sum(cluster.realization.of(each).tone == "off" for each in cluster.policies.search()):
-            return notice(
-                "info",
-                "No problems so far.",
-                f"Realization is not known yet for {counted(unknown, 'policy', 'policies')}.",
-            )
+        if unknown:
+            return notice("info", "No problems so far.", caveat)
         return notice(
             "good", "All is well.", "Controller and agents are healthy, and every policy is realized."
         )

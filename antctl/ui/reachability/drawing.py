@@ -125,5 +125,5 @@ def _on_circle(place: int, count: int) -> dict[str, Any]:
     """With its name on the outside."""
     angle = math.tau * (place - 0.5) / count
     x, y = math.sin(angle), -math.cos(angle)
-    side = ("right" if x > 0 else "left") if count > 4 and abs(y) < 0.7 else "bottom" if y > 0 else "top"
+    side = ("right" if x > 0 else "left") if count > 4 and abs(y) < 0.92 else "bottom" if y > 0 else "top"
     return {"x": round(130 * x), "y": round(100 * y), "label": {"position": side}}

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from nicegui import ui
 
 from antctl.errors import CommandError
@@ -31,6 +33,7 @@ class ReachabilityPage(Page):
             self._panel = Display()
         self._chart: ui.echart | None = None
         self._drawn: object = None
+        self._explained = ""  # the address of the view that the panel is of
         self.body.show(loading())
 
     async def show(self) -> None:
@@ -124,9 +127,13 @@ class ReachabilityPage(Page):
         namespace, _, name = destination.partition("/")
         pod = self.cluster.pods.objects.get((namespace, name))
         ports = port_words(declared(pod)) if pod and not self["port"] else []
-        return panel(
+        framed = partial(
+            panel,
             f"{source} → {destination}",
             self.here(source="", destination="", on=""),
             self.switch("on", {port: f"Port {port}" for port in ports}) if len(ports) > 1 else None,
-            await explanation(self.cluster, source, destination, self["port"] or self["on"]),
         )
+        if self._explained != self.here():
+            self._explained = self.here()
+            self._panel.show(framed(loading()))
+        return framed(await explanation(self.cluster, source, destination, self["port"] or self["on"]))
