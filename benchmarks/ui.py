@@ -34,7 +34,8 @@ PAGES = {
 }
 ROWS = [*(f"first page: {name}" for name in PAGES), "filter: Policies", "filter: Reachability"]
 COLUMNS = ("what", "median ms", "slowest ms", "MB")
-UNTIL = """window.until = (selector) => new Promise((done) => {
+UNTIL = """window.until = (selector) => new Promise((done, fail) => {
+  setTimeout(() => fail(`no ${selector} at ${location}: ${document.body.innerText.slice(0, 400)}`), 120000);
   const look = () => document.querySelector(selector) ? done(performance.now()) : requestAnimationFrame(look);
   look();
 });"""
