@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 import sys
 import time
 from pathlib import Path
@@ -127,9 +128,13 @@ def up(
     files: tuple[Path, ...],
 ) -> None:
     """Bring a lab up and leave it running."""
+    lab = Lab(name)
+    export = f"export KUBECONFIG={shlex.quote(str(lab.kubeconfig))}"
+    if not sys.stdout.isatty():
+        # Also after a failure: what follows `eval "$(antrea-lab up)"` must not reach the user's real cluster.
+        click.get_current_context().call_on_close(lambda: click.echo(export))
     chosen = feature_gates(gates)
     documents = manifests.read(files)  # a typo in a file name is told before anything is made
-    lab = Lab(name)
     begun = time.monotonic()
     was_there = lab.directory.exists
     try:
@@ -170,7 +175,8 @@ def up(
                 raise
     took = time.monotonic() - begun
     say(f"the lab {name!r} is up after {took:.1f} s; `antrea-lab down --name {name}` removes it")
-    out.print(f"export KUBECONFIG={lab.kubeconfig}", highlight=False, soft_wrap=True)
+    if sys.stdout.isatty():
+        click.echo(export)
 
 
 def _say_what_stays(lab: Lab) -> None:

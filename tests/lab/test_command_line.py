@@ -50,6 +50,12 @@ def test_a_missing_argument_is_an_error(words: str) -> None:
     assert (done.exit_code, "Error: Missing" in done.output) == (2, True)
 
 
+def test_eval_of_a_failed_up_leads_away_from_the_users_cluster() -> None:
+    done = CliRunner().invoke(main, "up --name never --nodes -1")
+    assert done.exit_code == 1
+    assert re.fullmatch(r"export KUBECONFIG=\S+/never/kubeconfig\n", done.stdout)
+
+
 def test_ctrl_c_during_up_says_how_to_remove_what_is_there() -> None:
     lab = lab_of_checkout("ctrl-c")
     # Tests that run in the background inherit an ignored SIGINT.
