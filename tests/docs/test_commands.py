@@ -45,7 +45,7 @@ def test_targets_modules_and_files_exist(page: str) -> None:
         assert f"\n{target}:" in (ROOT / "Makefile").read_text(), target
     for module in re.findall(r"python -m ([\w.]+)", text):
         assert importlib.util.find_spec(module), module
-    for path in re.findall(r"[`\s]((?:deploy|docs|tests|tools)/[\w./-]*\w)(?=[`\s])", text):
+    for path in re.findall(r"(?<!exec)(?<!logs)[`\s]((?:deploy|docs|tests|tools)/[\w./-]*\w)(?=[`\s])", text):
         assert (ROOT / path).exists(), path
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab.handle import Lab
-from tests.docs.reader import LabReader
+from tests.docs.reader import SKIP, LabReader
 from tests.support.lab import running_lab
 
 pytestmark = [pytest.mark.lab, pytest.mark.soak, pytest.mark.timeout(900)]
@@ -54,6 +54,25 @@ def test_traceflow(reader: LabReader) -> None:
 
 def test_egress(reader: LabReader) -> None:
     reader.follow("egress.md", {"egress -w": "kubectl get egress | grep -v $NODE  # prints: node-"})
+
+
+def test_flow_export(reader: LabReader) -> None:
+    reader.run("kubectl create namespace monitoring; kubectl run web --image=web")
+    reader.follow("flow-export.md")
+    may = "kubectl auth can-i -n monitoring --as system:serviceaccount:kube-system:antrea-agent get"
+    reader.run(f"{may} secret/collector-client && {may} configmap/collector-ca && ! {may} secret/other")
+
+
+def test_the_ui(reader: LabReader) -> None:
+    """tests/antctl/ui drives its pages."""
+    instead = {"pipx": SKIP, "antctl ui": "{} --no-browser >address 2>log & echo $! >pid"}
+    reader.follow("ui.md", instead, only=["Install and start"])
+    try:
+        reader.run(
+            """curl -sfL --noproxy '*' -c cookies "$(grep -o 'http://127.*' address)"  # prints: <html"""
+        )
+    finally:
+        reader.run("cat log; kill $(cat pid)")
 
 
 def test_the_lab(reader: LabReader) -> None:
