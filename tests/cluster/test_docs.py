@@ -76,7 +76,8 @@ def test_monitoring(reader: Reader) -> None:
 
 def test_upgrade(reader: Reader) -> None:
     """tests/e2e/test_upgrades.py replaces the processes."""
-    diff = AGENTS + "  # prints: image: registry.example/antrea-py"
+    reader.run("sed -i 's/newTag: [^}]*/newTag: next/' ../my-cluster/kustomization.yaml")
+    diff = AGENTS + "  # prints: image: registry.example/antrea-py:next"
     reader.follow("upgrade.md", {"kubectl drain": DRY, "kubectl diff": diff, **DRY_APPLY})
     saved = yaml.safe_load((reader.directory.parent / "antrea-resources.yaml").read_text())
     assert "Tier" in {each["kind"] for each in saved["items"]}
@@ -91,5 +92,5 @@ def test_migration(reader: Reader) -> None:
 
 def test_encryption(reader: Reader) -> None:
     """tests/kernel encrypts."""
-    instead = {"create secret": DRY, **DRY_APPLY}
+    instead = {"create secret": DRY, "check installation": SKIP, **DRY_APPLY}
     reader.follow("encryption.md", instead | {"rollout restart": SKIP, "antrea-lab up": SKIP})
