@@ -38,6 +38,8 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
             finally:
                 follower.terminate()
         reader.run("cat log  # prints: Drop,K8sNetworkPolicy")
+        inside = 'set -- {}; antrea-lab exec flow-aggregator "${@:6}"'  # in place of kubectl exec
+        reader.follow("flow-aggregator.md", {"lab up": SKIP, "apply -k": SKIP, "exec deploy/": inside})
         own = reader.run("kubectl get flows -n office --no-headers --as system:serviceaccount:office:default")
         assert {"office/client" in line for line in own.splitlines()} == {True}
 
