@@ -59,9 +59,9 @@ class Page:
 
     def field(self, key: str, label: str, example: str = "", debounce: int = 0) -> ui.input:
         made = ui.input(label, placeholder=example, value=self.query.get(key, ""))
-        made.props(
-            f"{LOOK} debounce={debounce} maxlength=600 spellcheck=false autocapitalize=off autocomplete=off"
-        )
+        made.props(f"{LOOK} maxlength=600 spellcheck=false autocapitalize=off autocomplete=off")
+        if debounce:  # even 0 is a timer, which Enter can overtake
+            made.props(f"debounce={debounce}")
         self._bind(key, made)
         return made
 

@@ -217,9 +217,17 @@ def test_a_trace_is_drawn_up_to_the_rule_that_ends_it(page: Page, scene: Scene) 
     go(page, "Trace")
     button(page, "Start trace").click()
     says(page, "Name a source and a destination")
-    for name, text in (("Source", "office/client"), ("Destination", "payments/gateway"), ("Port", "8443")):
+    for name, text in (("Source", "office/client"), ("Port", "8443")):
         field(page, name).fill(text)
-    page.keyboard.press("Enter")
+    # A busy browser handles Enter before any timer that the typing has started.
+    field(page, "Destination").evaluate(
+        """async field => {
+            field.value = "payments/gateway";
+            field.dispatchEvent(new Event("input"));
+            await Vue.nextTick();
+            field.dispatchEvent(new KeyboardEvent("keydown", {key: "Enter", bubbles: true}));
+        }"""
+    )
     expect(page.locator(".path section")).to_contain_text(
         ["sent by office/client", "rejected by rule others"]
     )
