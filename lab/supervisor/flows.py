@@ -50,6 +50,10 @@ def _exporter(settings: agentsettings.Settings) -> dict[str, Any]:
     return {key: value for key, value in keys if value not in (None, "")}
 
 
+def _protocol(facts: LabFacts) -> str:
+    return str(_exporter(facts.agent_settings).get("flowCollectorAddr", "")).rpartition(":")[2]
+
+
 def configuration_file(directory: LabDirectory) -> Path:
     return directory.path / NAME / f"{NAME}.conf"
 
@@ -63,7 +67,7 @@ async def prepare(client: RestClient, directory: LabDirectory, facts: LabFacts) 
         directory.api, bootstrap.inner_server(facts), kubeconfig, NAME, NAME, uid
     )
     path, exporter = configuration_file(directory), _exporter(facts.agent_settings)
-    protocol = exporter.get("flowCollectorAddr", "").rpartition(":")[2]
+    protocol = _protocol(facts)
     address = CONTROL_ADDRESS if facts.with_nodes else "127.0.0.1"
     configuration = {
         "activeFlowRecordTimeout": "2s",
@@ -103,6 +107,9 @@ def _objects(facts: LabFacts, api_port: int) -> list[apply.Document]:
         bootstrap.direct_to(api_port, documents)
         return documents
     del service["spec"]["selector"]
+    if _protocol(facts) == "udp":
+        # Agents send datagrams to the ClusterIP if there is one, and a lab has no kube-proxy.
+        service["spec"]["clusterIP"] = "None"
     ports = [
         {"name": each["name"], "port": each["targetPort"], "protocol": each["protocol"]}
         for each in service["spec"]["ports"]

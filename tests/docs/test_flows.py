@@ -44,6 +44,16 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
         assert {"office/client" in line for line in own.splitlines()} == {True}
 
 
+@pytest.mark.soak
+@pytest.mark.lab
+@pytest.mark.timeout(900)
+def test_a_lab_exports_over_udp(tmp_path: Path) -> None:
+    settings = tmp_path / "antrea-agent.conf"
+    settings.write_text("flowCollectorAddr: flow-aggregator/flow-aggregator:4739:udp")
+    with running_lab("udp", flows=True, agent_config=settings) as lab:
+        LabReader(tmp_path, lab).follow("flows.md", only=["Turn on flow visibility", "Show recent flows"])
+
+
 def test_the_settings_shown_are_the_defaults(tmp_path: Path) -> None:
     shown = [each.text for each in blocks("flows.md") + blocks("flow-sinks.md") if each.language == "yaml"]
     (tmp_path / "conf").write_text("".join(shown))
