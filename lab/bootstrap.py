@@ -9,7 +9,7 @@ from pathlib import Path
 
 from client.resources import SERVICE_ACCOUNTS
 from client.rest import RestClient
-from lab import apply
+from lab import apply, gates
 from lab.addressing import API_PORT, CONTROL_ADDRESS, cluster_cidrs, controller_addresses
 from lab.api import credentials
 from lab.directory import LabDirectory, LabFacts, NodeDirectory
@@ -120,6 +120,7 @@ def direct_to(port: int, documents: list[apply.Document]) -> None:
 async def apply_all(client: RestClient, facts: LabFacts) -> None:
     """All bootstrap objects. CustomResourceDefinitions are waited for: their kinds are used next."""
     documents = apply.read(MANIFESTS) + controller_service(facts)
+    documents += gates.config_maps(facts)
     if facts.feature_gates.get("IPsecCertAuth", facts.feature_gates.get("AllAlpha")):
         documents += apply.read([IPSEC_ACCESS])
     if facts.encryption != "none":

@@ -14,7 +14,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.resources import CONFIG_MAPS
 from client.rest import RestClient
 from runtime import log
-from runtime.features import GATES, FeatureGates, Gate
+from runtime.features import GATES, REMOVED, FeatureGates, Gate
 
 logger = log.get("controller.api.paths")
 
@@ -48,6 +48,9 @@ class FeatureGatesPath:
     async def list(self) -> list[dict[str, str]]:
         agent, controller = await self._from_config_map()
         found = [_entry("agent", gate, agent, self._gates) for gate in _of("A")]
+        found += [
+            _entry("agent", gate, agent, self._gates) for gate in REMOVED.values() if agent.get(gate.name)
+        ]
         found += [_entry("controller", gate, controller, self._gates) for gate in _of("C")]
         windows = await self._windows()
         if windows is not None:

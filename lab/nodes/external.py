@@ -118,7 +118,7 @@ class ExternalMachine:
         own = {key: of_nodes[key] for key in ("ovsDatapathType", "ovsRunDir", "nodeName", "runDir")}
         own |= {
             "nodeType": "externalNode",
-            "featureGates": self._facts.feature_gates,
+            "featureGates": of_nodes["featureGates"],
             "clientConnection": {"kubeconfig": str(self._node.path / "kubeconfig")},
             "externalNode": {"externalNodeNamespace": NAMESPACE},
         }

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from agent.container.install_cni_chaining import chain
-from lab import agentsettings
+from lab import agentsettings, gates
 from lab.addressing import (
     API_PORT,
     CONTROL_ADDRESS,
@@ -105,7 +105,7 @@ def controller(directory: LabDirectory, facts: LabFacts, replica: int = 0) -> Pr
         "apiPort": facts.controller_port,
         "apiAddress": _controller_address(facts, replica),
         "runDir": str(directory.controller_of(replica)),
-        "featureGates": facts.feature_gates,
+        "featureGates": gates.of_controller(facts),
     }
     directory.controller_of(replica).mkdir(exist_ok=True)
     path = directory.controller_of(replica) / "antrea-controller.conf"
@@ -268,7 +268,7 @@ def own_settings(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) 
         "runDir": str(node.run),
         "cniDataDir": str(node.cni),
         "antreaNamespace": "kube-system",
-        "featureGates": facts.feature_gates,
+        "featureGates": gates.of_agents(facts),
     }
 
 

@@ -15,6 +15,8 @@ from antctl.commands.featuregates import render
 from client.endpoint import Endpoint
 from client.rest import RestClient
 from controller.api.paths import FeatureGatesPath
+from lab import gates as lab_gates
+from lab.directory import LabFacts
 from runtime.features import FeatureGates
 
 CASES = json.loads((Path(__file__).parents[1] / "data" / "antctl" / "featuregates.json").read_text())["cases"]
@@ -91,3 +93,12 @@ async def test_without_a_config_map_the_running_gates_are_listed(
     found = {(entry["component"], entry["name"]): entry["status"] for entry in listed}
     assert found["controller", "Multicast"] == "Disabled"
     assert found["controller", "AntreaPolicy"] == "Enabled"
+
+
+async def test_the_gates_of_a_labs_agents_are_listed(config_maps: tuple[ConfigMaps, RestClient]) -> None:
+    maps, client = config_maps
+    in_file = {"featureGates": {"L7FlowExporter": True}}
+    facts = LabFacts("lab", "t", feature_gates={"FlowExporter": True}, agent_settings=in_file)
+    maps.items = lab_gates.config_maps(facts)
+    listed = await FeatureGatesPath(client, "kube-system", FeatureGates("C")).list()
+    assert {"FlowExporter", "L7FlowExporter"} <= {e["name"] for e in listed if e["status"] == "Enabled"}

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from agent import config
-from lab import agentsettings
+from agent import config, features
+from controller.features import FEATURES
+from lab import agentsettings, gates
 from lab.directory import LabDirectory, LabFacts
 from lab.errors import LabError
 from lab.supervisor import plan
@@ -49,3 +50,12 @@ def test_mistakes_are_told_before_anything_is_made(tmp_path: Path) -> None:
     file.write_text("egress: {exceptCIDR: []}")
     with pytest.raises(LabError, match=r"did you mean egress\.exceptCIDRs"):
         agentsettings.read(file)
+
+
+def test_each_daemon_gets_the_gates_that_it_heeds() -> None:
+    agents = {gate for each in features.FEATURES for gate in each.gates}
+    controllers = {gate for each in FEATURES for gate in (*each.gates, *each.admission_gates)}
+    facts = LabFacts("lab", "t", feature_gates=dict.fromkeys({*agents, *controllers, "AllBeta"}, True))
+    assert gates.of_controller(facts).keys() == {*controllers, "AllBeta"}
+    assert gates.of_agents(facts).keys() >= {*agents, "AllBeta"}
+    assert "ClusterNetworkPolicy" not in gates.of_agents(facts)
