@@ -42,7 +42,7 @@ spec:
             - {name: grpc, containerPort: 14739, protocol: TCP}
             - {name: flowstream-grpc, containerPort: 14740, protocol: TCP}
             - {name: api, containerPort: 10348, protocol: TCP}
-          resources: {requests: {cpu: 200m, memory: 256Mi}}
+          resources: {requests: {cpu: 200m, memory: 512Mi}}
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: HTTPS}
             timeoutSeconds: 5

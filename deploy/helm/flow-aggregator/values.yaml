@@ -90,7 +90,7 @@ hostNetwork: false
 dnsPolicy: ""
 hostAliases: []
 flowAggregator:
-  resources: {requests: {cpu: 200m, memory: 256Mi}}
+  resources: {requests: {cpu: 200m, memory: 512Mi}}
   # Merged into the container's own.
   securityContext: {}
   # (antrea-py) Names and values, such as AWS_ENDPOINT_URL.
