@@ -14,6 +14,7 @@ from agent.layer7 import INLET, OUTLET
 HOME = "/proc/self/cwd"  # its user need not be let through the directories above
 SOCKET = "run/suricata-command.socket"
 IDLE = 24 * 3600  # seconds after which a silent connection is forgotten
+_UNUSED = ("classification-file", "reference-config-file", "threshold-file")
 
 
 def tenant(rules: str) -> str:
@@ -73,6 +74,7 @@ def listening(link: str, events: str) -> str:
     output = {"enabled": True, "filetype": "regular", "filename": events}
     return _yaml(
         {
+            **dict.fromkeys(_UNUSED, os.devnull),
             "runmode": "workers",
             "af-packet": [{"interface": link, **capture}],
             "unix-command": {"enabled": True, "filename": f"{HOME}/{SOCKET}"},
@@ -93,8 +95,7 @@ def listening(link: str, events: str) -> str:
 
 
 def _detection(rules: str) -> dict[str, Any]:
-    unused = ("classification-file", "reference-config-file", "threshold-file")
-    return {"default-rule-path": HOME, "rule-files": [rules], **dict.fromkeys(unused, os.devnull)}
+    return {"default-rule-path": HOME, "rule-files": [rules], **dict.fromkeys(_UNUSED, os.devnull)}
 
 
 def _yaml(document: dict[str, Any]) -> str:

@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from agent.layer7.settings import SOCKET
 from apis.flow.record import EndReason, FlowType, PolicyType, RuleAction
 from client import resources
 from lab.addressing import OUTSIDE
@@ -235,6 +236,7 @@ def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector
         annotated(lab, "x", "ingress"),
     ):
         until(lambda: requests(ask(b, c.ips[0])))  # Suricata is there
+        until((lab.directory.node("node-1").run / "suricata-export" / SOCKET).exists)  # or it is ended soon
         with opened(a, b.ips[0]) as sock, suppress(ConnectionError):
             sock.connect((b.ips[0], HTTP))
             sock.sendall(b"GET / HTTP/1.1\r\nUser-Agent: " + b"x" * 1_000_000 + b"\r\n\r\n")

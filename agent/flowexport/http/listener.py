@@ -56,7 +56,8 @@ class Listener:
         pipe, self._rest = os.open(home / "run" / EVENTS, os.O_RDWR | os.O_NONBLOCK | os.O_NOFOLLOW), b""
         try:
             loop.add_reader(pipe, self._read, pipe)
-            async with suricata.started(executable, home, home / "run", "--disable-detection") as process:
+            # Not --disable-detection: then it opens no command socket.
+            async with suricata.started(executable, home, home / "run", "-S", os.devnull) as process:
                 self._complaint, dropped = "", 0
                 while self._needed.is_set() and await links.intact(agent.switch.bridge, agent.host, LINKS):
                     await asyncio.sleep(LOOK)
