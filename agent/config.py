@@ -315,9 +315,8 @@ def _checked(loaded: config.Loaded[AgentConfig], source: str, heeded: Collection
     for name in value.__struct_fields__:
         if isinstance(section := getattr(value, name), FeatureSection):
             section.check(source, gates, TrafficMode.parse(value.traffic_encap_mode))
-    remarks = notes(loaded, gates, heeded, source, "antrea-agent") + value.flow_exporter.remarks(
-        source, gates
-    )
+    remarks = notes(loaded, gates, heeded, source, "antrea-agent")
+    remarks += tuple(value.flow_exporter.settle(source, gates))
     return Settings(
         config=value,
         gates=gates,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
 from agent.model import TrafficMode
@@ -69,30 +69,36 @@ class FlowExporter(FeatureSection):
         return _seconds(self.idle_flow_export_timeout or "15s")
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
+        most, key = self.max_counted_connections, "flowExporter.maxCountedConnections"
+        check(0 <= most <= 1_000_000, key, source, most, "write 0 to 1000000")
+
+    def settle(self, source: str, gates: FeatureGates) -> Iterator[str]:
+        """Sets aside what cannot be used, and says so. Files with any values in these keys start the agent:
+        a mistake about visibility must not cost a node its network at an upgrade."""
         if not gates.enabled("FlowExporter"):
+            if self.enable or gates.enabled("L7FlowExporter"):
+                yield f"No flows are exported: that needs the feature gate FlowExporter in {source}, too."
             return
 
-        def demand(holds: bool, key: str, value: object, remedy: str) -> None:
-            check(holds, f"flowExporter.{key}", source, value, remedy)
+        def wrong(key: str, value: str, result: str, remedy: str) -> str:
+            return f"flowExporter.{key} in {source} has {value!r}, {result}: {remedy}."
 
         try:
             split_address(self.flow_collector_addr)
         except ValueError as error:
-            remedy = f"{error}, then :tcp, :udp, :tls or :grpc"
-            demand(False, "flowCollectorAddr", self.flow_collector_addr, remedy)
-        demand(self.poll >= 1, "flowPollInterval", self.flow_poll_interval, "write 1s or more")
-        remedy = "write a duration such as 30s"
-        demand(self.active >= 0, "activeFlowExportTimeout", self.active_flow_export_timeout, remedy)
-        demand(self.idle >= 0, "idleFlowExportTimeout", self.idle_flow_export_timeout, remedy)
+            self.enable, remedy = False, f"{error}, then :tcp, :udp, :tls or :grpc"
+            yield wrong("flowCollectorAddr", self.flow_collector_addr, "where no flows can be sent", remedy)
+        for name, key, least in (
+            ("flow_poll_interval", "flowPollInterval", 1),
+            ("active_flow_export_timeout", "activeFlowExportTimeout", 0),
+            ("idle_flow_export_timeout", "idleFlowExportTimeout", 0),
+        ):
+            if (text := getattr(self, name)) and _seconds(text) < least:
+                setattr(self, name, "")
+                yield wrong(key, text, "so the default is used", f"write {least}s or more, such as 30s")
         for name in self.protocol_filter or ():
-            demand(name.lower() in PROTOCOLS, "protocolFilter", name, "write tcp, udp or sctp")
-        most = self.max_counted_connections
-        demand(0 <= most <= 1_000_000, "maxCountedConnections", most, "write 0 to 1000000")
-
-    def remarks(self, source: str, gates: FeatureGates) -> tuple[str, ...]:
-        if (self.enable or gates.enabled("L7FlowExporter")) and not gates.enabled("FlowExporter"):
-            return (f"No flows are exported: that needs the feature gate FlowExporter in {source}, too.",)
-        return ()
+            if name.lower() not in PROTOCOLS:
+                yield wrong("protocolFilter", name, "which selects nothing", "write tcp, udp or sctp")
 
 
 def _seconds(text: str) -> float:

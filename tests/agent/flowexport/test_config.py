@@ -43,13 +43,18 @@ def test_old_keys_count_where_the_section_is_silent(tmp_path: Path) -> None:
         "flowPollInterval: 10ms",
         "idleFlowExportTimeout: soon",
         "protocolFilter: [icmp]",
-        "maxCountedConnections: -1",
     ],
 )
-def test_wrong_values_end_the_start_where_the_gate_is_on(tmp_path: Path, line: str) -> None:
-    load(tmp_path, f"flowExporter:\n  {line}")
-    with pytest.raises(ConfigurationError, match=f"flowExporter.{line.partition(':')[0]} .* write"):
-        load(tmp_path, f"{GATE}flowExporter:\n  {line}")
+def test_wrong_values_are_named_and_the_agent_starts(tmp_path: Path, line: str) -> None:
+    settings, key = load(tmp_path, f"{GATE}flowExporter:\n  enable: true\n  {line}"), line.partition(":")[0]
+    assert settings.notes[-1].startswith(f"flowExporter.{key} ")
+    section = settings.config.flow_exporter
+    assert (section.enable, section.poll, section.idle) == (key != "flowCollectorAddr", 5, 15)
+
+
+def test_counted_connections_have_a_limit(tmp_path: Path) -> None:
+    with pytest.raises(ConfigurationError, match=r"maxCountedConnections .* write"):
+        load(tmp_path, GATE + "flowExporter: {maxCountedConnections: -1}")
 
 
 @pytest.mark.parametrize("text", ["flowExporter: {enable: true}", "featureGates: {L7FlowExporter: true}"])
