@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Annotated, Literal
+from urllib.parse import urlsplit
 
 import msgspec
 from msgspec import Meta, field
@@ -11,9 +12,11 @@ from apiserver.diagnostics.bundles import duration
 from client.flowsenders.address import parse_address
 from runtime import config, tls
 from runtime.config import Section
+from runtime.errors import ConfigurationError
 from runtime.settings import check_address
 
 DEFAULT_PATH = "/etc/flow-aggregator/flow-aggregator.conf"
+CLICKHOUSE_PORTS = {"tcp": 9000, "tls": 9440, "http": 8123, "https": 8443}
 READ_ONCE = (
     "mode", "flowAggregatorAddress", "apiServer", "flowStore", "listen", "clientConnection", "runDir",
     "certificateDir",
@@ -72,6 +75,22 @@ class ClickHouse(Section):
     compress: bool = True
     commit_interval: str = "8s"
     tls: ClickHouseTLS = field(default_factory=ClickHouseTLS)
+
+    def server(self) -> tuple[str, str, int]:
+        """Raises ConfigurationError, which does not quote the URL: a password may be in it."""
+        try:
+            url = urlsplit(self.database_url)
+            host = (url.hostname or "").encode("idna").decode()
+            port = url.port or CLICKHOUSE_PORTS[url.scheme]
+            usable = host and url.scheme in CLICKHOUSE_PORTS and "@" not in url.netloc
+        except (ValueError, KeyError):
+            usable = False
+        if not usable:
+            raise ConfigurationError(
+                "clickHouse.databaseURL must be tcp://, tls://, http:// or https:// and HOST:PORT; "
+                "user and password come from CH_USERNAME and CH_PASSWORD"
+            )
+        return url.scheme, host, port
 
 
 class S3Uploader(Section):
@@ -158,9 +177,11 @@ def seconds(text: str) -> float:
 
 def load(path: str) -> AggregatorConfig:
     """Read and check the file; an empty path means the defaults. Raises ConfigurationError."""
-    if not path:
-        return AggregatorConfig()
-    value = config.load(path, AggregatorConfig).value
+    return checked(config.load(path, AggregatorConfig).value, path) if path else AggregatorConfig()
+
+
+def checked(value: AggregatorConfig, path: str) -> AggregatorConfig:
+    """Raises ConfigurationError."""
     _fill_defaults(value)
     value.aggregator_transport_protocol = value.aggregator_transport_protocol.lower()
     _check(value, path)
@@ -218,6 +239,8 @@ def _check_sinks(value: AggregatorConfig, source: str) -> None:
     if value.click_house.enable or value.s3_uploader.enable or value.flow_logger.enable:
         remedy = "clickHouse, s3Uploader and flowLogger need the mode Aggregate"
         config.check(value.mode == "Aggregate", "mode", source, value.mode, remedy)
+    if value.click_house.enable:
+        value.click_house.server()
     if value.s3_uploader.enable:
         config.check(
             bool(value.s3_uploader.bucket_name), "s3Uploader.bucketName", source, "", "name a bucket"

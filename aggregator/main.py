@@ -8,7 +8,6 @@ import signal
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TypeVar
 
 from aggregator import config, outputs
@@ -17,6 +16,7 @@ from aggregator.certificates import NAME, Certificates, Identity
 from aggregator.metadata import Metadata, cluster_uuid
 from aggregator.parts import Parts
 from aggregator.pipeline import Pipeline
+from aggregator.reloading import ConfigFile
 from apiserver.certificates import ServingTLS
 from apiserver.delegation import Access
 from apiserver.diagnostics.paths import register_diagnostics
@@ -111,27 +111,17 @@ class Aggregator:
 
     async def _follow(self) -> None:
         """Keep the parts as the file and the certificates want them."""
-        path, seen, complaint = self._settings.path, b"", ""
+        file, complaint = ConfigFile(self._settings.path, self._config), ""
         while True:
             await asyncio.sleep(FILE_SECONDS)
+            self._config = await asyncio.to_thread(file.look)
             try:
-                # An empty file is one that is being written.
-                if path and (text := await asyncio.to_thread(Path(path).read_bytes)) not in (seen, b""):
-                    seen = text
-                    self._adopt(await asyncio.to_thread(config.load, path))
                 await self._parts.apply(self._config, self._identity)
                 complaint = ""
             except (ConfigurationError, OSError) as error:
                 if str(error) != complaint:
                     logger.error("A change is not in force: %s", error)
                 complaint = str(error)
-
-    def _adopt(self, new: config.AggregatorConfig) -> None:
-        if fixed := config.needing_restart(self._config, new):
-            raise ConfigurationError(f"{', '.join(fixed)} cannot change while it runs: restart {NAME}.")
-        if new != self._config:
-            logger.info("%s has changed", self._settings.path)
-        self._config = new
 
 
 async def _insist(ask: Callable[[], Awaitable[T]]) -> T:

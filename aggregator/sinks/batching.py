@@ -120,6 +120,8 @@ class BatchingSink(Sink):
                 await self.flush()
             if self._records:
                 logger.warning("%s ends with %d records unwritten", self.name, self._records)
+            while self._queue:
+                self.dropped += self._pop()[1]
             raise
         finally:
             await self.in_thread(self.close)

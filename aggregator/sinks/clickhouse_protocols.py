@@ -13,7 +13,7 @@ from contextlib import closing
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import urlencode
 
 import certifi
 
@@ -21,9 +21,7 @@ from aggregator import config
 from aggregator.sinks.batching import Refused, Unavailable, flows_in, library
 from aggregator.sinks.columns import FIELDS
 from client.endpoint import tls_context
-from runtime.errors import ConfigurationError
 
-PORTS = {"tcp": 9000, "tls": 9440, "http": 8123, "https": 8443}
 TIMEOUT = 20.0  # seconds of silence
 ANSWER_BYTES = 1 << 20
 _BITS = {"UInt8": 8, "UInt16": 16, "UInt32": 32, "UInt64": 64, "DateTime": 32}
@@ -31,20 +29,10 @@ _UNPARSABLE = tuple(f"Code: {code}{end}" for code in (6, 26, 27, 41, 72, 117) fo
 
 
 def connection_to(settings: config.ClickHouse, ca_file: Path) -> Native | Http:
-    """Raises ConfigurationError, which does not quote the URL: a password may be in it."""
-    try:
-        url = urlsplit(settings.database_url)
-        host, port = (url.hostname or "").encode("idna").decode(), url.port or PORTS[url.scheme]
-        usable = host and url.scheme in PORTS and "@" not in url.netloc
-    except (ValueError, KeyError):
-        usable = False
-    if not usable:
-        raise ConfigurationError(
-            "clickHouse.databaseURL must be tcp://, tls://, http:// or https:// and HOST:PORT; "
-            "user and password come from CH_USERNAME and CH_PASSWORD"
-        )
-    kind = Http if url.scheme.startswith("http") else Native
-    return kind(settings, host, port, url.scheme in ("tls", "https"), ca_file)
+    """Raises ConfigurationError."""
+    scheme, host, port = settings.server()
+    kind = Http if scheme.startswith("http") else Native
+    return kind(settings, host, port, scheme in ("tls", "https"), ca_file)
 
 
 class _Connection:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from aggregator import config
+from aggregator.reloading import ConfigFile
 from runtime.errors import ConfigurationError
 
 ROOT = Path(__file__).parents[2]
@@ -45,3 +46,16 @@ def test_the_manuals_examples_load_and_its_reference_has_the_defaults(tmp_path: 
 def test_mistakes_are_named(text: str, told: str, tmp_path: Path) -> None:
     with pytest.raises(ConfigurationError, match=told):
         load(tmp_path, text)
+
+
+def test_a_sink_outlasts_a_file_that_is_half_written_wrong_or_gone(tmp_path: Path) -> None:
+    half, rest = "maxFlows: 5\n", "clickHouse:\n  enable: true\n"
+    path, running = tmp_path / "conf", load(tmp_path, half + rest)
+    file = ConfigFile(str(path), running)
+    for text, looks in (half, 1), ("", 2), (rest + "  databaseURL: db:9000", 2), ("{", 2), ("\0" * 9, 2):
+        path.write_text(text)
+        assert [file.look() for _ in range(looks)][-1] == running, text
+    path.unlink()
+    assert file.look() == running
+    path.write_text(half, "utf-16")
+    assert [file.look().click_house.enable for _ in range(2)] == [True, False]

@@ -50,7 +50,7 @@ def sink_of(server: ClickHouse, scheme: str, host: str = "127.0.0.1", **tls: boo
 
 
 @pytest.mark.parametrize(
-    "which, scheme", [*(("debians", s) for s in clickhouse_protocols.PORTS), ("todays", "http")]
+    "which, scheme", [*(("debians", s) for s in config.CLICKHOUSE_PORTS), ("todays", "http")]
 )
 async def test_theias_table_without_the_later_columns_and_with_them(
     which: str, scheme: str, request: Any, caplog: Any, monkeypatch: pytest.MonkeyPatch
