@@ -36,9 +36,9 @@ def read_stream(stream: BinaryIO, source: str) -> list[Document]:
     return found
 
 
-def parse(text: str, source: str) -> list[Document]:
+def parse(text: str, source: str, *, strict: bool = False) -> list[Document]:
     """The objects of a manifest, Lists unfolded. Raises UserFileError for what is none."""
-    return list(_unfold(userfiles.documents(text, source), source))
+    return list(_unfold(userfiles.documents(text, source, strict=strict), source))
 
 
 def _files(path: Path, below: bool) -> list[Path]:

@@ -130,7 +130,7 @@ def document(text: str, source: str, *, strict: bool = False) -> Any:
         raise UserFileError(f"{source} is not valid YAML: {error}") from error
 
 
-def documents(text: str, source: str) -> list[Any]:
+def documents(text: str, source: str, *, strict: bool = False) -> list[Any]:
     """All documents of the text, YAML or JSON, without empty ones. Raises UserFileError."""
     complaint = None
     if text.lstrip()[:1] == "{":
@@ -149,7 +149,7 @@ def documents(text: str, source: str) -> list[Any]:
     from runtime import yamltext
 
     try:
-        return [each for each in yamltext.documents(text) if each is not None]
+        return [each for each in yamltext.documents(text, strict=strict) if each is not None]
     except yamltext.YAMLError as error:
         if complaint is not None and text.lstrip()[1:].lstrip()[:1] in ('"', "}"):
             where = f"line {complaint.lineno}, column {complaint.colno}"

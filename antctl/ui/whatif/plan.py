@@ -49,7 +49,7 @@ def applying(now: State, text: str, namespace: str) -> Plan:
     if len(text) > LONGEST:
         raise CommandError(f"The editor takes {LONGEST:,} characters: use `antctl what-if -f` for more.")
     try:
-        writes = [_write(now, each, namespace) for each in manifestfiles.parse(text, SOURCE)]
+        writes = [_write(now, each, namespace) for each in manifestfiles.parse(text, SOURCE, strict=True)]
     except UserFileError as error:
         raise CommandError(str(error)) from None
     if not writes:

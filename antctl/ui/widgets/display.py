@@ -7,6 +7,7 @@ text, never markup.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, TypeAlias
@@ -14,7 +15,11 @@ from typing import Any, TypeAlias
 import msgspec
 from nicegui import ui
 
+from apis.flow.words import printable
+
 STATIC = Path(__file__).parent.parent / "static"
+# Controls are invisible, and those of the writing direction turn the rest of a line around.
+_CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
 class Node(msgspec.Struct, array_like=True):
@@ -37,7 +42,9 @@ def tag(name: str, /, *content: Content, **attributes: Any) -> Node:
 
 def _flat(content: Iterable[Content]) -> Iterator[Node | str]:
     for each in filter(None, content):
-        if isinstance(each, Node | str):
+        if isinstance(each, str):
+            yield _CONTROLS.sub(lambda found: printable(found[0]), each)
+        elif isinstance(each, Node):
             yield each
         else:
             yield from _flat(each)

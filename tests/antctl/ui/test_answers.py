@@ -15,6 +15,7 @@ from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.overview.findings import findings
 from antctl.ui.reachability.grid import grid, parties
 from antctl.ui.whatif import plan
+from antctl.ui.widgets.display import tag
 from antctl.whatif.kinds import WORDS
 from antctl.whatif.state import State, understood
 from computation.reachability.ends import Traffic
@@ -142,8 +143,13 @@ HEAD = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\n"
         ((HEAD + "metadata: {name: a}\n---\n") * 2, "twice"),
         ("{apiVersion: v1, kind: Pod, metadata: {name: a}}", "no policy"),
         pytest.param("#" * 500_001, "takes 500,000", id="long"),
+        (f"{HEAD}metadata: {{name: a}}\n{HEAD}metadata: {{name: b}}", "twice, on lines 1 and 4"),
     ],
 )
 def test_the_editor_says_what_is_wrong(text: str, said: str) -> None:
     with pytest.raises(CommandError, match=said):
         plan.applying(State({}), text, "default")
+
+
+def test_control_characters_are_shown_and_not_obeyed() -> None:
+    assert tag("td", ["é\u202ea\x1b\n"]).children == ["é\\u202ea\\u001b\n"]
