@@ -22,7 +22,8 @@ from antctl.session import Session
 _SWITCHES = {
     "-v", "--verbose", "-h", "--help", "--insecure", "--table-names-only", "--controller", "--disable-filter",
     "--controller-only", "-L", "--live-traffic", "--dropped-only", "--nowait",
-    "--follow", "--denied", "--allowed", "--suggest-policy", "--audit",
+    "--follow", "--denied", "--allowed", "--suggest-policy", "--audit", "-A", "--all-namespaces",
+    "--no-browser",
 }  # fmt: skip
 FORMATS = ("json", "table", "yaml", "raw")
 
@@ -54,7 +55,7 @@ def session_of(mode: Mode, values: dict[str, Any]) -> Session:
         mode,
         kubeconfig=values.pop("kubeconfig"),
         server=values.pop("server"),
-        timeout=duration(values["timeout"]),
+        timeout=max(0.0, duration(values["timeout"])),
         timeout_text=values.pop("timeout"),
         verbose=values.pop("verbose"),
     )
@@ -223,6 +224,8 @@ def duration(text: str, flag: str = "-t, --timeout") -> float:
         float(number) * units[unit]
         for number, unit in re.findall(r"(\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h)", match[2])
     )
+    if total >= 2**63 / 1e9:  # Go's limit, and that of sockets
+        raise CommandError(f'invalid argument "{text}" for "{flag}" flag: time: invalid duration "{text}"')
     return -total if match[1] == "-" else total
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import errno
 import gc
+import io
 import os
 import sys
 from collections.abc import Sequence
@@ -20,6 +22,8 @@ ABOUT = "antctl is the command line tool for Antrea"
 
 def main() -> None:
     gc.set_threshold(200_000)  # a command keeps what it makes: looking for garbage takes a fifth of it
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
+        sys.stdout.reconfigure(errors="backslashreplace")  # not every encoding has an arrow
     status = run(sys.argv)
     gc.freeze()  # or the interpreter takes every class and function apart before it ends
     sys.exit(status)
@@ -55,9 +59,14 @@ def run(argv: Sequence[str]) -> int:
         return _fail(_usage(error, argv[1:]), elsewhere)
     except click.Abort:
         return 130
-    except BrokenPipeError:
+    except UnicodeEncodeError as error:
+        return _fail(f"{error.object[:200]!a} is not {error.encoding} text: check the terminal's encoding")
+    except OSError as error:
+        closed = isinstance(error, BrokenPipeError)
+        if not closed and error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
+            raise
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return 1
+        return 1 if closed else _fail(f"{error.filename or 'the output'} cannot be written: {error.strerror}")
     return status if isinstance(status, int) else 0
 
 

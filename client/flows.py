@@ -29,17 +29,22 @@ async def list_flows(rest: RestClient, query: FlowQuery) -> list[Flow]:
 
 
 async def follow_flows(
-    rest: RestClient, query: FlowQuery, after: str = "", tell: Callable[[str], None] = lambda _: None
+    rest: RestClient,
+    query: FlowQuery,
+    after: str = "",
+    tell: Callable[[str], None] = lambda _: None,
+    told: str = "",
 ) -> AsyncGenerator[list[Flow], None]:
     """Records as they come, each once: from now on, or from ``after``, the resourceVersion of a list.
 
     Raises ApiError or ConnectionFailed if it cannot begin, or is refused. An aggregator that goes away is
-    waited for; ``tell`` hears of that, and of a store that cannot write."""
-    backoff, begun, told = Backoff(maximum=5), False, ""
+    waited for; ``tell`` hears of that, of a store that cannot write, and "" when all is well again.
+    ``told`` is the problem that the caller knows of already."""
+    backoff, begun = Backoff(maximum=5), False
 
     def report(problem: str) -> None:
         nonlocal told
-        if problem and problem != told:
+        if problem != told:
             tell(problem)
         told = problem
 

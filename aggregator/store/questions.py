@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import re
 
 from duckdb import DuckDBPyConnection
 
@@ -98,7 +99,7 @@ class Question:
         return found
 
     def _policy(self, side: str) -> str:
-        namespace, _, name = self._query.policy.rpartition("/")
+        namespace, name = self._query.named_policy()
         stops = f"{side}NetworkPolicyRuleAction >= {RuleAction.DROP:d}"
         named = f"{side}NetworkPolicyName = {self._value(name)}"
         isolated = f"{side}NetworkPolicyType <= {PolicyType.NETWORK_POLICY:d} AND {stops}"
@@ -117,6 +118,8 @@ class Question:
         parts = text.split("/")
         if len(parts) == 3 and parts[0] in ("service", "svc") and end == "destination":
             return f"split_part(destinationServicePortName, ':', 1) = {self._value('/'.join(parts[1:]))}"
+        if text.count(":") == 1 or "]:" in text:
+            raise ValueError(f"flows are not selected by port: write the {end} {text!r} without one")
         if ":" in text or ("." in parts[0] and parts[0].replace(".", "").isdigit()):
             columns = [f"{end}IP"]
             if end == "destination":
@@ -159,3 +162,7 @@ def _check(query: FlowQuery) -> None:
         text = getattr(query, name)
         if len(text) > LONGEST_TEXT or not text.isprintable():
             raise ValueError(f"{name} must be at most {LONGEST_TEXT} printable characters")
+    if not re.fullmatch("[a-z0-9-]*", query.namespace):
+        raise ValueError(f"{query.namespace!r} is no Namespace: name one, in small letters, digits and -")
+    if query.policy and not query.named_policy()[1]:
+        raise ValueError(f"the policy {query.policy!r} has no name: write [NAMESPACE/]NAME")

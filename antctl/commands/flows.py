@@ -31,6 +31,8 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         from apis.flow.query import FlowQuery
 
         session = session_of(mode, values)
+        if values.pop("all_namespaces"):
+            values["namespace"] = None
         values["since"] = math.ceil(duration(values["since"], "--since"))
         query = FlowQuery(**{key: value for key, value in values.items() if value is not None})
         if query.denied and query.allowed:
@@ -58,6 +60,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
     params: list[click.Parameter] = [
         click.Option(["-f", "--follow"], is_flag=True, help="go on with flows as they come"),
         click.Option(["-n", "--namespace"], metavar="NAME", help="of either end"),
+        click.Option(["-A", "--all-namespaces"], is_flag=True, help="the default"),
         click.Option(["--from", "source"], metavar="END", help="who opened the connection"),
         click.Option(["--to", "destination"], metavar="END", help="to whom"),
         click.Option(["--denied"], is_flag=True, help="only what policies stopped"),

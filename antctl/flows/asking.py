@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
+import select
+import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
@@ -69,12 +71,20 @@ def _follow(session: Session, query: FlowQuery, after: str, write: Callable[[Seq
     async def headers() -> dict[str, str]:
         return await asyncio.to_thread(finish, endpoint.headers())  # a credential plugin blocks
 
-    async def run() -> None:
+    async def relay() -> None:
         async with RestClient(dataclasses.replace(endpoint, headers=headers), "antctl") as rest:
             with suppress(TimeoutError):
                 async with asyncio.timeout(session.timeout or None):
-                    async for flows in follow_flows(rest, query, after, note):
+                    async for flows in follow_flows(rest, query, after, _tell):
                         await asyncio.to_thread(write, flows)
+
+    async def run() -> None:
+        relaying = asyncio.create_task(relay())  # asyncio.run ends it
+        while not relaying.done():
+            if _reader_has_gone():
+                raise BrokenPipeError
+            await asyncio.wait([relaying], timeout=0.5)
+        relaying.result()
 
     try:
         asyncio.run(run())
@@ -82,3 +92,17 @@ def _follow(session: Session, query: FlowQuery, after: str, write: Callable[[Seq
         raise CommandError(unserved(error.status, error.message)) from error
     except ConnectionFailed as error:
         raise CommandError(f"flows cannot be followed: {error}") from error
+
+
+def _tell(problem: str) -> None:
+    note(problem or "flows arrive again")
+
+
+def _reader_has_gone() -> bool:
+    """As after `| grep -m1`. A write would tell, but the next flow that matches may never come."""
+    try:
+        output = select.poll()
+        output.register(sys.stdout, 0)
+    except (AttributeError, OSError):  # Windows; an output that is no file
+        return False
+    return any(events & (select.POLLERR | select.POLLHUP) for _, events in output.poll(0))

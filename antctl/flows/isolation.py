@@ -26,7 +26,7 @@ class Isolation:
     def __init__(self, cluster: Cluster, query: FlowQuery) -> None:
         self._cluster = cluster
         self._denied = query.denied
-        self._namespace, _, self._name = query.policy.rpartition("/")
+        self._namespace, self._name = query.named_policy()
         place = self._namespace or query.namespace
         found = cluster.items("networkpolicies", place, "/apis/networking.k8s.io/v1") if self._name else []
         self.policies = {

@@ -31,6 +31,11 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     top: str = ""  # one of TOP: sums, the largest first; else the newest records, the newest last
     limit: int = 100
 
+    def named_policy(self) -> tuple[str, str]:
+        """Namespace and name. A kind before them, as sentences have it, does not matter."""
+        namespace, _, name = self.policy.rpartition(":")[2].rpartition("/")
+        return namespace, name
+
     def path(self) -> str:
         """The Namespace is a part of it, so that a Role there is enough."""
         place = f"/namespaces/{quote(self.namespace, safe='')}" if self.namespace else ""

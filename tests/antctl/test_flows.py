@@ -6,8 +6,10 @@ import asyncio
 import csv
 import itertools
 import json
+import os
 import re
 from collections.abc import AsyncIterator
+from contextlib import redirect_stdout
 from pathlib import Path
 from typing import Any
 
@@ -169,12 +171,28 @@ def test_a_follower_repeats_no_line(capsys: pytest.CaptureFixture[str]) -> None:
     assert len(capsys.readouterr().out.splitlines()) == 3
 
 
+async def test_an_output_that_is_full_or_has_no_reader_ends_it(antctl: Antctl) -> None:
+    with open(os.open("/dev/full", os.O_WRONLY), "w") as full, redirect_stdout(full):  # noqa: ASYNC230
+        await antctl("-A flows -o csv -t -1s", 1)
+    assert antctl.told == "Error: the output cannot be written: No space left on device\n"
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "w") as pipe, redirect_stdout(pipe):  # noqa: ASYNC230
+        await antctl("flows -f -t 30s", 1)
+    assert not antctl.told
+
+
 async def test_refusals_say_what_to_do(antctl: Antctl) -> None:
     for words, said in {
         "--since 10": "missing unit",
         "--top size": "one of bytes, packets, connections",
         "--top bytes -f": "cannot be followed",
         "--to a/b/c": "service/NAMESPACE/NAME",
+        "--to shop/db:80": "not selected by port",
+        "-n shop,office": "is no Namespace",
+        "--policy shop/": "has no name",
+        "--from \udcff": "is not utf-8 text",
+        f"--since {'9' * 400}h": "invalid duration",
         "--limit 0": "from 1 to 10000",
         "-o yaml": "text, json, csv",
         "--suggest-policy": "say --namespace",

@@ -45,9 +45,9 @@ async def flows(
     yield found[:limit]
     if not live:
         return
-    async with aclosing(follow_flows(cluster.rest, query, past.metadata.resource_version, tell)) as batches:
+    following = follow_flows(cluster.rest, query, past.metadata.resource_version, tell, past.problem)
+    async with aclosing(following) as batches:
         async for batch in batches:
-            tell("")
             found = _newest(found[::-1] + await asyncio.to_thread(isolation.sift, batch))[:limit]
             yield found
 

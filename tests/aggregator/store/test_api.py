@@ -69,6 +69,7 @@ async def test_each_condition(served: Served, rest: RestClient) -> None:
         FlowQuery(policy="all"): [3, 4],
         FlowQuery(policy="all", denied=True): [4],
         FlowQuery(policy="shop/db"): [3],
+        FlowQuery(policy="AntreaNetworkPolicy:shop/db"): [3],
         FlowQuery(policy="bank/db"): [],
         FlowQuery(policy="bank/db", isolation=True): [6],
         FlowQuery(policy="bank/db", isolation=True, namespace="shop"): [],
@@ -154,3 +155,4 @@ async def test_a_follower_gets_each_record_once_also_over_a_restart(tmp_path: Pa
         task.cancel()
         await asyncio.wait([task])
     assert seen == list(range(2501))
+    assert told[-1] == "", "the end of the gap is told, too"
