@@ -33,7 +33,7 @@ REMEDY = "set podCIDRs in antrea-agent.conf to all ranges from which Nodes get t
 def _flag(pods: Any) -> str:
     containers = [each for pod in pods["items"] for each in pod["spec"]["containers"]]
     words = [word for each in containers for word in (*each.get("command", ()), *each.get("args", ()))]
-    return ",".join(re.findall(r"--cluster-cidr[= ]([\w.:/,]+)", " ".join(words)))
+    return ",".join(re.findall(r"""--cluster-cidr[= ]["']?([\w.:/,]+)""", " ".join(words)))
 
 
 def _setting(file: str, *keys: str) -> Callable[[Any], str]:

@@ -54,7 +54,8 @@ async def test_the_best_source_that_fits_this_node_counts_and_is_remembered(tmp_
             )
             assert await after(kubeadm) == "10.244.0.0/15 fd00:1::/48"
             manager = pods.pod("kube-system/manager", {"component": "kube-controller-manager"})
-            manager["spec"]["containers"][0]["args"] = ["--cluster-cidr=10.244.0.0/16,fd00:1::/56", "-v=2"]
+            words = ["--cluster-cidr=10.244.0.0/16", "-v=2", "exec it --cluster-cidr 'fd00:1::/56'"]
+            manager["spec"]["containers"][0]["args"] = words
             assert await after(manager) == "10.244.0.0/16 fd00:1::/56"
 
             await plane.kill("api")
