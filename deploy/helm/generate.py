@@ -103,6 +103,7 @@ def _antrea() -> Iterator[tuple[str, str]]:
     defaults, gates = yaml.safe_load(text), list(_gates())
     del defaults["featureGates"]
     yield "generated/settings.yaml", _rows([*values.settings(defaults, FILES, IDLE), *gates])
+    yield "generated/sections.yaml", _rows(values.sections(defaults))
     switches = {gate["value"].removeprefix("featureGates."): False for gate in gates}
     yield (
         "values.schema.json",
@@ -125,6 +126,7 @@ def _flow_aggregator() -> Iterator[tuple[str, str]]:
     yield "values.yaml", text
     defaults, idle = yaml.safe_load(text), ("antreaNamespace", "nameOverride", "fullnameOverride", "testing.")
     yield "generated/settings.yaml", _rows(values.settings(defaults, {file: (AggregatorConfig, {})}, idle))
+    yield "generated/sections.yaml", _rows(values.sections(defaults))
     yield "values.schema.json", _schema(defaults)
 
 

@@ -32,6 +32,15 @@ def leaves(values: Document, prefix: str = "") -> Iterator[tuple[str, Any]]:
             yield prefix + name, value
 
 
+def sections(values: Document, path: tuple[str, ...] = ()) -> Iterator[Document]:
+    """Outer ones first, each with the defaults that stand directly in it."""
+    for name, value in values.items():
+        if _is_section(name, value):
+            own = {key: each for key, each in value.items() if not _is_section(key, each)}
+            yield {"path": [*path, name], "defaults": own}
+            yield from sections(value, (*path, name))
+
+
 def schema(value: Any, name: str = "") -> Document:
     """With it Helm refuses a misspelt name and a wrong type."""
     if _is_section(name, value):

@@ -176,3 +176,12 @@ def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
 def test_what_cannot_work_is_refused(settings: str, said: str) -> None:
     with pytest.raises(helm.Refused, match=said):
         rendered(settings)
+
+
+@rendering
+def test_a_section_with_nothing_in_it_has_its_defaults() -> None:
+    empty = {"agent": None, "cni": None, "nodeIPAM": None, "controller": {"antreaController": None}}
+    assert rendered(given=empty) == rendered()
+    words = ("template", "-n", "flow-aggregator", helm.CHARTS / "flow-aggregator")
+    empty = dict.fromkeys(("flowCollector", "clickHouse", "flowStore", "autoscaling", "image"))
+    assert helm.run(*words, values=empty) == helm.run(*words)

@@ -10,8 +10,22 @@ From values to configuration files. Templates return only text, so these fill a 
   written  what the values alone make of the files, as JSON
 */}}
 
+{{- /* Helm deletes a section whose lines are all commented out. This gives it its defaults back. */}}
+{{- define "settings.sections" }}
+  {{- range .Files.Get "generated/sections.yaml" | fromYamlArray }}
+    {{- $outer := $.Values }}
+    {{- range initial .path }}
+      {{- $outer = index $outer . }}
+    {{- end }}
+    {{- if kindIs "invalid" (index $outer (last .path)) }}
+      {{- $_ := set $outer (last .path) .defaults }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- /* Values that differ from their defaults go where generated/settings.yaml says. */}}
 {{- define "settings.fromValues" }}
+  {{- include "settings.sections" .top }}
   {{- $_ := merge . (dict "shipped" (toJson .files) "idle" list "kept" list "live" dict) }}
   {{- range $setting := .top.Files.Get "generated/settings.yaml" | fromYamlArray }}
     {{- $path := splitList "." $setting.value }}

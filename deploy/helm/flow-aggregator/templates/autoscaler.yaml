@@ -1,3 +1,4 @@
+{{- include "settings.sections" . }}
 {{- if .Values.autoscaling.enable }}
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

@@ -1,0 +1,18 @@
+# Written by `make generate`; do not edit.
+- {"path": ["image"], "defaults": {"repository": "antrea-py", "tag": "", "pullPolicy": "IfNotPresent"}}
+- {"path": ["recordContents"], "defaults": {"podLabels": true}}
+- {"path": ["apiServer"], "defaults": {"apiPort": 10348, "tlsCipherSuites": "", "tlsMinVersion": ""}}
+- {"path": ["flowStore"], "defaults": {"enable": true, "maxSize": 1024, "retention": "6h", "existingClaim": ""}}
+- {"path": ["flowCollector"], "defaults": {"enable": false, "address": "", "observationDomainID": "", "recordFormat": "IPFIX", "templateRefreshTimeout": "600s", "maxIPFIXMsgSize": 0, "includeK8sNames": true, "includeK8sUIDs": false}}
+- {"path": ["flowCollector", "tls"], "defaults": {"enable": false, "caSecretName": "", "clientSecretName": "", "serverName": "", "minVersion": ""}}
+- {"path": ["clickHouse"], "defaults": {"enable": false, "databaseURL": "tcp://clickhouse-clickhouse.flow-visibility.svc:9000", "commitInterval": "8s", "compress": true, "debug": false}}
+- {"path": ["clickHouse", "tls"], "defaults": {"insecureSkipVerify": false, "caCert": false}}
+- {"path": ["clickHouse", "connectionSecret"], "defaults": {"username": "", "password": ""}}
+- {"path": ["s3Uploader"], "defaults": {"enable": false, "bucketName": "", "bucketPrefix": "", "region": "us-west-2", "recordFormat": "CSV", "compress": true, "maxRecordsPerFile": 1000000, "uploadInterval": "60s"}}
+- {"path": ["s3Uploader", "awsCredentials"], "defaults": {"aws_access_key_id": "", "aws_secret_access_key": "", "aws_session_token": ""}}
+- {"path": ["flowLogger"], "defaults": {"enable": false, "path": "/tmp/antrea-flows.log", "maxSize": 100, "maxBackups": 3, "maxAge": 0, "compress": true, "recordFormat": "CSV", "prettyPrint": true, "filters": []}}
+- {"path": ["flowStreamService"], "defaults": {"enable": false}}
+- {"path": ["autoscaling"], "defaults": {"enable": false, "minReplicas": 1, "maxReplicas": 10}}
+- {"path": ["autoscaling", "cpu"], "defaults": {"averageUtilization": 70}}
+- {"path": ["flowAggregator"], "defaults": {"resources": {"requests": {"cpu": "200m", "memory": "512Mi"}}, "securityContext": {}, "extraEnv": {}}}
+- {"path": ["testing"], "defaults": {"coverage": false}}
