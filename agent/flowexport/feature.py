@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+import shutil
+
 from agent.config import Settings
 from agent.feature import Feature
-from agent.flowexport.http import LINKS
+from agent.flowexport.http import DIRECTORY, LINKS
 from agent.layer7 import links
 from agent.shared import Agent
 from runtime.tasks import Supervisor
@@ -20,6 +23,7 @@ class FlowExporter(Feature):
     @classmethod
     async def tidy(cls, agent: Agent) -> None:
         await links.remove(agent.switch.bridge, agent.host, LINKS)
+        await asyncio.to_thread(shutil.rmtree, agent.settings.run_dir / DIRECTORY, ignore_errors=True)
 
     def __init__(self, agent: Agent) -> None:
         from agent.flowexport.exporter import Exporter

@@ -7,3 +7,4 @@ requests   its events, as records have them
 
 PORT, PEER, OFPORT = "antrea-l7-tap2", "antrea-l7-copy", 32792
 LINKS = ((PORT, PEER, OFPORT),)
+DIRECTORY = "suricata-export"  # in the agent's run directory

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from agent.flowexport.figures import Loss, Losses
-from agent.flowexport.http import LINKS, PEER
+from agent.flowexport.http import DIRECTORY, LINKS, PEER
 from agent.layer7 import links, settings, suricata
 from agent.ovs.database import DatabaseError
 from agent.shared import Agent
@@ -50,7 +50,7 @@ class Listener:
 
     async def _listen(self) -> None:
         agent, loop = self._agent, asyncio.get_running_loop()
-        home, executable = agent.settings.run_dir / "suricata-export", await suricata.find()
+        home, executable = agent.settings.run_dir / DIRECTORY, await suricata.find()
         await links.ensure(agent.switch.bridge, agent.host, agent.node.mtu, LINKS)
         await asyncio.to_thread(_furnish, home)
         pipe, self._rest = os.open(home / "run" / EVENTS, os.O_RDWR | os.O_NONBLOCK | os.O_NOFOLLOW), b""
