@@ -124,7 +124,7 @@ class Database:
             ) from error
         except (duckdb.Error, OSError, UnicodeDecodeError, _OtherFormat) as error:
             self.close()  # after a failed write DuckDB answers nothing until it is opened again
-            said = _brief(error).replace(str(self.path), "the file")
+            said = _brief(error).replace(str(self.path), self.path.name)
             # Not for errors that can quote a question: nobody may talk the store into giving its file up.
             of_file = not isinstance(error, duckdb.DataError | duckdb.ProgrammingError)
             if isinstance(error, _OtherFormat | UnicodeDecodeError) or (of_file and _DAMAGE.search(said)):
