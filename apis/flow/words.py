@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from apis.flow.record import Flow, RuleAction
+from apis.flow.record import Flow, FlowType, RuleAction
 
 PROTOCOLS = {1: "ICMP", 2: "IGMP", 6: "TCP", 17: "UDP", 58: "IPv6-ICMP", 132: "SCTP"}
 WITH_PORTS = (6, 17, 132)
@@ -51,11 +51,22 @@ def denied(flow: Flow) -> bool:
     return any(each.stops for each in decisions(flow))
 
 
+def unconfirmed(flow: Flow) -> bool:
+    """The destination's node, which has not reported it, may have dropped it."""
+    alone = flow.flow_end_seconds_from_source_node > 0 and not flow.flow_end_seconds_from_destination_node
+    answered = flow.reverse_packet_total_count or flow.tcp_state in ("ESTABLISHED", "TIME_WAIT")
+    return (
+        flow.flow_type == FlowType.INTER_NODE and bool(flow.destination_pod_name) and alone and not answered
+    )
+
+
 def verdict(flow: Flow) -> str:
     both = decisions(flow)
     for each in both:
         if each.stops:
             return f"{'rejected' if each.rule_action == RuleAction.REJECT else 'dropped'} by {each}"
+    if unconfirmed(flow):
+        return "unconfirmed (the destination's node has not reported it)"
     named = " and ".join(dict.fromkeys(str(each) for each in both if each.name))
     return f"allowed by {named}" if named else "allowed"
 

@@ -164,6 +164,15 @@ async def test_a_networkpolicy_stops_what_is_dropped_at_the_pods_it_isolates(ant
     assert re.findall(r"TCP/(\d)", await antctl("flows --policy db --denied")) == ["1", "5"]
 
 
+async def test_what_a_silent_node_may_have_dropped_is_not_called_allowed(antctl: Antctl) -> None:
+    half = {"flow_type": 2, "flow_end_seconds_from_source_node": 1, "tcp_state": "SYN_SENT"}
+    mute = {**half, "reverse_packet_total_count": 0}
+    await put(
+        antctl.store, flow(**mute), flow(**half), flow(**mute, flow_end_seconds_from_destination_node=1)
+    )
+    assert re.findall(r"TCP/80: (\w+)", await antctl("flows")) == ["unconfirmed", "allowed", "allowed"]
+
+
 def test_a_follower_repeats_no_line(capsys: pytest.CaptureFixture[str]) -> None:
     printer, first = Printer("text", sums=False), flow()
     for record in (first, replace(first, flow_end_reason=3), replace(first, octet_total_count=9), flow()):

@@ -143,6 +143,9 @@ class FlowsPage(Page):
 
     def _verdict(self, flow: Flow) -> Iterator[Content]:
         denied = words.denied(flow)
+        if not denied and words.unconfirmed(flow):
+            yield badge("warn", "Unconfirmed"), tag("small", "The destination's Node has not reported it.")
+            return
         yield badge("bad" if denied else "good", words.verdict(flow).split()[0].title())
         for each in words.decisions(flow):
             if each.name and each.stops == denied:
