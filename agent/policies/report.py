@@ -139,7 +139,7 @@ class Reporter:
         self.reported += len(some)
 
     async def _worker(self, sink: Sink) -> None:
-        while self._pending:
+        while self._pending and not self._together:
             sent = self._sent
             name, realization = self._pending.popitem()
             try:
