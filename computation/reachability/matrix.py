@@ -26,6 +26,8 @@ def matrix(
     """A row for each source. ``ports``: all these pods, and where connections to each are looked at."""
     rows = [[Cell(set(), set()) for _ in destinations] for _ in sources]
     for version in (4, 6):
+        if not any(state.end(key, version) for key in ports):
+            continue
         classes = Classes(state, state, ports, version)
         place_of = {key: place for place in range(len(classes.members)) for key in classes.pods(1 << place)}
         found = outcomes(state, classes.before, classes.destinations)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 from antctl.errors import CommandError
@@ -31,6 +32,11 @@ class Grid(NamedTuple):
 def parties(model: Model, wanted: str, single: bool) -> list[Party]:
     """Namespaces, or ``single`` pods, that match any word: ``shop/`` is a Namespace, ``shop/w`` the beginning
     of a name in it, ``app=web`` a label, anything else a part of a name."""
+    return _parties(model, model.state, wanted, single)
+
+
+@lru_cache(4)  # while somebody types into one field, the other side stays
+def _parties(model: Model, _version: object, wanted: str, single: bool) -> list[Party]:
     pods = model.objects[PODS]
     words = wanted.replace(",", " ").split()
     found: dict[str, list[Key]] = {}
