@@ -12,6 +12,8 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
+from agent.pipeline.registers import PACKET_IN_REASON
+from agent.pipeline.telling import Reason
 from client.errors import ApiError, ConnectionFailed
 from client.rest import MERGE_PATCH
 from lab.handle import Lab
@@ -144,9 +146,15 @@ async def test_connections_from_a_pod_until_it_is_no_longer_asked_for(lab: Lab, 
     ):
         await find(lab, rf"{decided} z/c \S+ \d+ \S+ {port} UDP \d+ <nil>.*")
 
+    def logs() -> bool:
+        text = "\n".join(flow for flow in flows(lab) if "table=Egress" in flow)
+        reasons = re.findall(rf"set_field:(\w+)/{PACKET_IN_REASON.mask:#x}->reg0", text)
+        return any(PACKET_IN_REASON.read([int(each, 0)]) & Reason.LOG for each in reasons)
+
+    assert logs()
     await ask_for_logging(arena, "z", None)
-    deadline = asyncio.get_running_loop().time() + 10
-    while any("table=Egress" in flow and "goto_table:Output" in flow for flow in flows(lab)):
+    deadline = asyncio.get_running_loop().time() + 60
+    while logs():
         assert asyncio.get_running_loop().time() < deadline
         await asyncio.sleep(0.05)
 

@@ -211,7 +211,14 @@ def test_records_name_pods_services_and_rules(lab: Lab, world: World, collector:
 def test_clients_outside_are_known_behind_a_node_port(lab: Lab, world: World, collector: Collector) -> None:
     node = "172.31.0.1"
     node_ports = {name: world.services[name]["ports"][0]["nodePort"] for name in "ab"}
+
+    def answers(port: int) -> bool:
+        with opened(None, node) as sock:
+            sock.settimeout(2)
+            return sock.connect_ex((node, port)) == 0
+
     with outside(lab):
+        until(lambda: all(map(answers, node_ports.values())))
         ports = {name: ask(None, node, port) for name, port in node_ports.items()}
     for name, port in ports.items():
         flow = collector.expect(

@@ -84,7 +84,8 @@ async def test_more_than_can_be_logged_passes_and_is_counted(net: PodNet, agent:
     probe = Probe(a, b, "UDP", next(port for protocol, port in PORTS if protocol == "UDP"))
     for _ in range(20):
         assert await asyncio.to_thread(net.probe, [probe], 5) == {probe: True}
-    await agent.settled()
+    for _ in range(2):  # counts come with a whole round of revalidation; a purge may lose the last packet's
+        await asyncio.to_thread(net.ovs.appctl, "revalidator/wait")
     assert (await agent.programmer.dropped_by_meters())[STAGED_METER] > 0
     assert [each.sessions for each in (await counters.read_staged(agent.programmer)).values()] == [20]
 
