@@ -6,6 +6,14 @@ export PYTHONDONTWRITEBYTECODE :=
 # Tiers run beside each other, and each remembers what failed in it.
 PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@
 UNIT = not lab and not kernel and not soak and not image and not kubernetes and not cluster
+# With SOAK=1, as in CI, the long versions run in the labs and the guest of the short ones.
+ifdef SOAK
+LAB = -n 3 -m "(lab and not kubernetes) or (soak and not kernel)"
+KERNEL = kernel
+else
+LAB = -n 2 -m "lab and not soak and not kubernetes"
+KERNEL = kernel and not soak
+endif
 
 .PHONY: demo test quick setup test-tools lint types unit lab kernel kubernetes cluster conformance policy-conformance soak kernel-soak generate bench clean
 
@@ -37,13 +45,13 @@ types: setup
 unit: setup
 	$(PYTEST) -n auto --dist loadfile -m "$(UNIT)" $(PYTEST_ARGS)
 
-# Real Open vSwitch and real packets between network namespaces. Labs mostly wait, so two stand beside each other.
+# Real Open vSwitch and real packets between network namespaces. Labs mostly wait, so several stand beside each other.
 lab: test-tools
-	$(PYTEST) -n 2 --dist loadfile -m "lab and not soak and not kubernetes" $(PYTEST_ARGS)
+	$(PYTEST) $(LAB) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
 
 # Real packets through Open vSwitch's kernel datapath, in a guest kernel; `tools/setup --kernel` builds that.
 kernel: setup
-	$(PYTEST) tests/kernel -m "kernel and not soak" $(PYTEST_ARGS)
+	$(PYTEST) tests/kernel -m "$(KERNEL)" $(PYTEST_ARGS)
 
 # A real kube-apiserver and etcd, and the container image; `tools/setup --kubernetes` gets what they need.
 kubernetes: setup
@@ -61,7 +69,7 @@ conformance: setup
 policy-conformance: setup
 	$(PY) -m tests.cluster.policyapi '$(FOCUS)'
 
-# The long versions of the lab's tests, as CI runs them.
+# The long versions of the lab's tests, by themselves.
 soak: test-tools
 	$(PYTEST) -n 2 --dist loadfile -m "soak and not kernel" $(PYTEST_ARGS)
 
