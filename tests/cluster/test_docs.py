@@ -71,6 +71,7 @@ def test_monitoring(reader: Reader) -> None:
     finally:
         reader.run("cat proxies.log; kill $(cat proxies)")
     named = re.findall(r"`(antrea_\w+)`", (DOCS / "monitoring.md").read_text())
+    named = [name for name in named if not re.search("flow_(export|aggregator)", name)]  # off in this cluster
     assert [name for name in named if f"# TYPE {name} " not in printed] == []
 
 

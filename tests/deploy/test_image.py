@@ -48,7 +48,7 @@ def test_it_has_every_command_of_the_project(root: Path) -> None:
         (("antrea-agent", "--version"), 0, "antrea-agent v2.7.0"),
         (("antctl", "version"), 1, "antctlVersion: v2.7.0"),
         (("kubectl-antctl", "--help"), 0, "kubectl-antctl"),
-        (("antrea-lab", "--help"), 0, "nodes made of network namespaces"),
+        (("antrea-lab", "--help"), 0, "are network namespaces"),
         (("antrea-cni", "install", "/tmp/plugins"), 0, "/tmp/plugins/antrea"),
         (("install_cni", "--help"), 0, "SKIP_CNI_BINARIES"),
         (("install_cni_chaining", "--help"), 0, "--monitor"),

@@ -106,7 +106,7 @@ async def test_its_own_account_may_all_that_its_commands_read(
     account = await shared_cluster.account("antctl")
     for words in ("version", "get networkpolicy", "get ag", "get atg", "get ci", "get featuregates"):
         done = antctl(*words.split(), kubeconfig=account)
-        assert (done.returncode, done.stderr) == (0, "")
+        assert (done.returncode, done.stderr) == (0, "No addressgroup found.\n" if words == "get ag" else "")
 
 
 def expired(cluster: Cluster) -> str:

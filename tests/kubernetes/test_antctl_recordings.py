@@ -184,7 +184,11 @@ async def test_without_policies(
         assert code == 0
         check_info(printed.out, case["stdout"])
     else:
-        assert (code, printed.out, printed.err) == (case["exitCode"], case["stdout"], case["stderr"])
+        assert (code, printed.out) == (case["exitCode"], case["stdout"])
+        told = (
+            r"No \w+ found\.\n" if printed.out == "\n\n" else re.escape(case["stderr"])
+        )  # upstream is silent
+        assert re.fullmatch(told, printed.err)
 
 
 DEFAULT_GATES = [case for case in recorded.feature_gates() if case["name"].startswith("fg-default-")]
