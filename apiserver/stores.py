@@ -250,6 +250,9 @@ class Stores:
     def names(self) -> list[str]:
         return list(self._stores)
 
+    def keys(self, store: str) -> list[Key]:
+        return list(self._stores[store].table)
+
     def get(self, name: str, key: Key) -> Stored | None:
         store = self._stores.get(name)
         return store.table.get(key) if store is not None else None

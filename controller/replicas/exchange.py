@@ -16,7 +16,7 @@ import asyncio
 import secrets
 import time
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Any, Final, Protocol
 
@@ -68,6 +68,7 @@ class Exchange:
     def __init__(self) -> None:
         self.name = f"{int(time.time() * 1000):012x}-{secrets.token_hex(4)}"
         self.topics: dict[str, Topic] = {}
+        self.listeners: list[Callable[[Key], None]] = []  # in this process, of every new word
         self.followed = asyncio.Event()  # somebody has begun to follow this one
         self._stamp = 0
         self._journal: deque[tuple[str, Key]] = deque(maxlen=JOURNAL)
@@ -86,6 +87,8 @@ class Exchange:
 
     def tell(self, topic: str, key: Key) -> None:
         """The word under this key is another now."""
+        for listener in self.listeners:
+            listener(key)
         if not self._followers:
             return  # who comes is told everything first
         self._journal.append((topic, key))

@@ -149,6 +149,14 @@ class PolicyStatistics:
         policy = self._by_key.get((namespace, name))
         return None if policy is None else policy.document()
 
+    def traffic(self, uid: str) -> Object | None:
+        policy = self._by_uid.get(uid)
+        return (
+            None
+            if policy is None
+            else {key: value for key, value in policy.document().items() if key != "metadata"}
+        )
+
     def names(self) -> list[tuple[str, str]]:
         return sorted(self._by_key)
 
@@ -263,6 +271,12 @@ class Statistics:
             "counted/would-allow": self.would_allow,
             "latency": self.latency,
         }
+
+    def of(self, uid: str) -> Object:
+        """The fields of a PolicyState."""
+        fields = [("traffic", each) for each in (self.kubernetes, self.antrea, self.cluster, self.others)]
+        fields += [("wouldDrop", self.would_drop), ("wouldAllow", self.would_allow)]
+        return {name: found for name, each in fields if (found := each.traffic(uid))}
 
     def seen(self, kind: str, key: Key, policy: Any) -> None:
         """A policy as it is now, or None when it is gone. ``kind`` is the short name that kubectl has."""

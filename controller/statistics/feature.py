@@ -10,9 +10,12 @@ from controller.api import stats
 from controller.config import Settings
 from controller.feature import Feature
 from controller.informers.watches import Watches
+from controller.networkpolicy.feature import NetworkPolicy
 from controller.shared import Controller
 from controller.statistics import overviews
 from controller.statistics.counters import Statistics
+from controller.statistics.states import PolicyStates
+from runtime.tasks import Supervisor
 
 KINDS = {
     "netpol": resources.NETWORK_POLICIES,
@@ -36,6 +39,12 @@ class NetworkPolicyStats(Feature):
         enabled = controller.settings.gates.enabled("NetworkPolicyStats")
         self.statistics = Statistics(enabled, controller.exchange)
         controller.exchange.topics |= self.statistics.topics
+        policies = controller.find(NetworkPolicy)
+        assert policies is not None
+        self._states = PolicyStates(controller.stores, policies.realization, self.statistics)
+        controller.published.append(self._states.published)
+        # Words about realization and counters are filed under the policy's uid.
+        controller.exchange.listeners.append(lambda key: self._states.changed(key[0]))
 
     def follow(self, watches: Watches) -> None:
         for kind, resource in KINDS.items():
@@ -46,5 +55,9 @@ class NetworkPolicyStats(Feature):
             *stats.endpoints(self.statistics),
             *stats.stats_endpoints(self.statistics),
             *overviews.endpoints(self.statistics),
+            self._states,
         ):
             server.register(endpoint)
+
+    def start(self, supervisor: Supervisor) -> None:
+        supervisor.on_close("policy states", self._states.close)

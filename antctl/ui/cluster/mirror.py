@@ -11,6 +11,7 @@ import msgspec
 from antctl.session import Session
 from antctl.ui.cluster.computed import Computed
 from antctl.ui.cluster.realization import Realization
+from antctl.ui.cluster.states import States
 from antctl.ui.cluster.watches import Changes, Watched
 from antctl.ui.policies.catalog import Catalog
 from antctl.whatif.kinds import KINDS, WORDS
@@ -67,7 +68,8 @@ class Cluster:
         self.own_traces: dict[str, dict[str, Any]] = {}  # by name; they outlive their objects
         self.policies = Catalog(self.inputs)
         self.computed = Computed(self.inputs)
-        self.realization = Realization(rest, self.computed, self.changes)
+        self.states = States(rest, namespaces, self.changes)
+        self.realization = Realization(self.states, self.computed)
 
     def _watch(self, resource: resources.Resource, *arguments: Any, **options: Any) -> Watched:
         self._watched.append(Watched(resource, self.changes, *arguments, **options))
@@ -76,7 +78,8 @@ class Cluster:
     def start(self) -> None:
         for each in self._watched:
             self.tasks.start(each.resource.full_name, partial(each.run, self.rest))
-        self.tasks.start("realization", self.realization.run)
+        self.tasks.start("policy states", self.states.run)
+        self.tasks.start("first computation", self._compute)
         self.tasks.start("feature gates", self._follow_gates)
 
     @property
@@ -106,6 +109,12 @@ class Cluster:
             own = ", ".join(self.namespaces)
             return f"You see only {own}. Policies that you may not read can decide otherwise."
         return f"You may not read all {', '.join(sorted(hidden))}. They can decide otherwise."
+
+    async def _compute(self) -> None:
+        """Before a page has to wait for it."""
+        while not self.loaded:
+            await self.changes.next().wait()
+        await self.computed.ask(lambda model: None)
 
     async def _follow_gates(self) -> None:
         """Gates change when the controller starts anew."""

@@ -1,19 +1,13 @@
-"""What policies have let through and stopped. The API of statistics has no watch."""
+"""What policies have let through and stopped."""
 
 from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from antctl.ui.cluster.states import States
 from antctl.ui.policies.catalog import Policy
-from client.resources import Resource
-from client.rest import RestClient
 
 STOPPING = ("Drop", "Reject", "Deny")
-_UPSTREAM = {
-    "netpol": "networkpolicystats",
-    "annp": "antreanetworkpolicystats",
-    "acnp": "antreaclusternetworkpolicystats",
-}
 
 
 class Counters(NamedTuple):
@@ -24,14 +18,16 @@ class Counters(NamedTuple):
     rules: dict[str, int]
 
 
-async def read(rest: RestClient, policy: Policy) -> Counters:
-    """Raises ApiError, ConnectionFailed."""
-    found = (await rest.request("GET", _path(policy), timeout=5)).json()
+def read(states: States, policy: Policy) -> Counters | None:
+    known = states.within(policy.namespace)
+    found = {} if isinstance(known, str) else known.get(policy.uid, {})
+    if ("wouldDrop" if policy.staged else "traffic") not in found:
+        return None
     if policy.staged:
         allowed, allowing = _counted(found["wouldAllow"], "sessions")
         dropped, dropping = _counted(found["wouldDrop"], "sessions")
         return Counters(allowed, dropped, allowing | dropping)
-    total, rules = _counted(found, "packets")
+    total, rules = _counted(found["traffic"], "packets")
     dropped = sum(
         rules.get(name, 0) for name in {rule.name for rule in policy.rules if rule.action in STOPPING}
     )
@@ -43,14 +39,9 @@ def _counted(found: dict[str, Any], unit: str) -> tuple[int, dict[str, int]]:
     return found.get("trafficStats", {}).get(unit, 0), rules
 
 
-def _path(policy: Policy) -> str:
-    name = policy.value.metadata.name
-    if policy.staged:
-        plural = "stagedpolicies" if policy.namespace else "stagedclusterpolicies"
-    elif policy.short in _UPSTREAM:
-        return Resource("stats.antrea.io", "v1alpha1", _UPSTREAM[policy.short]).path(name, policy.namespace)
-    else:
-        plural = "clusternetworkpolicystats"
-    return Resource("reachability.antrea.io", "v1alpha1", plural).path(
-        f"{policy.short}:{name}", policy.namespace
-    )
+def why_missing(states: States, policy: Policy) -> str:
+    known = states.within(policy.namespace)
+    if isinstance(known, str):
+        return known
+    off = policy.uid in known and "traffic" not in known[policy.uid]
+    return "The feature gate NetworkPolicyStats is off." if off else ""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 
@@ -16,10 +15,6 @@ from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.page import Page
 from antctl.ui.widgets.parts import card, counted, empty, link, loading, nothing, notice, panel, status, table
 from antctl.whatif.kinds import WORDS
-from client.errors import ApiError, ConnectionFailed
-
-COUNTED_EVERY = 5.0  # seconds; agents report no more often
-TYPING = 0.3  # seconds without a key before the counters of a new list are read
 
 
 class PoliciesPage(Page):
@@ -28,8 +23,6 @@ class PoliciesPage(Page):
     def build(self) -> None:
         self._visible: list[Policy] = []
         self._reach: dict[str, Reach] = {}  # by uid
-        self._counters: dict[tuple[str, bool], counters.Counters] = {}  # by uid, and whether staged
-        self._no_counters = ""
         with ui.element().classes("controls"):
             self.field("q", "Search", "name, label, tier, port, address").classes("wide")
             self.field("namespace", "Namespace", "all")
@@ -40,29 +33,9 @@ class PoliciesPage(Page):
 
     async def show(self) -> None:
         self._draw()
-        self.cluster.realization.hurry(self._visible)
         uids = [policy.uid for policy in self._visible]
         self._reach = await self.cluster.computed.ask(lambda model: {uid: model.reach(uid) for uid in uids})
         self._draw()
-
-    async def feed(self) -> None:
-        await asyncio.sleep(TYPING)
-        while True:
-            found, problem = {}, ""
-            for policy in self._visible:
-                try:
-                    found[policy.uid, policy.staged] = await counters.read(self.cluster.rest, policy)
-                except ApiError as error:
-                    if error.status != 404:  # else the controller has not heard of it yet
-                        problem = (
-                            "you may not read their statistics." if error.status == 403 else error.message
-                        )
-                except ConnectionFailed:
-                    problem = "the request got no answer."
-                    break
-            self._counters, self._no_counters = found, problem
-            self._draw()
-            await asyncio.sleep(COUNTED_EVERY * (3 if problem else 1) if self._visible else TYPING)
 
     def _draw(self) -> None:
         cluster = self.cluster
@@ -85,12 +58,16 @@ class PoliciesPage(Page):
             "div.stack",
             self._list("Enforced", enforced, "page", ("Packets allowed", "Dropped")),
             self._list("Staged", staged, "staged", ("Would allow", "Would drop")) if staged else None,
-            self._no_counters and tag("small", f"Counters are missing: {self._no_counters}"),
+            self._missing_counters(),
         )
         self.body.show(
             cluster.blind_spots and notice("info", "Partial view.", cluster.blind_spots),
             tag("div.split", lists, self["policy"] and self._panel(chosen), key="lists"),
         )
+
+    def _missing_counters(self) -> Content:
+        reasons = {counters.why_missing(self.cluster.states, each) for each in self._visible}
+        return [tag("small", f"Counters are missing. {reason}") for reason in sorted(reasons) if reason]
 
     def _list(self, title: str, policies: Sequence[Policy], key: str, numbers: Sequence[str]) -> Node:
         shown, pager = self.paged(policies, key)
@@ -128,7 +105,7 @@ class PoliciesPage(Page):
             yield from map(self._row, members)
 
     def _row(self, policy: Policy) -> list[Content]:
-        reach, count = self._reach.get(policy.uid), self._counters.get((policy.uid, policy.staged))
+        reach, count = self._reach.get(policy.uid), counters.read(self.cluster.states, policy)
         current = "true" if policy.reference == self["policy"] else None
         return [
             tag("a", policy.name, href=self.here(policy=policy.reference), aria_current=current),
@@ -148,7 +125,7 @@ class PoliciesPage(Page):
             return panel(
                 self["policy"], close, empty("No such policy", "It was deleted, or you may not read it.")
             )
-        count = self._counters.get((policy.uid, policy.staged))
+        count = counters.read(self.cluster.states, policy)
         return panel(
             policy.name,
             close,
