@@ -140,7 +140,7 @@ def joining(place: Cluster) -> dict[str, float]:
 
 def main() -> None:
     parser = common.parser("Throughput and latency between pods of two nodes that encrypt.", list(MODES))
-    parser.add_argument("--repeat", type=int, default=31, help="turns, of which the median counts")
+    parser.add_argument("--repeat", type=int, default=150, help="turns, of which the median counts")
     arguments = parser.parse_args()
     rows = guest.on_kernel_datapath(measure, common.chosen(list(MODES), arguments.only), arguments.repeat)
     common.finish(f"Encryption, {guest.kernel_name()}, {common.conditions()}", COLUMNS, rows, arguments)
@@ -149,14 +149,17 @@ def main() -> None:
 def measure(modes: Sequence[str], repeat: int) -> list[dict[str, Any]]:
     with cluster("none") as plain:
         verify(plain, "readable")
-        rows = [row("in the clear", [turn(plain) for _ in range(repeat)])]
+        rows = [row("in the clear", [turn(plain) for _ in range(min(repeat, 15))])]
         for mode in modes:
             setting, kind = MODES[mode]
             by_hand(plain, mode)
             with cluster(setting) as ours:
                 verify(plain, kind)
                 verify(ours, kind)
-                pairs = [(turn(plain), turn(ours)) for _ in range(repeat)]
+                pairs = [
+                    (turn(plain), turn(ours)) if number % 2 else (turn(ours), turn(plain))[::-1]
+                    for number in range(repeat)
+                ]
                 share = statistics.median(100 * own[0] / base[0] for base, own in pairs)
                 rows.append(row(f"{mode} by hand", [base for base, _ in pairs]))
                 rows.append(row(mode, [own for _, own in pairs]) | {"% of by hand": share} | joining(ours))
