@@ -15,6 +15,7 @@ import msgspec
 from agent.flowexport import clock
 from agent.flowexport.connection import CLOSED, Connection, Counts
 from agent.flowexport.figures import Loss, Losses
+from agent.flowexport.shards import Sharded
 from apis.flow.record import EndReason, Flow
 
 SPARE = 100_000  # connections that may wait, beyond as many as conntrack has
@@ -39,22 +40,23 @@ class Backlog:
         self._active, self._idle = active, idle
         self._protocols = protocols
         self._losses = losses
-        self._waiting: dict[Connection, _Waiting] = {}
+        self._waiting = Sharded[Connection, _Waiting]()
         self._turns: deque[Connection] = deque()  # the same; this can be gone through while it changes
         self._http_bytes = 0
 
     def __len__(self) -> int:
-        return len(self._waiting)
+        return len(self._turns)
 
     def touch(self, connection: Connection) -> None:
         """It has changed, and still has its earlier counts."""
-        waiting = self._waiting.get(connection)
+        shard = self._waiting.of(connection)
+        waiting = shard.get(connection)
         if waiting is not None:
             waiting.since = waiting.since or connection.changed
         elif self._protocols and connection.asked[0] not in self._protocols:
             return
-        elif len(self._waiting) < SPARE + len(self.living):
-            self._waiting[connection] = _Waiting(connection.counts, connection.changed)
+        elif len(self._turns) < SPARE or len(self._turns) < SPARE + len(self.living):
+            shard[connection] = _Waiting(connection.counts, connection.changed)
             self._turns.append(connection)
         else:
             self._losses.count(Loss.BACKLOG)
@@ -62,7 +64,7 @@ class Backlog:
     def add_request(self, connection: Connection, request: str) -> None:
         """``request``: a member of the JSON object httpVals."""
         self.touch(connection)
-        if (waiting := self._waiting.get(connection)) is None:
+        if (waiting := self._waiting.of(connection).get(connection)) is None:
             return
         if self._http_bytes + len(request) > HTTP_BYTES:
             self._losses.count(Loss.HTTP)
@@ -80,7 +82,8 @@ class Backlog:
         batch: list[Flow] = []
         for turn in range(1, len(self._turns) + 1):
             connection = self._turns.popleft()
-            waiting, reason = self._waiting[connection], 0
+            shard = self._waiting.of(connection)
+            waiting, reason = shard[connection], 0
             if connection.gone:
                 reason = _END
             elif connection.state in CLOSED and (connection.changed < polled or waiting.since >= polled):
@@ -96,7 +99,7 @@ class Backlog:
                     batch[-1:] = self._with_requests(batch[-1], waiting.requests)
                 waiting.sent, waiting.since, waiting.requests = connection.counts, 0.0, None
             if reason in (_END, _IDLE):
-                del self._waiting[connection]
+                del shard[connection]
             else:
                 self._turns.append(connection)
             if turn % BATCH == 0:

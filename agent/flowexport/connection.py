@@ -30,8 +30,9 @@ class Connection(msgspec.Struct, eq=False, gc=False):
     allowed: bool | None = None  # None: not looked at yet
     names: Flow | None = None  # what all of its records say, shared with similar ones; None: it has none
     gone: bool = False
-    # For whoever polls: the last poll that had it, and bytes that stay at their place while it is silent.
+    # For whoever polls: the last poll that had it, and bytes that stay the same while it is silent.
     poll: int = 0
     sign: bytes = b""
-    sign_at: int = 0
-    stamp: int = 0  # the kernel's, of its start
+
+    def end(self) -> None:
+        self.gone = True

@@ -29,36 +29,52 @@ _VALUES: dict[_Path, str] = {
     _START: "Q", _STATE: "B", _STATUS: "I", (8,): "I", (22,): "s",  # the last two: mark, label
 }  # fmt: skip
 _IPV6: dict[_Path, _Path] = {(1, 1, 3): (1, 1, 1), (1, 1, 4): (1, 1, 2), (2, 1, 3): (2, 1, 1)}
+_LENGTHS = struct.Struct("=I16xH").unpack_from  # of a message, and of its first attribute
+
+
+def key(data: bytes, offset: int) -> tuple[int, bytes]:
+    """The length of a message, and its first three attributes: both ways, and the zone."""
+    length, of_way = _LENGTHS(data, offset)
+    first = offset + conntrack.HEADERS
+    return length, data[first : first + 2 * of_way + 8]
 
 
 class Shape:
-    """``sign``: where the bytes are that change with every packet; without accounting, with the state."""
+    """``glance`` reads what stays the same while a connection is silent: the message's length, its `key`, and
+    the bytes of counters and start; without accounting, of the state."""
 
     def __init__(self, message: bytes) -> None:
         places = {
             _IPV6.get(path, path): span for path, span in _walk(message, conntrack.HEADERS, len(message))
         }
-        present = [path for path in places if path in _VALUES]
         self._headers = _reader([(span.start - 4, "I") for path, span in places.items() if len(path) == 1])
         self._expected = self._headers(message)
-        self._unpack = _reader(
-            [(places[path].start, _VALUES[path].replace("s", f"{len(places[path])}s")) for path in present]
-        )
-        self._order = operator.itemgetter(
-            *(present.index(path) if path in places else -1 for path in _VALUES)
-        )
+        self.read = _picker(places, list(_VALUES))
+        self.news = _picker(places, list(_VALUES)[7:13])  # counts, start, state
         if _PACKETS in places:
-            self.sign = range(places[_PACKETS].start, places.get(_START, places[10, 2]).stop)
+            sign = range(places[_PACKETS].start, places.get(_START, places[10, 2]).stop)
         else:
-            self.sign = places.get(_STATE, places[_STATUS])
+            sign = places.get(_STATE, places[_STATUS])
+        named = len(key(message, 0)[1])
+        self.glance = _reader([(0, "I"), (conntrack.HEADERS, f"{named}s"), (sign.start, f"{len(sign)}s")])
+        self.length = len(message)
 
     def fits(self, data: bytes, offset: int) -> bool:
         """For a message of the same length."""
         return self._headers(data, offset) == self._expected
 
-    def read(self, data: bytes, offset: int) -> Any:
-        """What the message lacks is 0."""
-        return self._order((*self._unpack(data, offset), 0))
+
+def _picker(places: dict[_Path, range], wanted: list[_Path]) -> Callable[[bytes, int], Any]:
+    """Reads these values of a message; what it lacks is 0."""
+    present = [path for path in places if path in wanted]
+    unpack = _reader(
+        [(places[path].start, _VALUES[path].replace("s", f"{len(places[path])}s")) for path in present]
+    )
+    order, lacking = (
+        operator.itemgetter(*(present.index(path) if path in places else -1 for path in wanted)),
+        (0,),
+    )
+    return lambda data, offset: order(unpack(data, offset) + lacking)
 
 
 def _walk(data: bytes, offset: int, end: int, path: _Path = ()) -> Iterator[tuple[_Path, range]]:

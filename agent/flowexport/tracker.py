@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Container
-from itertools import islice
-from typing import TypeVar
+from typing import Any
 
 from agent.flowexport.backlog import Backlog
 from agent.flowexport.connection import CLOSED, Connection, Counts, Way
 from agent.flowexport.describing import Describer, Lookup
 from agent.flowexport.history import Rules
+from agent.flowexport.shards import Sharded
 from agent.pipeline import registers as r
 from apiserver.pace import Pace
 
-Key = TypeVar("Key")
-
-AT_ONCE = 2048
 _ALLOWED, _SNAT, _SOURCE = r.ALLOWED_MARK.mask, r.SNAT_MARK.mask, r.CONN_SOURCE.mask
 
 
@@ -26,7 +23,7 @@ class Tracker:
         self.rules = rules
         self.backlogs: list[Backlog] = []
         self.denied: Container[Way] = ()
-        self.by_way: dict[Way, Connection] | None = None  # kept if somebody puts one here
+        self.by_way: Sharded[Way, Connection] | None = None  # kept if somebody puts one here
         self.now = time.monotonic()  # when the present poll began
         self.since = time.monotonic()  # what began earlier may have been exported by the last agent
 
@@ -54,7 +51,7 @@ class Tracker:
             masked[1] if masked else None,
         )
         if self.by_way is not None and connection.names is not None:
-            self.by_way[asked] = connection
+            self.by_way.of(asked)[asked] = connection
 
     def update(self, connection: Connection, counts: Counts, state: str) -> None:
         if connection.names is None:
@@ -69,18 +66,18 @@ class Tracker:
         connection.counts, connection.state = counts, state
 
     def end(self, connection: Connection) -> None:
-        connection.gone = True
-        if self.by_way is not None and self.by_way.get(connection.asked) is connection:
-            del self.by_way[connection.asked]
+        connection.end()
+        asked = connection.asked
+        if self.by_way is not None and self.by_way.of(asked).get(asked) is connection:
+            del self.by_way.of(asked)[asked]
 
-    async def sweep(self, known: dict[Key, Connection], poll: int) -> None:
-        """Ends and removes those that this poll has not seen."""
-        pace, items, gone = Pace(), iter(known.items()), []
-        for _ in range(0, len(known), AT_ONCE):
-            gone += [key for key, one in islice(items, AT_ONCE) if one.poll != poll]
-            if pace.due():
-                await pace.rest()
-        while gone:
-            self.end(known.pop(gone.pop()))
+    async def sweep(self, known: Sharded[bytes, Any], poll: int) -> None:
+        """Ends and removes the connections that this poll has not seen."""
+        pace = Pace()
+        for shard in known.shards:
+            for key in [key for key, one in shard.items() if one.poll != poll]:
+                self.end(shard.pop(key))
+                if pace.due():
+                    await pace.rest()
             if pace.due():
                 await pace.rest()

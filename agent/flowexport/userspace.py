@@ -16,6 +16,7 @@ from pathlib import Path
 from agent.flowexport import figures
 from agent.flowexport.connection import Connection, Way
 from agent.flowexport.counters import Counter, Counters
+from agent.flowexport.shards import Sharded
 from agent.flowexport.tracker import Tracker
 from agent.pipeline import unixctl
 from agent.pipeline.registers import SNAT_ZONE, ZONE
@@ -34,7 +35,7 @@ _Change = tuple[Connection, bytes, Counter | None]  # with the rest of its line
 
 class UserspaceConntrack:
     def __init__(self, tracker: Tracker, control: Callable[[], Path], counters: Counters) -> None:
-        self.known: dict[bytes, Connection] = {}  # by what stands before the zone
+        self.known = Sharded[bytes, Connection]()  # by what stands before the zone
         self._tracker = tracker
         self._control = control
         self._counters = counters
@@ -88,7 +89,7 @@ class UserspaceConntrack:
                 if rest.startswith(_SNAT) and (ways := _ways(key)):
                     masked[ways[0]] = ways
                 continue
-            connection = known.get(key)
+            connection = known.of(key).get(key)
             if connection is None and (connection := self._add(key)) is None:
                 continue
             if connection.poll != poll:
@@ -100,9 +101,10 @@ class UserspaceConntrack:
     def _add(self, key: bytes) -> Connection | None:
         if key.startswith(b"icmp"):  # flows cannot tell one ping from another, so they are one connection
             key = re.sub(rb"id=\d+", b"id=0", key)
-        if key not in self.known and (ways := _ways(key)):
-            self.known[key] = Connection(ways[0], ways[1][1], ways[1][2], time.monotonic())
-        return self.known.get(key)
+        shard = self.known.of(key)
+        if key not in shard and (ways := _ways(key)):
+            shard[key] = Connection(ways[0], ways[1][1], ways[1][2], time.monotonic())
+        return shard.get(key)
 
 
 def _ways(text: bytes) -> tuple[Way, Way] | None:

@@ -13,6 +13,7 @@ import msgspec
 
 from agent.flowexport.connection import Connection, Way, reverse
 from agent.flowexport.figures import Loss, Losses
+from agent.flowexport.shards import Sharded
 from agent.flowexport.tracker import Tracker
 from agent.openflow.codec.fields import PROTO_TCP
 from apiserver.pace import Pace
@@ -57,7 +58,7 @@ class Requests:
     def __init__(self, tracker: Tracker, losses: Losses) -> None:
         self._tracker = tracker
         self._losses = losses
-        self._connections: dict[Way, Connection] = {}
+        self._connections = Sharded[Way, Connection]()
         self._waiting: deque[tuple[float, Way, str]] = deque()
         self._bytes = 0
         tracker.by_way = self._connections
@@ -87,7 +88,8 @@ class Requests:
         while self._waiting and self._waiting[0][0] <= self._tracker.now:
             _, way, request = self._waiting.popleft()
             self._bytes -= len(request)
-            if connection := self._connections.get(way) or self._connections.get(reverse(way)):
+            shard, back = self._connections.of, reverse(way)
+            if connection := shard(way).get(way) or shard(back).get(back):
                 for backlog in self._tracker.backlogs:
                     backlog.add_request(connection, request)
             else:

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from pathlib import Path
+from unittest import mock
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from agent.flowexport import flows
 from agent.flowexport.counters import Counters
@@ -51,6 +55,45 @@ def test_the_kernel_is_followed_from_poll_to_poll() -> None:
         parts = Parts()
         table = KernelConntrack(parts.tracker, Lookups())
         asyncio.run(scenario())
+
+
+def test_the_order_of_a_dump_does_not_matter() -> None:
+    """The kernel's own messages, shuffled, left out and repeated, as when its table changes meanwhile."""
+
+    def messages() -> list[bytes]:
+        with conntrack.connect() as sock:
+            return sorted(each for data in conntrack.dump(sock) for each in conntrack._split(data))
+
+    async def follow(polls: list[tuple[list[tuple[int, int]], bool]]) -> None:
+        table = KernelConntrack(Parts().tracker, Lookups())
+        for listed, breaks in polls:
+
+            def dump(_, listed=listed, breaks=breaks):
+                yield from (ages[age][server] for server, age in listed)
+                if breaks:
+                    yield from [b""] * 40
+                    raise TimeoutError
+
+            with mock.patch.object(conntrack, "dump", dump), suppress(TimeoutError):
+                await table.poll()
+                known = {
+                    one.asked[3][-1]: one.counts[0] for shard in table.known.shards for one in shard.values()
+                }
+                assert known == {server: (1, 2, 1)[age] for server, age in listed}
+
+    @settings(deadline=None)
+    @given(st.lists(st.tuples(st.lists(st.tuples(st.integers(0, 4), st.integers(0, 2))), st.booleans())))
+    def check(polls) -> None:
+        asyncio.run(follow(polls))
+
+    with tracked_namespace():
+        ages = []  # after one packet, after two, and with the same ports used again
+        for again in (False, False, True):
+            if again:
+                conntrack.forget(4, conntrack.connections(4, [packed(POD)]))
+            send(range(5))
+            ages.append(messages())
+        check()
 
 
 async def test_userspace_counts_as_many_as_it_may(
