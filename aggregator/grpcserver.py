@@ -1,4 +1,4 @@
-"""A gRPC server for one method, whose messages stay bytes."""
+"""A gRPC server for one method that answers with a stream, whose messages stay bytes."""
 
 from __future__ import annotations
 
@@ -21,14 +21,12 @@ _OPTIONS = (
 
 @asynccontextmanager
 async def serving(
-    handler: grpc.GenericRpcHandler, host: str, port: int, identity: Identity, *, mutual: bool, calls: int
+    handler: grpc.GenericRpcHandler, host: str, port: int, identity: Identity, *, calls: int
 ) -> AsyncIterator[None]:
     """``calls``: how many there may be at once. Raises ConfigurationError where the port cannot be had."""
     options = (*_OPTIONS, ("grpc.max_allowed_incoming_connections", 2 * calls))
     server = grpc.aio.server(handlers=[handler], options=options, maximum_concurrent_rpcs=calls)
-    credentials = grpc.ssl_server_credentials(
-        [(identity.pair.key, identity.pair.certificate)], identity.authority if mutual else None, mutual
-    )
+    credentials = grpc.ssl_server_credentials([(identity.pair.key, identity.pair.certificate)])
     try:
         server.add_secure_port(str(Address(host or "::", port, "grpc")), credentials)
     except RuntimeError as error:

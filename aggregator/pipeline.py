@@ -96,10 +96,6 @@ class Pipeline:
         by_sinks = sum(sink.dropped for sink in self.sinks.values())
         return self.incidents.dropped + self.dropped_by_former_sinks + by_sinks
 
-    @property
-    def busy(self) -> bool:
-        return self._turn.locked()
-
     async def run(self) -> None:
         while True:
             await asyncio.sleep(TICK)

@@ -81,7 +81,7 @@ class FlowStream:
     def serving(self, host: str, port: int, identity: Identity) -> AbstractAsyncContextManager[None]:
         methods = {"GetFlows": grpc.unary_stream_rpc_method_handler(self._get_flows)}
         handler = grpc.method_handlers_generic_handler(protobuf.STREAM_SERVICE, methods)
-        return serving(handler, host, port, identity, mutual=False, calls=MAX_READERS)
+        return serving(handler, host, port, identity, calls=MAX_READERS)
 
     async def _get_flows(self, data: bytes, context: grpc.aio.ServicerContext) -> None:
         try:

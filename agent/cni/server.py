@@ -10,11 +10,10 @@ import asyncio
 import os
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import Any
 
-import grpc
-import grpc.aio
+from google.protobuf.message import DecodeError
 
 from agent.cni import v1beta1_pb2 as pb
 from agent.cni.attach import PodAttacher
@@ -29,6 +28,7 @@ from agent.cni.pods import LocalPod
 from agent.cni.previous import previous_result
 from agent.cni.requests import NetworkConfig, Request, decode_request
 from agent.interfaces import InterfaceStore
+from apiserver.grpcconnection import INTERNAL, GRPCConnection, StatusError, Unary
 from runtime import log
 
 logger = log.get(__name__)
@@ -62,7 +62,19 @@ class CNIServer:
         self._network_wait = network_wait
         self._locks = KeyedLocks()
         self._running: set[asyncio.Task[pb.CniCmdResponse]] = set()
-        self._server: grpc.aio.Server | None = None
+        self._connections: dict[asyncio.Task[None], asyncio.StreamWriter] = {}
+        self._server: asyncio.Server | None = None
+        commands: dict[str, tuple[str, Callable[[Request], Awaitable[bytes]]]] = {
+            "CmdAdd": ("ADD", self._add),
+            "CmdDel": ("DEL", self._delete),
+            "CmdCheck": ("CHECK", self._check),
+            "CmdStatus": ("STATUS", self._status),
+            "CmdGC": ("GC", self._collect),
+        }
+        self._methods = {
+            f"/{SERVICE}/{method}": partial(Unary, partial(self._handle, *command))
+            for method, command in commands.items()
+        }
 
     async def restore(self, pods: Collection[LocalPod] | None) -> None:
         """See ``PodAttacher.restore``."""
@@ -85,53 +97,59 @@ class CNIServer:
         self.socket_path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
         with suppress(FileNotFoundError):
             self.socket_path.unlink()
-        server = grpc.aio.server(
-            maximum_concurrent_rpcs=CONCURRENT_REQUESTS, options=[("grpc.so_reuseport", 0)]
-        )
-        commands: dict[str, tuple[str, Callable[[Request], Awaitable[bytes]]]] = {
-            "CmdAdd": ("ADD", self._add),
-            "CmdDel": ("DEL", self._delete),
-            "CmdCheck": ("CHECK", self._check),
-            "CmdStatus": ("STATUS", self._status),
-            "CmdGC": ("GC", self._collect),
-        }
-        handlers = {
-            method: grpc.unary_unary_rpc_method_handler(
-                self._handler(command, function),
-                request_deserializer=pb.CniCmdRequest.FromString,
-                response_serializer=pb.CniCmdResponse.SerializeToString,
-            )
-            for method, (command, function) in commands.items()
-        }
-        server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(SERVICE, handlers),))
-        if server.add_insecure_port(f"unix:{self.socket_path}") == 0:
-            raise OSError(f"The CNI socket {self.socket_path} cannot be opened.")
-        await server.start()
+        try:
+            self._server = await asyncio.start_unix_server(self._accept, self.socket_path, backlog=4096)
+        except OSError as error:
+            raise OSError(f"The CNI socket {self.socket_path} cannot be opened: {error}") from error
         os.chmod(self.socket_path, 0o750)  # noqa: S103 - as upstream: the runtime runs as root
-        self._server = server
         logger.info("Serving CNI on %s", self.socket_path)
 
     async def stop(self) -> None:
         """Take no more requests; those under way may end, up to a limit. Takes two seconds at most."""
-        stopping = asyncio.create_task(self._server.stop(2 * SHUTDOWN_GRACE)) if self._server else None
+        if self._server is not None:
+            self._server.close()
+            self._server = None
+            self.socket_path.unlink(missing_ok=True)
         if self._running:
             await asyncio.wait(self._running, timeout=SHUTDOWN_GRACE)
-        for task in self._running:
-            task.cancel()  # an ADD that is cut off undoes itself, and is answered
-        if stopping is not None:
-            await stopping
+        for running in self._running:
+            running.cancel()  # an ADD that is cut off undoes itself, and is answered
+        if self._connections:  # a plugin leaves when it has its answer
+            await asyncio.wait(self._connections, timeout=SHUTDOWN_GRACE)
+        for connection in self._connections:
+            connection.cancel()
         await self._attacher.close()
 
-    def _handler(
-        self, command: str, function: Callable[[Request], Awaitable[bytes]]
-    ) -> Callable[[pb.CniCmdRequest, Any], Awaitable[pb.CniCmdResponse]]:
-        async def handle(message: pb.CniCmdRequest, context: Any) -> pb.CniCmdResponse:
-            task = asyncio.create_task(self._answer(command, function, message), name=f"CNI {command}")
-            self._running.add(task)
-            task.add_done_callback(self._running.discard)
-            return await asyncio.shield(task)
+    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if len(self._connections) >= 2 * CONCURRENT_REQUESTS:
+            writer.close()
+            return
+        task = asyncio.create_task(self._serve(reader, writer), name="CNI connection")
+        self._connections[task] = writer
+        task.add_done_callback(lambda _: self._connections.pop(task).close())
 
-        return handle
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        refused = partial(logger.warning, "A call on the CNI socket is refused: %s")
+        try:
+            await GRPCConnection(self._methods, refused).serve(reader, writer)
+        except OSError as error:
+            logger.debug("A connection to the CNI socket has failed: %r", error)
+
+    async def _handle(
+        self, command: str, function: Callable[[Request], Awaitable[bytes]], data: bytes
+    ) -> bytes:
+        try:
+            message = pb.CniCmdRequest.FromString(data)
+        except DecodeError:
+            raise StatusError(INTERNAL, "the request is no CniCmdRequest") from None
+        if self._server is None or len(self._running) >= CONCURRENT_REQUESTS:
+            return (
+                CNIError(TRY_AGAIN_LATER, "Server is busy, please retry later").response().SerializeToString()
+            )
+        task = asyncio.create_task(self._answer(command, function, message), name=f"CNI {command}")
+        self._running.add(task)
+        task.add_done_callback(self._running.discard)
+        return (await asyncio.shield(task)).SerializeToString()
 
     async def _answer(
         self, command: str, function: Callable[[Request], Awaitable[bytes]], message: pb.CniCmdRequest

@@ -2,37 +2,39 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from urllib.parse import unquote
-
-import grpc
 
 from aggregator.certificates import Identity
-from aggregator.grpcserver import serving
-from aggregator.pipeline import MAX_EXPORTERS, Pipeline
+from aggregator.collectors.listener import listening
+from aggregator.pipeline import Pipeline
 from apis.flow import protobuf
+from apiserver.grpcconnection import GRPCConnection
 
-SMALL = 1024  # bytes: upstream's agents send each record by itself, which is not worth taking turns for
+
+class _Export:
+    def __init__(self, pipeline: Pipeline, exporter: str) -> None:
+        self._pipeline = pipeline
+        self._exporter = exporter
+
+    async def take(self, messages: list[bytes]) -> None:
+        await self._pipeline.feed(partial(protobuf.decode, exporter=self._exporter), messages, self._exporter)
+
+    async def answer(self) -> bytes:
+        return b""
 
 
 def collect_grpc(
     pipeline: Pipeline, host: str, port: int, identity: Identity
 ) -> AbstractAsyncContextManager[None]:
-    async def export(_: object, context: grpc.aio.ServicerContext) -> bytes:
-        exporter = unquote(context.peer()).partition(":")[2].rpartition(":")[0].strip("[]")  # ipv6:[::1]:port
-        decode = partial(protobuf.decode, exporter=exporter)
-        pipeline.exporters += 1
-        try:
-            while (message := await context.read()) is not grpc.aio.EOF:
-                if len(message) < SMALL and not pipeline.busy:
-                    pipeline.take(pipeline.read(decode, [message], exporter))
-                else:
-                    await pipeline.feed(decode, [message], exporter)
-        finally:
-            pipeline.exporters -= 1
-        return b""
+    """Raises ConfigurationError where the port cannot be had."""
 
-    methods = {"Export": grpc.stream_unary_rpc_method_handler(export)}
-    handler = grpc.method_handlers_generic_handler(protobuf.EXPORT_SERVICE, methods)
-    return serving(handler, host, port, identity, mutual=True, calls=MAX_EXPORTERS)
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, exporter: str) -> None:
+        methods = {f"/{protobuf.EXPORT_SERVICE}/Export": partial(_Export, pipeline, exporter)}
+        refused = partial(pipeline.incidents.note, "malformed", "A call of %s is refused: %s", exporter)
+        await GRPCConnection(methods, refused).serve(reader, writer)
+
+    tls = identity.mutual_tls()
+    tls.set_alpn_protocols(["h2"])
+    return listening(pipeline, host, port, "grpcPort", tls, serve)

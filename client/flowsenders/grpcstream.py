@@ -37,6 +37,8 @@ class GRPCSender(Sender):
         await self._step(self._call.write(b""))  # the step above may end well although the connection failed
 
     async def _write(self, flows: Sequence[Flow], now: int) -> None:
+        if self._call is None:
+            raise ConnectionError("the sender is closed")
         message = protobuf.encode(flows, self._domain, now)
         if len(message) <= protobuf.MAX_MESSAGE:
             await self._step(self._call.write(message))
@@ -50,10 +52,11 @@ class GRPCSender(Sender):
             self.dropped += 1
 
     async def _step(self, step: Awaitable[object]) -> None:
+        call = self._call
         try:
             await step
         except (grpc.RpcError, asyncio.InvalidStateError):
-            raise ConnectionError(await self._call.details()) from None
+            raise ConnectionError(await call.details()) from None
 
     async def close(self) -> None:
         if self._channel is None:
@@ -65,4 +68,5 @@ class GRPCSender(Sender):
                         await self._call.done_writing()
                         await self._call.code()
         finally:
-            await self._channel.close()
+            channel, self._channel, self._call = self._channel, None, None  # a call keeps its connection
+            await channel.close()

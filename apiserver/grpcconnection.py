@@ -1,0 +1,213 @@
+"""The server's end of a gRPC connection, for methods that answer with one message. HTTP/2 is h2's.
+
+grpcio's server costs an agent 13 MB, and 100 µs for each message that it hands to Python; upstream's agents
+send each flow record as a message. Here a call gets all messages that have arrived at once. Calls of one
+connection take turns, and the peer is not read from while one works. Messages cannot be compressed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import struct
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from h2 import events
+from h2.config import H2Configuration
+from h2.connection import H2Connection
+from h2.exceptions import ProtocolError, StreamClosedError
+from h2.settings import SettingCodes, Settings
+
+MAX_MESSAGE = 4 << 20
+MAX_CALLS = 8  # of one connection at a time
+STALL_SECONDS = 30.0  # for the preface, for more of a frame that has begun, and for taking an answer
+RESOURCE_EXHAUSTED, UNIMPLEMENTED, INTERNAL = 8, 12, 13
+
+_PREFACE = 24  # bytes
+_MAX_FRAME = 1 << 14
+_FRAME = struct.Struct("!IBI")  # length << 8 | type, flags, stream
+_PREFIX = struct.Struct("!BI")  # of a message: compressed, length
+_HEADERS = ((":status", "200"), ("content-type", "application/grpc"))
+
+
+class StatusError(Exception):
+    """Ends a call. The text is plain ASCII."""
+
+    def __init__(self, code: int, text: str) -> None:
+        super().__init__(text)
+        self.code = code
+
+
+class Call(Protocol):
+    async def take(self, messages: list[bytes]) -> None: ...
+
+    async def answer(self) -> bytes:
+        """The client has sent all."""
+
+
+class Unary:
+    """A call with one request."""
+
+    def __init__(self, method: Callable[[bytes], Awaitable[bytes]]) -> None:
+        self._method = method
+        self._requests: list[bytes] = []
+
+    async def take(self, messages: list[bytes]) -> None:
+        self._requests += messages
+        if len(self._requests) > 1:
+            raise StatusError(UNIMPLEMENTED, "this method takes one request")
+
+    async def answer(self) -> bytes:
+        if not self._requests:
+            raise StatusError(UNIMPLEMENTED, "this method takes one request")
+        return await self._method(self._requests[0])
+
+
+@dataclass(slots=True)
+class _Stream:
+    call: Call
+    received: bytearray = field(default_factory=bytearray)
+
+
+class GRPCConnection:
+    def __init__(
+        self,
+        methods: Mapping[str, Callable[[], Call]],
+        refused: Callable[[StatusError], None],
+    ) -> None:
+        """``methods``: by their paths, "/package.Service/Method". ``refused`` hears of calls that fail."""
+        self._methods = methods
+        self._refused = refused
+        self._http = H2Connection(H2Configuration(client_side=False, header_encoding="latin-1"))
+        self._http.local_settings = Settings(False, {SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS})
+        self._streams: dict[int, _Stream] = {}
+        self._unsent: dict[int, bytes] = {}  # of answers that wait for the peer's window
+
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Until the peer leaves. Raises OSError, also where that does not speak HTTP/2."""
+        self._http.initiate_connection()
+        try:
+            async with asyncio.timeout(STALL_SECONDS):
+                self._http.receive_data(await reader.readexactly(_PREFACE))
+            await self._serve(reader, writer)
+        except asyncio.IncompleteReadError:
+            pass  # a probe
+        except ProtocolError as error:
+            raise ConnectionError(f"this is not gRPC: {error}") from None
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        rest = b""
+        while True:
+            # What a peer has sent before it left still counts.
+            if (data := self._http.data_to_send()) and not writer.is_closing():
+                writer.write(data)
+                async with asyncio.timeout(STALL_SECONDS):
+                    await writer.drain()
+            async with asyncio.timeout(STALL_SECONDS if rest else None):
+                more = await reader.read(1 << 16)
+            if not more:
+                return
+            frames, rest = coalesce(rest + more)
+            happened = self._http.receive_data(frames)
+            leaving = any(isinstance(event, events.ConnectionTerminated) for event in happened)
+            for event in happened:
+                with suppress(ProtocolError if leaving else StreamClosedError):
+                    await self._handle(event)
+            if leaving:
+                return
+            for number in list(self._unsent):
+                self._send(number)
+
+    async def _handle(self, event: events.Event) -> None:
+        number = getattr(event, "stream_id", 0)
+        stream = self._streams.get(number)
+        try:
+            if isinstance(event, events.DataReceived):
+                self._http.acknowledge_received_data(event.flow_controlled_length, number)
+                if stream is not None:
+                    stream.received += event.data
+                    while messages := _messages(stream.received):
+                        await stream.call.take(messages)
+            elif isinstance(event, events.RequestReceived):
+                path = next((str(value) for name, value in event.headers if str(name) == ":path"), "")
+                if path not in self._methods:
+                    raise StatusError(UNIMPLEMENTED, "there is no such method")
+                self._streams[number] = _Stream(self._methods[path]())
+            elif isinstance(event, events.StreamEnded) and stream is not None:
+                del self._streams[number]
+                if stream.received:
+                    raise StatusError(INTERNAL, "the call has ended in the middle of a message")
+                answer = await stream.call.answer()
+                self._http.send_headers(number, _HEADERS)
+                self._unsent[number] = _PREFIX.pack(0, len(answer)) + answer
+            elif isinstance(event, events.StreamReset):
+                self._streams.pop(number, None)
+                self._unsent.pop(number, None)
+        except StatusError as error:
+            self._refused(error)
+            self._streams.pop(number, None)
+            status = ("grpc-status", str(error.code)), ("grpc-message", str(error))
+            self._http.send_headers(number, (*_HEADERS, *status), end_stream=True)
+            self._http.reset_stream(number)
+
+    def _send(self, number: int) -> None:
+        data = self._unsent.pop(number)
+        while data and (size := min(self._http.local_flow_control_window(number), _MAX_FRAME)) > 0:
+            self._http.send_data(number, data[:size])
+            data = data[size:]
+        if data:
+            self._unsent[number] = data
+        else:
+            self._http.send_headers(number, [("grpc-status", "0")], end_stream=True)
+
+
+def coalesce(data: bytes) -> tuple[bytes, bytes]:
+    """The whole frames, and the rest. Neighbouring DATA frames of a stream that have no flags become one:
+    h2 takes 20 µs for a frame, however short. Raises ProtocolError."""
+    parts: list[bytes] = []
+    runs: list[list[int]] = []  # of DATA frames: the place of their header in parts, stream, length
+    run: list[int] | None = None
+    at, end, unpack = 0, len(data), _FRAME.unpack_from
+    while (start := at + 9) <= end:
+        head, flags, stream = unpack(data, at)
+        if (length := head >> 8) > _MAX_FRAME:
+            raise ProtocolError(f"a frame has more than {_MAX_FRAME} bytes")
+        if start + length > end:
+            break
+        if flags or head & 0xFF:
+            run = None
+            parts.append(data[at:start])
+        elif run is not None and run[1] == stream and run[2] + length <= _MAX_FRAME:
+            run[2] += length
+        else:
+            runs.append(run := [len(parts), stream, length])
+            parts.append(b"")
+        at = start + length
+        parts.append(data[start:at])
+    for place, stream, length in runs:
+        parts[place] = _FRAME.pack(length << 8, 0, stream)
+    return b"".join(parts), data[at:]
+
+
+def _messages(received: bytearray) -> list[bytes]:
+    """Takes the whole ones out. Raises StatusError where the first cannot be accepted."""
+    if len(received) < _PREFIX.size:
+        return []
+    compressed, length = _PREFIX.unpack_from(received)
+    if compressed:
+        raise StatusError(UNIMPLEMENTED, "a message is compressed: turn compression off")
+    if length > MAX_MESSAGE:
+        raise StatusError(RESOURCE_EXHAUSTED, f"a message has more than {MAX_MESSAGE} bytes")
+    if _PREFIX.size + length > len(received):
+        return []
+    data, messages, at, end, unpack = bytes(received), [], 0, len(received), _PREFIX.unpack_from
+    while (start := at + 5) <= end:
+        compressed, length = unpack(data, at)
+        if compressed or start + length > end:
+            break
+        at = start + length
+        messages.append(data[start:at])
+    del received[:at]
+    return messages
