@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import lru_cache
 
 import msgspec
 
@@ -157,19 +158,15 @@ def watch_frame(event_type: str, body: bytes) -> bytes:
 def watch_frame_typed(event_prefix: bytes, prefix: bytes, message: bytes) -> bytes:
     """`watch_frame` around `wrap_typed` in one go, because a server does little else. ``event_prefix`` comes
     from `watch_event_type`."""
-    size = len(message)
-    size_field = _SHORT[size] if size < 0x1000 else varint(size)
-    size += len(prefix) + len(size_field) + 5
-    raw = _SHORT[size] if size < 0x1000 else varint(size)
-    size += 1 + len(raw)
-    inner = _SHORT[size] if size < 0x1000 else varint(size)
-    size += len(event_prefix) + len(inner)
-    return b"".join(
-        (
-            size.to_bytes(4, "big"), event_prefix, inner, b"\x0a", raw, prefix, b"\x12", size_field, message,
-            b"\x1a\x00\x22\x00",
-        )
-    )  # fmt: skip
+    return b"".join((_frame_head(event_prefix, prefix, len(message)), message, b"\x1a\x00\x22\x00"))
+
+
+@lru_cache(4096)
+def _frame_head(event_prefix: bytes, prefix: bytes, size: int) -> bytes:
+    head, rest = prefix + b"\x12" + varint(size), size + 4
+    head = b"\x0a" + varint(len(head) + rest) + head
+    head = event_prefix + varint(len(head) + rest) + head
+    return (len(head) + rest).to_bytes(4, "big") + head
 
 
 def watch_event_type(event_type: str) -> bytes:

@@ -17,7 +17,7 @@ from typing import Final
 from apis.labels import LabelSelector, Selector, SelectorError, from_label_selector
 
 UUID_NAMESPACE: Final = uuid.UUID("e4f24a48-ca1f-4d5b-819c-ea7632b22115")
-_NAMESPACE_BYTES: Final = UUID_NAMESPACE.bytes
+_BEGUN: Final = sha1(UUID_NAMESPACE.bytes, usedforsecurity=False)
 _SEPARATOR: Final = " And "
 _VARIANT: Final = {f"{digit:x}": f"{digit & 0x3 | 0x8:x}" for digit in range(16)}
 
@@ -53,7 +53,9 @@ def group_name(form: str) -> str:
 
     The same as ``uuid.uuid5``, three times as fast: the start of a large cluster makes 100,000 of them.
     """
-    text = sha1(_NAMESPACE_BYTES + form.encode(), usedforsecurity=False).hexdigest()
+    digest = _BEGUN.copy()
+    digest.update(form.encode())
+    text = digest.hexdigest()
     # The version takes the place of the 13th digit, the variant the upper bits of the 17th.
     return f"{text[:8]}-{text[8:12]}-5{text[13:16]}-{_VARIANT[text[16]]}{text[17:20]}-{text[20:32]}"
 

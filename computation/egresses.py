@@ -30,7 +30,6 @@ EGRESS: Final = "egress"  # what the unions are for
 class EgressGroup(AppliedToGroup):
     """An applied-to group that no policy needs, and whose members have no ports."""
 
-    __slots__ = ()
     resource = "egressgroups"
     patch = EgressGroupDelta
     unused = False
@@ -119,6 +118,6 @@ class Egresses:
             if union is None:
                 union = unions.make(EGRESS, name, "")
                 union.uid = wanted.uid
-                union.applied_to = EgressGroup(union)
+                union.applied_to = EgressGroup(union, union.name)
                 self._pending.applied_to[union.applied_to] = None
             yield from self._populations.compose(union, wanted.selected)

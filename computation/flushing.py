@@ -98,10 +98,12 @@ class Pending:
                 endings.append((group, NO_NODES))
                 yield None
                 continue
-            if group.respan_takes_long:
-                span = yield from group.new_span_in_steps()
+            if group.record is None:
+                span = group.first_span()
             else:
-                span = group.new_span()
+                span = None if group.respan_takes_long else group.new_span()
+            if span is None:
+                span = yield from group.new_span_in_steps()
             if span == group.span:
                 span = group.span  # equal sets are kept once
             else:
@@ -113,8 +115,12 @@ class Pending:
                         self.addresses[each] = None
                     if work.done():
                         yield None
-            delta = (yield from self._long_delta(group, span)) if group.much_changed else None
-            yield self._group(group, span, endings, delta)
+            if group.record is None:
+                group.record = group.new_record(span)
+                yield Change(group.resource, None, group.record)
+            else:
+                delta = (yield from self._long_delta(group, span)) if group.much_changed else None
+                yield self._group(group, group.record, span, endings, delta)
 
     def _address_groups(self, endings: list[Ending]) -> Iterator[Step]:
         groups, self.addresses = self.addresses, {}
@@ -136,8 +142,12 @@ class Pending:
                         yield from group.collect_in_steps()
                 elif span == old.span:
                     span = old.span  # equal sets are kept once
-            delta = (yield from self._long_delta(group, span)) if group.much_changed else None
-            yield self._group(group, span, endings, delta)
+            if group.record is None:
+                group.record = group.new_record(span)
+                yield Change(group.resource, None, group.record)
+            else:
+                delta = (yield from self._long_delta(group, span)) if group.much_changed else None
+                yield self._group(group, group.record, span, endings, delta)
 
     @staticmethod
     def _long_delta(group: AnyGroup, span: frozenset[str]) -> Generator[None, None, GroupDelta]:
@@ -147,15 +157,12 @@ class Pending:
     def _group(
         self,
         group: AnyGroup,
+        old: GroupRecord,
         span: frozenset[str],
         endings: list[Ending],
         delta: GroupDelta | None,
     ) -> Change | None:
         """What is to be told of a group before the policies; the rest goes to ``endings``."""
-        old = group.record
-        if old is None:
-            group.record = group.new_record(span)
-            return Change(group.resource, None, group.record)
         leaving = old.span - span if span is not old.span else NO_NODES
         if delta is None:
             delta = group.delta(leaving)

@@ -42,14 +42,14 @@ from computation.egresses import Egresses
 from computation.errors import MalformedObject
 from computation.flushing import Pending, Step
 from computation.groups import AddressGroup
-from computation.namespaces import Namespace
+from computation.namespaces import LabelSet, Namespace
 from computation.native.members import Questions
 from computation.native.policies import NativePolicies, antrea_source
 from computation.pods import Endpoint, labels_key, members, pod_labels
 from computation.policies import KubernetesPolicy
 from computation.populations import Populations
 from computation.reading import Warn, malformed
-from computation.translation import Translation, Translator, encode_rule
+from computation.translation import Translation, Translator
 
 # How Go's strconv.ParseBool reads the logging annotation.
 _TRUE: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})
@@ -75,13 +75,28 @@ class Graph:
         self._pods = self._populations.pods
         self._native = NativePolicies(self._populations, self._pending, warn)
         self._egresses = Egresses(self._populations, self._pending)
+        self._replicas: tuple[LabelSet | None, Mapping[str, str] | None, str] = None, None, ""
         self.groups = Questions(self._populations, self._native.groups)
 
     # --- pods ---
 
     def upsert_pod(self, pod: Pod) -> None:
         """Raises MalformedObject."""
-        name, home = pod.metadata.name, pod.metadata.namespace
+        meta = pod.metadata
+        name, home = meta.name, meta.namespace
+        # The pods of a workload come one after the other: try the label set of the last.
+        label_set, labels, account = self._replicas
+        if (
+            label_set is not None
+            and meta.labels == labels
+            and pod.spec.service_account_name == account
+            and label_set.namespace.name == home
+            and label_set.pods
+            and name
+        ):
+            address, target, node = members(pod, label_set.namespace.field)
+            self._pods.put(name, Endpoint(label_set, address, target, node))
+            return
         if not name or not home:
             raise MalformedObject("Pod", home, name, "metadata", "name and namespace must be set")
         namespace = self._pods.namespaces.get(home) or self._pods.namespace(home)
@@ -94,6 +109,7 @@ class Graph:
         label_set = namespace.label_sets.get(key)
         if label_set is None:
             label_set = self._pods.label_set(namespace, key, pod_labels(pod))
+        self._replicas = label_set, meta.labels, pod.spec.service_account_name
         self._pods.put(name, Endpoint(label_set, address, target, node))
 
     def delete_pod(self, namespace: str, name: str) -> None:
@@ -196,22 +212,20 @@ class Graph:
         namespace, selections = policy.namespace, self._pods.selections
         target = usage.applied_to_of(selections.get(namespace, translation.applied_to, None))
         used: dict[AddressGroup, None] = {}
-        encoded = []
-        for rule in translation.rules:
-            names = []
-            for peer in rule.peers:
-                group = usage.addresses_of(selections.get(namespace, peer.pods, peer.namespaces))
-                names.append(group.name)
-                used[group] = None
-            encoded.append(encode_rule(rule, names, namespace.logging))
+        names = []
+        for peer in translation.peers:
+            group = usage.addresses_of(selections.get(namespace, peer.pods, peer.namespaces))
+            names.append(group.name.encode())
+            used[group] = None
         usage.assign(self._pending, policy, (target,), tuple(used))
-        rules = b"".join(encoded)
+        rules = translation.rules % tuple(names)
+        if namespace.logging:
+            rules = wire.with_logging(rules, True)
         if policy.staged:
             rules = wire.staged(rules)
-        applied_to = wire.applied_to_field(target.name)
-        source = wire.source_field(b"K8sNetworkPolicy", namespace.field, name, policy.uid)
-        policy.body = rules + applied_to + source
-        policy.source_at = len(rules) + len(applied_to)
+        rules += wire.applied_to_field(target.name)
+        policy.body = rules + wire.source_field(b"K8sNetworkPolicy", namespace.field, name, policy.uid)
+        policy.source_at = len(rules)
 
     # --- policies of Antrea ---
 

@@ -7,10 +7,12 @@ difference to its last published version, for as long as there is one.
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import Collection, Generator, Iterable, Iterator
 from itertools import chain
 from typing import TYPE_CHECKING, ClassVar, Final, Protocol
+
+import msgspec
 
 from apis.controlplane.records import (
     AddressGroupRecord,
@@ -41,20 +43,17 @@ NO_NODES: Final[frozenset[str]] = frozenset()
 LARGE_FROM: Final = 64
 
 
-class Group(ABC):
+class Group(msgspec.Struct, eq=False):
     """What all kinds have in common. ``record`` is the published version, None before the first."""
-
-    __slots__ = ("name", "pending", "record", "selection")
 
     resource: ClassVar[str]
     patch: ClassVar[type[GroupDelta]] = GroupDelta
 
-    def __init__(self, selection: Selection) -> None:
-        self.selection = selection
-        self.name = selection.name
-        # Pods whose membership is not the published one: what is published, and what is now.
-        self.pending: dict[PodKey, Replacement] | None = None
-        self.record: GroupRecord | None = None
+    selection: Selection
+    name: str  # the selection's
+    # Pods whose membership is not the published one: what is published, and what is now.
+    pending: dict[PodKey, Replacement] | None = None
+    record: GroupRecord | None = None
 
     @abstractmethod
     def member(self, endpoint: Endpoint) -> Member | None:
@@ -171,15 +170,12 @@ class Reach(Protocol):
 class AddressGroup(Group):
     """Pods that may be at the other end of a rule. Its span is that of the policies that use it."""
 
-    __slots__ = ("_members", "respan", "targets")
     resource = ADDRESS_GROUPS
 
-    def __init__(self, selection: Selection) -> None:
-        super().__init__(selection)
-        # Where the policies that use this group are in force, each with the number of such uses.
-        self.targets: dict[Reach, int] = {}
-        self.respan = True  # whether the span of the published version may not be the present one
-        self._members: list[bytes] | None = None  # of the published version, of a large group
+    # Where the policies that use this group are in force, each with the number of such uses.
+    targets: dict[Reach, int] = msgspec.field(default_factory=dict)
+    respan: bool = True  # whether the span of the published version may not be the present one
+    _members: list[bytes] | None = None  # of the published version, of a large group
 
     @property
     def unused(self) -> bool:
@@ -260,15 +256,12 @@ class AddressGroup(Group):
 class AppliedToGroup(Group):
     """Pods to which policies apply. Its span is the nodes of its members; each node sees its own."""
 
-    __slots__ = ("_by_node", "_counts", "policies", "span")
     resource = APPLIED_TO_GROUPS
 
-    def __init__(self, selection: Selection) -> None:
-        super().__init__(selection)
-        self.policies: dict[Policy, None] = {}
-        self.span: frozenset[str] = NO_NODES  # as of the last flush
-        self._counts: dict[str, int] | None = None
-        self._by_node: dict[str, dict[bytes, None]] | None = None  # of the published version
+    policies: dict[Policy, None] = msgspec.field(default_factory=dict)
+    span: frozenset[str] = NO_NODES  # as of the last flush
+    _counts: dict[str, int] | None = None
+    _by_node: dict[str, dict[bytes, None]] | None = None  # of the published version
 
     @property
     def unused(self) -> bool:
@@ -286,7 +279,9 @@ class AppliedToGroup(Group):
         if view is None:
             if self._by_node is not None:
                 return list(chain.from_iterable(self._by_node.values()))
-            found = self.encoded(self.endpoints())
+            found = []
+            for label_set in self.selection.label_sets:
+                found += self.encoded(label_set.pods.values())
             return found if not self.pending else _undone(found, self.pending.values(), None)
         if not self.selection.larger_than(LARGE_FROM):
             found = self.encoded([endpoint for endpoint in self.endpoints() if endpoint.node == view])
@@ -342,6 +337,17 @@ class AppliedToGroup(Group):
                 yield
         return FixedMembers([member for member, _ in last], [node for _, node in last])
 
+    def first_span(self) -> frozenset[str] | None:
+        """`new_span` before the first version; None where it has to be made in steps."""
+        nodes, left = [], steps.STEP
+        for label_set in self.selection.label_sets:
+            if (left := left - len(label_set.pods)) < 0:
+                return None
+            for endpoint in label_set.pods.values():
+                if endpoint.target is not None:
+                    nodes.append(endpoint.node)
+        return frozenset(nodes)
+
     @property
     def respan_takes_long(self) -> bool:
         """Whether `new_span` has to be made in steps."""
@@ -351,8 +357,6 @@ class AppliedToGroup(Group):
 
     def new_span(self) -> frozenset[str]:
         """The nodes of the members as they are now; the present object where nothing changed."""
-        if self.record is None:
-            return frozenset([each.node for each in self.endpoints() if each.target is not None])
         gone: set[str] = set()
         come: set[str] = set()
         self._note((self.pending or {}).values(), gone, come)

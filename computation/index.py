@@ -62,6 +62,10 @@ class LabelIndex(Generic[L]):
 
         None where it has no such requirement: any thing may match.
         """
+        if len(selector.requirements) == 1:  # as most are
+            (only,) = selector.requirements
+            if (wanted := only.positive_values) is not None and len(wanted) == 1:
+                return list(self._keys.get(only.key, {}).get(wanted[0], ()))
         best: list[dict[L, None]] | None = None
         for requirement in selector.requirements:
             values = self._keys.get(requirement.key, {})

@@ -13,6 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
+import msgspec
+
 from apis.controlplane.wire import namespace_field
 from apis.labels import Selector
 from computation.index import LabelIndex
@@ -26,17 +28,14 @@ if TYPE_CHECKING:
 INDEX_FROM: Final = 8
 
 
-class LabelSet:
+class LabelSet(msgspec.Struct, eq=False):
     """The pods of one namespace that carry the same labels, and the selections that select them."""
 
-    __slots__ = ("key", "labels", "namespace", "pods", "selections")
-
-    def __init__(self, namespace: Namespace, key: bytes, labels: Mapping[str, str]) -> None:
-        self.namespace = namespace
-        self.key = key
-        self.labels = labels  # with the service account as one more label
-        self.pods: dict[str, Endpoint] = {}
-        self.selections: dict[Selection, None] = {}  # an ordered set
+    namespace: Namespace
+    key: bytes
+    labels: Mapping[str, str]  # with the service account as one more label
+    pods: dict[str, Endpoint] = {}
+    selections: dict[Selection, None] = {}  # an ordered set
 
 
 class Namespace:

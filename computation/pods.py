@@ -7,15 +7,15 @@ deletion do not matter.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping
 from socket import AF_INET, AF_INET6, inet_pton
+from sys import intern
 from typing import Final
 
 import msgspec
 
 from apis.addresses import V4_MAPPED
-from apis.controlplane.wire import ip_field, pod_members, port_field
+from apis.controlplane.wire import ip_field, pod_heads, port_field
 from apis.kubernetes.core import Pod
 from apis.naming import SERVICE_ACCOUNT_LABEL
 from computation.errors import MalformedObject
@@ -53,35 +53,33 @@ def pod_labels(pod: Pod) -> Mapping[str, str]:
     return {**labels, SERVICE_ACCOUNT_LABEL: account} if account else labels
 
 
-def _addresses(pod: Pod) -> bytes:
-    """The pod's addresses in their order, encoded; empty where it has none."""
-    fields = b""
-    for pod_ip in pod.status.pod_ips or ():
-        text = pod_ip.ip
-        try:
-            if ":" in text:
-                fields += ip_field(inet_pton(AF_INET6, text))
-            else:
-                fields += _IPV4_FIELD + inet_pton(AF_INET, text)
-        except (OSError, ValueError):
-            meta = pod.metadata
-            field = f"status.podIPs[{(pod.status.pod_ips or ()).index(pod_ip)}].ip"
-            problem = f"{text!r} is not an IP address"
-            raise MalformedObject("Pod", meta.namespace, meta.name, field, problem) from None
-    return fields
-
-
 def members(pod: Pod, namespace_field: bytes) -> tuple[bytes | None, bytes | None, str]:
     """``(address, target, node)`` of an `Endpoint`. Raises MalformedObject."""
-    spec = pod.spec
-    if spec.host_network or pod.status.phase in ENDED:
+    spec, status = pod.spec, pod.status
+    if spec.host_network or status.phase in ENDED:
         return None, None, ""
-    ports = b""
+    addresses = ports = b""
     for port in spec.declared_ports():
         if port.name:
             ports += port_field(port.container_port, port.name, port.protocol)
-    addresses = _addresses(pod)
-    address, target = pod_members(pod.metadata.name, namespace_field, addresses, ports)
-    # Node names repeat for every pod of the node: one string for all.
-    node = sys.intern(spec.node_name)
-    return address if addresses else None, target if node else None, node
+    for pod_ip in status.pod_ips or ():
+        text = pod_ip.ip
+        try:
+            if ":" in text:
+                addresses += ip_field(inet_pton(AF_INET6, text))
+            else:
+                addresses += _IPV4_FIELD + inet_pton(AF_INET, text)
+        except (OSError, ValueError):
+            meta = pod.metadata
+            field = f"status.podIPs[{(status.pod_ips or ()).index(pod_ip)}].ip"
+            problem = f"{text!r} is not an IP address"
+            raise MalformedObject("Pod", meta.namespace, meta.name, field, problem) from None
+    name = pod.metadata.name.encode()
+    address, target = pod_heads(len(name), len(namespace_field), len(addresses), len(ports))
+    name += namespace_field
+    node = intern(spec.node_name)  # one string for all pods of the node
+    return (
+        address + name + addresses + ports if addresses else None,
+        target + name + ports if node else None,
+        node,
+    )

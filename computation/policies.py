@@ -22,7 +22,7 @@ class Policy:
 
     __slots__ = ("addresses", "body", "generation", "record", "removed", "source_at", "targets", "uid")
 
-    barred_by = ""  # see apis.controlplane.records.NativePolicyRecord
+    barred_by = ""  # see apis.controlplane.records.PolicyRecord
 
     def __init__(self, uid: str) -> None:
         self.uid = uid

@@ -12,6 +12,7 @@ all pods besides, because the name means another number on each pod.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -50,7 +51,8 @@ class Rule(msgspec.Struct, frozen=True):
 
 class Translation(msgspec.Struct, frozen=True):
     applied_to: Selector
-    rules: tuple[Rule, ...]
+    peers: tuple[PeerSelectors, ...]  # of all rules
+    rules: bytes  # encoded without logging, as a `wire.template` for the names of the peers' groups
 
 
 class Translator:
@@ -98,7 +100,8 @@ class Translator:
             rules.append(_DENY_IN)
         if not spec.egress and "Egress" in types:
             rules.append(_DENY_OUT)
-        return Translation(applied_to, tuple(rules))
+        peers = tuple([peer for rule in rules for peer in rule.peers])
+        return Translation(applied_to, peers, b"".join(map(_template, rules)))
 
     def _rule(
         self,
@@ -148,47 +151,21 @@ class Translator:
 
 _DENY_IN: Final = Rule("In", (), (), (), None)
 _DENY_OUT: Final = Rule("Out", (), (), (), None)
+# As long as the name of a group. Neither text nor a number nor an address has so many of these bytes.
+_HOLE: Final = b"\xff" * 36
 
 
-def encode_rule(rule: Rule, groups: Sequence[str], logging: bool) -> bytes:
-    """The rule, as a field of a policy, with the names of its peers' groups.
-
-    Most rules have no ports and one peer, or are the isolating ones: those are put together from pieces.
-    """
-    if not rule.blocks and not rule.services:
-        if not groups:
-            return _BARE_RULES[(rule.direction, rule.action, logging)]
-        if len(groups) == 1 and len(groups[0]) == len(_SOME_NAME):
-            head, tail = _ONE_GROUP_RULES[(rule.direction, rule.action, logging)]
-            return head + groups[0].encode() + tail
-    return _encode(rule, groups, logging)
+def _template(rule: Rule) -> bytes:
+    encode = _encode if rule.blocks or len(rule.peers) + len(rule.services) > 8 else _encode_common
+    return encode(rule.direction, len(rule.peers), rule.blocks, rule.services, rule.action)
 
 
-def _encode(rule: Rule, groups: Sequence[str], logging: bool) -> bytes:
-    priority = 0 if rule.action is None else -1
-    peers = wire.peer(groups, rule.blocks)
-    return wire.rule_field(rule.direction, peers, rule.services, priority, rule.action, logging)
+def _encode(
+    direction: str, groups: int, blocks: tuple[bytes, ...], services: tuple[bytes, ...], action: str | None
+) -> bytes:
+    peers = wire.delimited(b"\x0a", _HOLE) * groups + wire.peer((), blocks)
+    encoded = wire.rule_field(direction, peers, services, 0 if action is None else -1, action, False)
+    return wire.template(encoded.split(_HOLE))
 
 
-def _around(text: bytes, middle: bytes) -> tuple[bytes, bytes]:
-    head, _, tail = text.partition(middle)
-    return head, tail
-
-
-_SOME_NAME: Final = "00000000-0000-0000-0000-000000000000"  # names of groups have one length
-_KINDS: Final = [
-    (direction, action, logging)
-    for direction in ("In", "Out")
-    for action in (None, "Allow")
-    for logging in (False, True)
-]
-_BARE_RULES: Final = {
-    (direction, action, logging): _encode(Rule(direction, (), (), (), action), (), logging)
-    for direction, action, logging in _KINDS
-}
-_ONE_GROUP_RULES: Final = {
-    (direction, action, logging): _around(
-        _encode(Rule(direction, (), (), (), action), (_SOME_NAME,), logging), _SOME_NAME.encode()
-    )
-    for direction, action, logging in _KINDS
-}
+_encode_common: Final = lru_cache(256)(_encode)

@@ -15,13 +15,13 @@ FEW = 8  # targets among which one is looked for as fast as in a set
 def addresses_of(selection: Selection) -> AddressGroup:
     """The address group of a selection, made if need be: a policy has to use it then."""
     if selection.addresses is None:
-        selection.addresses = AddressGroup(selection)
+        selection.addresses = AddressGroup(selection, selection.name)
     return selection.addresses
 
 
 def applied_to_of(selection: Selection) -> AppliedToGroup:
     if selection.applied_to is None:
-        selection.applied_to = AppliedToGroup(selection)
+        selection.applied_to = AppliedToGroup(selection, selection.name)
     return selection.applied_to
 
 

@@ -23,6 +23,7 @@ from apis.record import Media
 
 _NO_LABELS: Mapping[str, str] = {}
 _NO_NODES: frozenset[str] = frozenset()
+_PROTOBUF = Media.PROTOBUF  # looking a member of an enum up takes as long as a call
 _MANY = 64  # from so many members on, a patch keeps them by node
 SORTED_AT_ONCE = 4096
 JOINED_AT_ONCE = 8192
@@ -156,7 +157,7 @@ class GroupDelta:
         if removed:
             parts.append(REMOVED_TAG.join([b"", *[member.encoded[1:] for member in removed]]))
         message = b"".join(parts)
-        return message if media is Media.PROTOBUF else to_json(self.kind, message)
+        return message if media is _PROTOBUF else to_json(self.kind, message)
 
     def encode_in_steps(
         self, media: Media, view: str | None, version: str
@@ -279,8 +280,10 @@ class GroupRecord:
     def encode(self, media: Media, view: str | None, version: str) -> bytes:
         name = self.name.encode()
         uid = name if self.uid is self.name else self.uid.encode()
-        message = b"".join([metadata_field(name, uid, version), *self.members(view)])
-        return message if media is Media.PROTOBUF else to_json(self.kind, message)
+        source = self._source
+        members = source.published(None) if view is None and source is not None else self.members(view)
+        message = metadata_field(name, uid, version) + b"".join(members)
+        return message if media is _PROTOBUF else to_json(self.kind, message)
 
     def encode_in_steps(
         self, media: Media, view: str | None, version: str
@@ -320,7 +323,7 @@ class GroupRecord:
 
     def tombstone(self, media: Media, version: str) -> bytes:
         message = self._metadata(version)
-        return message if media is Media.PROTOBUF else to_json(self.kind, message)
+        return message if media is _PROTOBUF else to_json(self.kind, message)
 
 
 class AddressGroupRecord(GroupRecord):
@@ -347,20 +350,17 @@ class EgressGroupRecord(GroupRecord):
     has_views = True
 
 
-class PolicyRecord:
+class PolicyRecord(msgspec.Struct, eq=False, gc=False):
     """One version of a policy. ``body`` is the encoded message without its metadata; the sourceRef is its
     last field and begins at ``source_at``."""
 
-    __slots__ = ("body", "generation", "name", "source_at", "span")
+    name: str  # the uid of the policy that the user wrote
+    generation: int
+    span: frozenset[str]
+    body: bytes
+    source_at: int
+    barred_by: str = ""  # the key of a Group that it cannot be applied to, so that it is in force nowhere
     has_views: ClassVar[bool] = False
-    barred_by = ""
-
-    def __init__(self, name: str, generation: int, span: frozenset[str], body: bytes, source_at: int) -> None:
-        self.name = name  # the uid of the policy that the user wrote
-        self.generation = generation
-        self.span = span
-        self.body = body
-        self.source_at = source_at
 
     @property
     def namespace(self) -> str:
@@ -382,13 +382,10 @@ class PolicyRecord:
             metadata["generation"] = self.generation
         return metadata
 
-    def _message(self, media: Media, version: str, body: bytes) -> bytes:
-        name = self.name.encode()
-        message = metadata_field(name, name, version, self.generation) + body
-        return message if media is Media.PROTOBUF else to_json("NetworkPolicy", message)
-
     def encode(self, media: Media, view: str | None, version: str) -> bytes:
-        return self._message(media, version, self.body)
+        name = self.name.encode()
+        message = metadata_field(name, name, version, self.generation) + self.body
+        return message if media is _PROTOBUF else to_json("NetworkPolicy", message)
 
     @property
     def size(self) -> int:
@@ -397,7 +394,7 @@ class PolicyRecord:
 
     def tombstone(self, media: Media, version: str) -> bytes:
         """Metadata and sourceRef: by it a reader knows which of the user's policies has gone."""
-        return self._message(media, version, self.body[self.source_at :])
+        return msgspec.structs.replace(self, body=self.body[self.source_at :]).encode(media, None, version)
 
 
 class Source(NamedTuple):
@@ -409,27 +406,10 @@ class Source(NamedTuple):
     name: str
 
 
-class NativePolicyRecord(PolicyRecord):
-    """One version of a policy with a tier, whose user can read what became of it in its status.
+class NativePolicyRecord(PolicyRecord, kw_only=True):
+    """One version of a policy with a tier, whose user can read what became of it in its status."""
 
-    ``barred_by`` is the key of a Group that it cannot be applied to, so that it is in force nowhere.
-    """
-
-    __slots__ = ("barred_by", "source")
-
-    def __init__(
-        self,
-        name: str,
-        generation: int,
-        span: frozenset[str],
-        body: bytes,
-        source_at: int,
-        source: Source,
-        barred_by: str,
-    ) -> None:
-        super().__init__(name, generation, span, body, source_at)
-        self.source = source
-        self.barred_by = barred_by
+    source: Source
 
 
 class _SpanOnly:

@@ -12,6 +12,7 @@ and length it has inside its parent, so that parents are plain concatenations.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from struct import pack
 from typing import Final
 
@@ -61,20 +62,30 @@ def delimited(tag: bytes, payload: bytes) -> bytes:
 def metadata_field(name: bytes, uid: bytes, version: str, generation: int = 0) -> bytes:
     """``metadata`` (field 1) of any object here: all are cluster-scoped and have no other metadata."""
     number = version.encode()
-    payload = b"".join(
-        (
-            _FIELD_1[len(name)],
-            name,
-            b"\x12\x00\x1a\x00\x22\x00",
-            _FIELD_5[len(uid)],
-            uid,
-            _FIELD_6[len(number)],
-            number,
-            b"\x38" + varint(generation) if generation else b"\x38\x00",
-            b"\x42\x00",  # creationTimestamp: the zero time is an empty message
-        )
+    return _metadata_template(len(name), len(uid), len(number), generation) % (name, uid, number)
+
+
+@lru_cache(1024)
+def _metadata_template(name: int, uid: int, version: int, generation: int) -> bytes:
+    return _template(
+        _FIELD_1,
+        name + uid + version,
+        _FIELD_1[name],
+        b"\x12\x00\x1a\x00\x22\x00" + _FIELD_5[uid],
+        _FIELD_6[version],
+        b"\x38" + varint(generation) + b"\x42\x00",  # creationTimestamp: the zero time is an empty message
     )
-    return _FIELD_1[len(payload)] + payload
+
+
+def _template(heads: _Heads, missing: int, first: bytes, *others: bytes) -> bytes:
+    """A `template` of a whole field, between whose pieces so many bytes are missing."""
+    return template((heads[len(first) + sum(map(len, others)) + missing] + first, *others))
+
+
+def template(pieces: Iterable[bytes]) -> bytes:
+    """For the operator %, which puts bytes between the pieces. Names have few lengths, and all around them
+    follows from these."""
+    return b"%b".join([piece.replace(b"%", b"%%") for piece in pieces])
 
 
 # --- groups ---------------------------------------------------------------------------------------------
@@ -100,6 +111,7 @@ def ip_field(address: bytes) -> bytes:
     return b"\x1a\x10" + address if len(address) == 16 else delimited(b"\x1a", address)
 
 
+@lru_cache(1024)
 def port_field(port: int, name: str, protocol: str) -> bytes:
     """One of ``ports`` (field 4, NamedPort) of a member."""
     return delimited(
@@ -128,11 +140,13 @@ def member_field(member: bytes) -> bytes:
     return _FIELD_2[len(member)] + member
 
 
-def pod_members(name: str, namespace: bytes, addresses: bytes, ports: bytes) -> tuple[bytes, bytes]:
-    """A pod as `member_field`, with its addresses and without them."""
-    pod = pod_field(name, namespace)
-    length = len(pod) + len(ports)
-    return _FIELD_2[length + len(addresses)] + pod + addresses + ports, _FIELD_2[length] + pod + ports
+@lru_cache(4096)
+def pod_heads(name: int, namespace: int, addresses: int, ports: int) -> tuple[bytes, bytes]:
+    """What stands before a pod's name in its `member_field`, with its addresses and without them; by the
+    lengths of the name and of the fields that follow."""
+    head = _FIELD_1[len(_FIELD_1[name]) + name + namespace] + _FIELD_1[name]
+    length = len(head) + name + namespace + ports
+    return _FIELD_2[length + addresses] + head, _FIELD_2[length] + head
 
 
 def references(members: list[bytes]) -> list[bytes]:
@@ -295,18 +309,18 @@ def source_field(kind: bytes, namespace: bytes, name: str, uid: str) -> bytes:
     ``namespace`` comes from `namespace_field`, which has the same number in this message.
     """
     raw_name, raw_uid = name.encode(), uid.encode()
-    reference = b"".join(
-        (
-            _FIELD_1[len(kind)],
-            kind,
-            namespace,
-            _FIELD_3[len(raw_name)],
-            raw_name,
-            _FIELD_4[len(raw_uid)],
-            raw_uid,
-        )
+    return _source_template(kind, len(namespace), len(raw_name), len(raw_uid)) % (
+        namespace,
+        raw_name,
+        raw_uid,
     )
-    return _FIELD_6[len(reference)] + reference
+
+
+@lru_cache(4096)
+def _source_template(kind: bytes, namespace: int, name: int, uid: int) -> bytes:
+    return _template(
+        _FIELD_6, namespace + name + uid, _FIELD_1[len(kind)] + kind, _FIELD_3[name], _FIELD_4[uid], b""
+    )
 
 
 # --- reading our own bytes ------------------------------------------------------------------------------

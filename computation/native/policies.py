@@ -85,7 +85,7 @@ class NativePolicy(Policy):
 
     def new_record(self, span: frozenset[str]) -> NativePolicyRecord:
         return NativePolicyRecord(
-            self.uid, self.generation, span, self.body, self.source_at, self.source, self.barred_by
+            self.uid, self.generation, span, self.body, self.source_at, self.barred_by, source=self.source
         )
 
 
