@@ -8,13 +8,13 @@ All methods are synchronous and belong to the event loop's thread.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.model import IPAddress, PodInterface
 
 
-@dataclass(frozen=True, slots=True)
-class InterfaceChange:
+class InterfaceChange(msgspec.Struct, frozen=True):
     """``old`` None: attached; ``new`` None: detached; both: the interface is described anew."""
 
     old: PodInterface | None

@@ -8,6 +8,8 @@ import ipaddress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+import msgspec
+
 IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -129,8 +131,7 @@ class Action(enum.Enum):
     PASS = "Pass"
 
 
-@dataclass(frozen=True, slots=True)
-class OFPort:
+class OFPort(msgspec.Struct, frozen=True):
     """An address clause that is a port of br-int: source of egress rules, destination of ingress rules."""
 
     number: int
@@ -147,8 +148,7 @@ class ServiceName(NamedTuple):
 Address = IPAddress | IPNetwork | OFPort | ServiceName
 
 
-@dataclass(frozen=True, slots=True)
-class ServicePort:
+class ServicePort(msgspec.Struct, frozen=True):
     """One alternative of a rule's service clause, names already resolved. No field set: any traffic."""
 
     protocol: str | None = None  # TCP, UDP, SCTP, ICMP, IGMP

@@ -11,7 +11,6 @@ functions, and they only join bytes. Decoders are given bounds, because what the
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from functools import lru_cache
 
 import msgspec
@@ -26,8 +25,7 @@ class EnvelopeError(ValueError):
     """The bytes are not what the Kubernetes protobuf envelope or a watch stream prescribes."""
 
 
-@dataclass(frozen=True, slots=True)
-class Enveloped:
+class Enveloped(msgspec.Struct, frozen=True, gc=False):
     """A body taken out of its envelope: ``raw`` is the message of the type that the other two name."""
 
     api_version: str
@@ -35,22 +33,19 @@ class Enveloped:
     raw: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class WatchFrame:
+class WatchFrame(msgspec.Struct, frozen=True, gc=False):
     """One event of a watch stream. ``object`` is the enveloped body (protobuf) or the JSON text."""
 
     type: str
     object: bytes
 
 
-_SHORT = tuple(
-    bytes((value,)) if value < 0x80 else bytes((value & 0x7F | 0x80, value >> 7)) for value in range(0x1000)
-)
+_SHORT = tuple(bytes((value,)) for value in range(0x80))
 
 
 def varint(value: int) -> bytes:
     """``value`` (not negative) as a protobuf varint."""
-    if value < 0x1000:
+    if value < 0x80:
         return _SHORT[value]
     if value < 0x4000:
         return bytes((value & 0x7F | 0x80, value >> 7))
@@ -120,6 +115,21 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
 
 def unwrap(body: bytes) -> Enveloped:
     """Takes a body out of its envelope. Raises EnvelopeError on anything else."""
+    # As Kubernetes writes it: a short type, the message, two empty strings.
+    if len(body) > 6 and body[4] == 0x0A and body[5] < 0x80 and body.startswith(b"\x12", at := 6 + body[5]):
+        known = _unwrap_type(bytes(body[:at]))
+        length, at = read_varint(body, at + 1)
+        if body[at + length :] == b"\x1a\x00\x22\x00":
+            return Enveloped(known.api_version, known.kind, body[at : at + length])
+    return _unwrap(body)
+
+
+@lru_cache(64)
+def _unwrap_type(prefix: bytes) -> Enveloped:
+    return _unwrap(prefix)
+
+
+def _unwrap(body: bytes) -> Enveloped:
     if not body.startswith(MAGIC):
         raise EnvelopeError("the body does not start with the Kubernetes protobuf prefix k8s\\0")
     api_version = kind = ""

@@ -49,22 +49,19 @@ MAX_OF_STRANGERS: Final = 10_000
 NO_REQUEST: Final = "invalid AdmissionReview: nil request"
 
 
-@dataclass(frozen=True, slots=True)
-class GroupVersionKind:
+class GroupVersionKind(msgspec.Struct, frozen=True):
     group: str
     version: str
     kind: str
 
 
-@dataclass(frozen=True, slots=True)
-class GroupVersionResource:
+class GroupVersionResource(msgspec.Struct, frozen=True):
     group: str
     version: str
     resource: str
 
 
-@dataclass(frozen=True, slots=True)
-class AdmissionRequest:
+class AdmissionRequest(msgspec.Struct, frozen=True):
     """What is asked. ``object`` and ``old`` are JSON text, None where there is none (delete, create)."""
 
     uid: str

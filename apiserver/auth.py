@@ -7,20 +7,20 @@ credentials that it knows to be bad. The authorizer sees every request that no a
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Protocol
 
+import msgspec
 from aiohttp import web
 
 
-@dataclass(frozen=True, slots=True)
-class User:
+class User(msgspec.Struct, frozen=True):
     """An authenticated user, as Kubernetes' user.Info."""
 
     name: str
     groups: tuple[str, ...] = ()
     uid: str = ""
-    extra: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    extra: Mapping[str, Sequence[str]] = msgspec.field(default_factory=dict)
 
     def authenticated(self) -> User:
         """With the group of all authenticated users, which every authenticator adds in the end."""
@@ -55,8 +55,7 @@ class RequestInfo:
     prefix: str = ""  # "api" or "apis"
 
 
-@dataclass(frozen=True, slots=True)
-class Decision:
+class Decision(msgspec.Struct, frozen=True):
     allowed: bool
     reason: str = ""
 

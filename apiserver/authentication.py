@@ -12,7 +12,6 @@ import math
 import time
 from base64 import urlsafe_b64decode
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
 
 import msgspec
 from aiohttp import web
@@ -51,8 +50,7 @@ def _end(token: str) -> float:
         return math.inf
 
 
-@dataclass(frozen=True, slots=True)
-class _Good:
+class _Good(msgspec.Struct, frozen=True):
     """The user of a token, until the token is over: no outage makes it live longer."""
 
     user: User

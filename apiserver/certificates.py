@@ -14,10 +14,10 @@ import ssl
 import tempfile
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import msgspec
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
@@ -29,8 +29,7 @@ LIFETIME = timedelta(days=365)
 RENEW_BEFORE = timedelta(days=90)
 
 
-@dataclass(frozen=True, slots=True)
-class KeyPair:
+class KeyPair(msgspec.Struct, frozen=True):
     """A certificate (PEM, possibly a chain) and its key (PEM)."""
 
     certificate: bytes

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any
+
+import msgspec
 
 from apiserver.resources import ResourceInfo
 
@@ -49,8 +50,7 @@ class StatusError(Exception):
         return document
 
 
-@dataclass(frozen=True, slots=True)
-class FieldError:
+class FieldError(msgspec.Struct, frozen=True):
     """One failed validation: which field (``spec.ports[0].port``), which type of error, and why."""
 
     reason: str  # FieldValueInvalid, FieldValueRequired, FieldValueForbidden, FieldValueNotSupported …

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 from urllib.parse import unquote
 
+import msgspec
 from aiohttp import web
 
 from apiserver.auth import ANONYMOUS, User
@@ -60,8 +61,7 @@ def parse_path(method: str, raw_path: str, query: Mapping[str, str]) -> RequestI
     )
 
 
-@dataclass(frozen=True, slots=True)
-class Form:
+class Form(msgspec.Struct, frozen=True):
     """The form that the answer takes. ``transform`` is empty, "Table" or "PartialObjectMetadata"."""
 
     media: str = JSON

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from dataclasses import field as dataclass_field
 from typing import Any, Protocol
 
+import msgspec
+
 from apis.record import Media
 from apis.schemas import definition_name
 
@@ -21,8 +23,7 @@ READ_VERBS = ("get", "list", "watch")
 WRITE_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 
 
-@dataclass(frozen=True, slots=True)
-class Column:
+class Column(msgspec.Struct, frozen=True):
     """A column of ``kubectl get``. ``value`` makes the cell out of the object (JSON form)."""
 
     name: str
@@ -44,8 +45,7 @@ class Codec(Protocol):
         """The message; raises ValueError when the object does not fit the kind."""
 
 
-@dataclass(frozen=True, slots=True)
-class Subresource:
+class Subresource(msgspec.Struct, frozen=True):
     """Something below an object, such as ``status``. ``kind`` is the kind it takes and returns."""
 
     name: str

@@ -73,8 +73,7 @@ class ControllerConfig(DaemonConfig):
         return self.self_signed_cert is not False
 
 
-@dataclass(frozen=True, slots=True)
-class Environment:
+class Environment(msgspec.Struct, frozen=True):
     """What a Pod's environment says of the controller itself."""
 
     namespace: str

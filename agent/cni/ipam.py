@@ -22,8 +22,9 @@ import threading
 from collections import OrderedDict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
+
+import msgspec
 
 from agent.model import IPAddress, IPNetwork
 from runtime import log
@@ -40,8 +41,7 @@ class NoFreeAddress(Exception):
     """All addresses of a pod CIDR are reserved."""
 
 
-@dataclass(frozen=True, slots=True)
-class Owner:
+class Owner(msgspec.Struct, frozen=True):
     container_id: str
     ifname: str
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
 from typing import Any, Protocol
+
+import msgspec
 
 from agent.cni.ipam import HostLocalIPAM
 from agent.cni.requests import Request
@@ -32,8 +33,7 @@ class Committer(Protocol):
         """Everything wanted is in OVS when this returns. Raises where it is not."""
 
 
-@dataclass(frozen=True, slots=True)
-class Parts:
+class Parts(msgspec.Struct, frozen=True):
     """Shared by the steps; each has its own file."""
 
     node: NodeConfig

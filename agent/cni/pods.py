@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ipaddress
-from dataclasses import dataclass
 
 import msgspec
 
@@ -17,8 +16,7 @@ logger = log.get(__name__)
 _PAGE = 500
 
 
-@dataclass(frozen=True, slots=True)
-class LocalPod:
+class LocalPod(msgspec.Struct, frozen=True):
     namespace: str
     name: str
     uid: str

@@ -7,9 +7,9 @@ node's own stack lets go of it.
 from __future__ import annotations
 
 import socket
-from dataclasses import dataclass
 from typing import Any
 
+import msgspec
 from pyroute2 import IPRoute
 
 from agent.cni import veth
@@ -22,8 +22,7 @@ _MAIN_TABLE = 254
 _PERMANENT = 0x80  # NUD_PERMANENT
 
 
-@dataclass(frozen=True, slots=True)
-class PodEnd:
+class PodEnd(msgspec.Struct, frozen=True):
     index: int
     peer: int  # the index of the host end
     mac: str

@@ -9,7 +9,6 @@ Messages of the errors that upstream's tools may look for have upstream's wordin
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from typing import Any
 
 import msgspec
@@ -87,8 +86,7 @@ class NetworkConfig(msgspec.Struct, rename="camel"):
 _decode = msgspec.json.Decoder(NetworkConfig).decode
 
 
-@dataclass(frozen=True, slots=True)
-class Request:
+class Request(msgspec.Struct, frozen=True):
     """One CNI command. Pod fields are empty where the command has no pod (GC, STATUS)."""
 
     command: str

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass
 from typing import Any, Protocol
+
+import msgspec
 
 from agent.egress.decision import Pod
 from agent.egress.model import LocalIP, PodEgress, Subnet
@@ -73,8 +74,7 @@ class Committer(Protocol):
     async def commit(self) -> Any: ...
 
 
-@dataclass(frozen=True, slots=True)
-class Datapath:
+class Datapath(msgspec.Struct, frozen=True):
     """Where the decision goes."""
 
     addresses: HostAddresses

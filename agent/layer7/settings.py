@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import os
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+import msgspec
 
 from agent.layer7 import INLET, OUTLET
 
@@ -102,8 +103,7 @@ def _yaml(document: dict[str, Any]) -> str:
     return f"%YAML 1.1\n---\n{json.dumps(document, indent=2)}\n"
 
 
-@dataclass(frozen=True, slots=True)
-class EventLog:
+class EventLog(msgspec.Struct, frozen=True):
     """A file a day. Pods decide how much is written, and Suricata removes nothing."""
 
     directory: Path

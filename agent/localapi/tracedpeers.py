@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import ipaddress
 from contextlib import suppress
-from dataclasses import dataclass
+
+import msgspec
 
 from agent import lookup
 from agent.interfaces import InterfaceStore
@@ -19,8 +20,7 @@ from runtime import log
 logger = log.get(__name__)
 
 
-@dataclass(frozen=True, slots=True)
-class Peer:
+class Peer(msgspec.Struct, frozen=True):
     """``ofport`` and ``mac`` are known of what hangs on this node's bridge only."""
 
     name: str  # as messages call it

@@ -22,7 +22,8 @@ import ipaddress
 import itertools
 import re
 from collections.abc import Iterable, Mapping, Set
-from dataclasses import dataclass, field
+
+import msgspec
 
 from agent.model import Action, Direction, IPNetwork, PolicyRule, ServicePort
 from agent.policies.wire import unenforced
@@ -49,12 +50,11 @@ _FAMILIES = ((4, "ip", "ipv4"), (6, "ip6", "ipv6"))
 _PORTS = ("tcp", "udp", "sctp")
 
 
-@dataclass(frozen=True, slots=True)
-class Ruleset:
+class Ruleset(msgspec.Struct, frozen=True):
     """What is in the table."""
 
     chains: str = ""
-    sets: Mapping[str, Set[str]] = field(default_factory=dict)  # addresses by the name of their set
+    sets: Mapping[str, Set[str]] = msgspec.field(default_factory=dict)  # addresses by the name of their set
     counters: tuple[PolicyRule, ...] = ()  # whose each counter of the chains is, in their order
 
     def text(self) -> str:

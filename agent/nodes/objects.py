@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
 from typing import TypeVar
 
 import msgspec
@@ -63,8 +62,7 @@ _decode = msgspec.json.Decoder(_Node).decode
 _decode_labels = msgspec.json.Decoder(dict[str, str] | None).decode
 
 
-@dataclass(frozen=True, slots=True)
-class NodeFacts:
+class NodeFacts(msgspec.Struct, frozen=True):
     """Node addresses and pod CIDRs, at most one of each family, IPv4 first."""
 
     name: str

@@ -9,8 +9,9 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from dataclasses import dataclass
 from pathlib import Path
+
+import msgspec
 
 from agent.model import IPNetwork, NodeConfig, TrafficMode
 from agent.nodes.gateway import configure_gateway, settings_of, with_prefix, write_settings
@@ -28,8 +29,7 @@ _GATEWAY_TRIES = 10
 _GATEWAY_PAUSE = 0.2
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class NodeSettings:
+class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The part of antrea-agent.conf that concerns the node's own network, by upstream's key names."""
 
     ovs_run_dir: Path = Path("/var/run/openvswitch")  # ovsRunDir

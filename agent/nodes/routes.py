@@ -10,9 +10,9 @@ from __future__ import annotations
 import ipaddress
 import socket
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
 from typing import Any
 
+import msgspec
 from pyroute2 import IPRoute
 
 from agent.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
@@ -30,8 +30,7 @@ ONLINK = 4  # RTNH_FONLINK
 _PERMANENT = 0x80  # NUD_PERMANENT
 
 
-@dataclass(frozen=True, slots=True)
-class Route:
+class Route(msgspec.Struct, frozen=True):
     """``via`` None: the destination is on the link itself."""
 
     destination: IPNetwork
@@ -39,8 +38,7 @@ class Route:
     device: int  # its index
 
 
-@dataclass(frozen=True, slots=True)
-class RouteChanges:
+class RouteChanges(msgspec.Struct, frozen=True):
     added: int = 0
     removed: int = 0
 

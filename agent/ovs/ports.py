@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+
+import msgspec
 
 from agent.model import PodInterface
 
@@ -21,16 +22,15 @@ UPLINK_OFPORT = 32770
 _USUAL_IFNAME = "eth0"
 
 
-@dataclass(frozen=True, slots=True)
-class Port:
+class Port(msgspec.Struct, frozen=True):
     """One port with one interface; ``ofport`` is 0 while vswitchd has not seen it, -1 where it could not."""
 
     name: str
     type: str  # of the interface: "" for a veth, internal, geneve …
     ofport: int
     mac: str  # as asked for in OVSDB, else the device's own
-    external_ids: Mapping[str, str] = field(default_factory=dict)
-    options: Mapping[str, str] = field(default_factory=dict)
+    external_ids: Mapping[str, str] = msgspec.field(default_factory=dict)
+    options: Mapping[str, str] = msgspec.field(default_factory=dict)
     ofport_request: int | None = None
     error: str = ""
 

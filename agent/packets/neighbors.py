@@ -6,7 +6,8 @@ Addresses are bytes: 6 of a MAC address, 4 or 16 of an IP address.
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.openflow.codec.fields import ETH_ARP, PROTO_ICMPV6
 from agent.packets.frame import checksum, frame
@@ -22,8 +23,7 @@ _SOLICITED, _OVERRIDE = 0x40000000, 0x20000000
 _FROM_MAC, _TO_MAC = 1, 2  # options: the sender's MAC address, the target's
 
 
-@dataclass(frozen=True, slots=True)
-class Question:
+class Question(msgspec.Struct, frozen=True):
     """Somebody on the link asks at which MAC address ``target`` is."""
 
     target: bytes

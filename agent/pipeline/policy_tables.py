@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import msgspec
 
 from agent.model import Direction, Precedence
 from agent.pipeline import priorities
@@ -11,8 +11,7 @@ from agent.pipeline.building import HIGH
 from agent.pipeline.tables import Layout, Table
 
 
-@dataclass(frozen=True, slots=True)
-class PolicyTables:
+class PolicyTables(msgspec.Struct, frozen=True):
     native: Table  # rules of Antrea-native policies
     kubernetes: Table  # what Kubernetes policies allow
     default: Table  # isolation by Kubernetes policies; below it, rules of the baseline tier

@@ -16,8 +16,9 @@ import bisect
 import itertools
 import math
 from collections.abc import Iterable, Set
-from dataclasses import dataclass
 from pathlib import Path
+
+import msgspec
 
 from agent.model import Precedence
 from agent.pipeline.journal import Journal
@@ -30,8 +31,7 @@ class NoRoom(ValueError):
     """A table has fewer priorities than there are places in the order."""
 
 
-@dataclass(frozen=True, slots=True)
-class Range:
+class Range(msgspec.Struct, frozen=True):
     """The priorities that the rules of a table may have."""
 
     lowest: int
@@ -61,7 +61,8 @@ class Order:
         self._range = range_
         self._places: list[Precedence] = []
         self._priorities: list[int] = []  # descending
-        self.waiting: dict[Precedence, None] = {}  # an ordered set
+        self.waiting: dict[Precedence, None] = {}
+        self._queue: list[Precedence] = []  # the same, sorted: all at once would take too long
 
     def __len__(self) -> int:
         return len(self._places) + len(self.waiting)
@@ -89,10 +90,11 @@ class Order:
             self._priorities.insert(index, _choose(guess, above, below))
         else:
             self.waiting[place] = None
+            bisect.insort(self._queue, place)
 
     def remove(self, place: Precedence) -> None:
         if place in self.waiting:
-            del self.waiting[place]
+            del self.waiting[place], self._queue[bisect.bisect_left(self._queue, place)]
             return
         index = self._index(place)
         del self._places[index], self._priorities[index]
@@ -109,7 +111,7 @@ class Order:
 
     def make_room(self) -> dict[Precedence, int]:
         """Seats those that wait. Returns their priorities, and those of others that have changed."""
-        waiting = sorted(self.waiting)
+        waiting, self._queue = self._queue, []
         self.waiting.clear()
         before: dict[Precedence, int | None] = dict.fromkeys(waiting)
         after: dict[Precedence, int] = {}

@@ -7,7 +7,7 @@ number of a bit.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import msgspec
 
 from agent.openflow.codec import actions as a
 from agent.openflow.codec import fields as f
@@ -15,8 +15,7 @@ from agent.openflow.codec import match as m
 from agent.openflow.codec.fields import Field
 
 
-@dataclass(frozen=True, slots=True)
-class Bits:
+class Bits(msgspec.Struct, frozen=True):
     """Bits ``first`` to ``last`` of a field."""
 
     field: Field

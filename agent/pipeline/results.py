@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+import msgspec
+
 
 class ProgrammerError(Exception):
     """What is wanted could not be brought into the switch for now; it stays wanted."""
 
 
-@dataclass(frozen=True, slots=True)
-class FlowFailure:
+class FlowFailure(msgspec.Struct, frozen=True):
     """A flow (or group) that the switch refuses, who wants it, and why. All others went on."""
 
     flow: str

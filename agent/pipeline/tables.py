@@ -10,7 +10,8 @@ from __future__ import annotations
 import enum
 import hashlib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.model import NodeConfig
 
@@ -61,8 +62,7 @@ class Feature(enum.Enum):
     STATELESS_SCTP = "SCTP without connection tracking"
 
 
-@dataclass(frozen=True, slots=True)
-class Table:
+class Table(msgspec.Struct, frozen=True):
     """A declared table. ``drops``: a packet that no flow matches is dropped, else it goes to the next
     table."""
 

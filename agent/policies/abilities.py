@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.model import Action, Direction
 from agent.policies.objects import Member, Rule
 from agent.policies.wire import unenforced
 
 
-@dataclass(frozen=True, slots=True)
-class Abilities:
+class Abilities(msgspec.Struct, frozen=True):
     services: bool = False  # Services are balanced here: AntreaProxy
     node_ports: bool = False  # NodePorts as well: antreaProxy.proxyAll
     nodes: bool = False  # policies may be applied to the node itself: gate NodeNetworkPolicy

@@ -144,20 +144,20 @@ class PolicyDisk:
             self._synced_mark.touch(mode=0o600)
 
     def _write_file(self, kind: Kind, name: str, value: Object) -> None:
-        directory = self._directory / DIRECTORIES[kind]
+        directory = f"{self._directory}/{DIRECTORIES[kind]}"  # pathlib would take longer than the writing
         old, new = self._files.get((kind, name)), _file_name(value)
-        temporary = directory / f".{new}.new"
+        temporary = f"{directory}/.{new}.new"
         try:
             with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
                 file.write(_enveloped(kind, value))
-            os.replace(temporary, directory / new)
+            os.replace(temporary, f"{directory}/{new}")
         except OSError:
             with contextlib.suppress(OSError):
-                temporary.unlink()
+                os.unlink(temporary)
             raise
         self._files[kind, name] = new
         if old is not None and old != new:
-            (directory / old).unlink(missing_ok=True)
+            Path(directory, old).unlink(missing_ok=True)
 
     # --- reading ---
 

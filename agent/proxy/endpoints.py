@@ -9,8 +9,9 @@ Hints count only where every endpoint that is ready has one, and one of them is 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
 from operator import attrgetter
+
+import msgspec
 
 from agent.model import IPAddress
 from agent.proxy.model import Endpoint, Frontend
@@ -18,13 +19,12 @@ from agent.services.objects import Port
 from agent.services.slices import Slice, SliceEndpoint
 
 
-@dataclass(frozen=True, slots=True)
-class Place:
+class Place(msgspec.Struct, frozen=True):
     """Where this node is, and which addresses are those of nodes."""
 
     node: str
     zone: str = ""  # empty: nobody has said
-    node_ips: frozenset[IPAddress] = field(default_factory=frozenset)
+    node_ips: frozenset[IPAddress] = msgspec.field(default_factory=frozenset)
     same_node: bool = False  # whether hints for nodes count
 
 

@@ -12,6 +12,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+import msgspec
+
 from agent.model import IPAddress, IPNetwork
 
 # Addresses that nobody has, by IP version (Antrea v2.7). The first is the next hop from the host into the
@@ -39,8 +41,7 @@ class Entrance(enum.Enum):
     LOAD_BALANCER = "LoadBalancer"
 
 
-@dataclass(frozen=True, slots=True)
-class Frontend:
+class Frontend(msgspec.Struct, frozen=True):
     """One address and port at which a port of a Service is reached."""
 
     entrance: Entrance

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.model import Action, Address, Direction
 from agent.pipeline.client import ConjunctionIds
@@ -14,8 +15,7 @@ from agent.traceflow.nearly import Refused, nearly
 MOST = 3  # policies that are named where several isolate a pod
 
 
-@dataclass(frozen=True, slots=True)
-class Decider:
+class Decider(msgspec.Struct, frozen=True):
     """``rule``: the name that its author gave it, else its place in the policy, such as ``ingress[0]``."""
 
     policy: str = ""

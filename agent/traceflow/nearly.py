@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network
+
+import msgspec
 
 from agent.model import Action, Address, Direction, IPAddress, PolicyRule, ServicePort
 from agent.packets.packet import NAMES, Packet, address
@@ -12,8 +13,7 @@ from agent.packets.packet import NAMES, Packet, address
 MOST = 3  # rules that are told of
 
 
-@dataclass(frozen=True, slots=True)
-class Refused:
+class Refused(msgspec.Struct, frozen=True):
     """A packet that a pod may not get or send. ``pod`` as in ``PolicyRule.isolated``; ``peer`` is the address
     of the other end."""
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain, repeat
 from typing import Any, Final
+
+import msgspec
 
 from agent.interfaces import InterfaceStore
 from agent.model import IPAddress, NodeConfig
@@ -39,8 +41,7 @@ LATE: Final = 5.0  # seconds after its time when a trace ends here though the co
 AGAIN: Final = (1.0, 2.0)  # and until it is sent again while its end is not known: one may be busy
 
 
-@dataclass(frozen=True, slots=True)
-class Surroundings:
+class Surroundings(msgspec.Struct, frozen=True):
     """What traces need of the agent. ``newest``: a Traceflow by its name, None once it is over.
     ``for_service``: whether these are addresses of Services: where AntreaProxy finds no endpoint for a packet
     to one, kube-proxy may."""

@@ -8,6 +8,7 @@ name as far as that can be read.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import cached_property
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -69,10 +70,21 @@ class Codec(Generic[T]):
 
     def __init__(self, kind: str, struct: type[T]) -> None:
         self.kind = kind
-        self._object = msgspec.json.Decoder(struct)
-        # mypy has no types made at run time; these are Page[struct] and WatchEvent[struct].
-        self._page: msgspec.json.Decoder[Any] = msgspec.json.Decoder(Page[struct])  # type: ignore[valid-type]
-        self._event: msgspec.json.Decoder[Any] = msgspec.json.Decoder(WatchEvent[struct])  # type: ignore[valid-type]
+        self._struct = struct
+
+    # A process reads few of the kinds: decoders are made on first use. mypy has no types made at run time.
+
+    @cached_property
+    def _object(self) -> msgspec.json.Decoder[T]:
+        return msgspec.json.Decoder(self._struct)
+
+    @cached_property
+    def _page(self) -> msgspec.json.Decoder[Any]:
+        return msgspec.json.Decoder(Page[self._struct])  # type: ignore[name-defined]
+
+    @cached_property
+    def _event(self) -> msgspec.json.Decoder[Any]:
+        return msgspec.json.Decoder(WatchEvent[self._struct])  # type: ignore[name-defined]
 
     def object(self, data: bytes | msgspec.Raw) -> T:
         """One object. Raises msgspec.DecodeError, msgspec.ValidationError."""

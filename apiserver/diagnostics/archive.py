@@ -17,9 +17,10 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO
+
+import msgspec
 
 from apiserver.pace import Pace
 from runtime import metrics
@@ -37,8 +38,7 @@ class Abandoned(Exception):
     """Nobody wants the bundle any more."""
 
 
-@dataclass(frozen=True, slots=True)
-class Archive:
+class Archive(msgspec.Struct, frozen=True):
     """In a file without a name: whatever becomes of the process, nothing is left on the disk."""
 
     file: BinaryIO

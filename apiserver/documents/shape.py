@@ -9,8 +9,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any, Protocol
+
+import msgspec
 
 from apiserver.documents.mergekeys import SET, merge_key
 
@@ -31,8 +32,7 @@ class Shape(Protocol):
         """Of a keyed list."""
 
 
-@dataclass(frozen=True, slots=True)
-class Leaf:
+class Leaf(msgspec.Struct, frozen=True):
     sort: str = "leaf"
     keys: tuple[str, ...] = ()
 
@@ -46,8 +46,7 @@ class Leaf:
 LEAF = Leaf()
 
 
-@dataclass(frozen=True, slots=True)
-class ListShape:
+class ListShape(msgspec.Struct, frozen=True):
     """A list whose elements are owned one by one, each as a whole."""
 
     sort: str
@@ -60,8 +59,7 @@ class ListShape:
         return LEAF
 
 
-@dataclass(frozen=True, slots=True)
-class MetadataShape:
+class MetadataShape(msgspec.Struct, frozen=True):
     """ObjectMeta: two lists that merge; all else is a map, or whole."""
 
     sort: str = "struct"
@@ -81,8 +79,7 @@ _METADATA_LISTS: dict[str, Shape] = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class MergedShape:
+class MergedShape(msgspec.Struct, frozen=True):
     """A field of a kind of which only the merge keys are known (apiserver.documents.mergekeys); ``path`` are
     the names of fields from the top."""
 
@@ -114,8 +111,7 @@ class MergedShape:
         return MergedShape(self.kind, self.path, inside=True)
 
 
-@dataclass(frozen=True, slots=True)
-class SchemaShape:
+class SchemaShape(msgspec.Struct, frozen=True):
     """A part of a structural schema."""
 
     schema: dict[str, Any]

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
+
+import msgspec
 
 from apiserver.errors import StatusError, not_acceptable
 from apiserver.request import JSON, PROTOBUF, YAML, Form
@@ -17,8 +18,7 @@ _TRANSFORMS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class _Clause:
+class _Clause(msgspec.Struct, frozen=True):
     type: str
     parameters: dict[str, str]
     quality: float

@@ -7,7 +7,6 @@ import binascii
 import random
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
 
 import msgspec
 
@@ -32,11 +31,10 @@ from apiserver.storage.selection import FieldTest, Selection
 MIN_WATCH_SECONDS = 7200
 
 
-@dataclass(frozen=True, slots=True)
-class ListOptions:
+class ListOptions(msgspec.Struct, frozen=True):
     """Checked options. ``version`` is None when none was given; ``position`` is a decoded continue token."""
 
-    selection: Selection = field(default_factory=Selection)
+    selection: Selection = msgspec.field(default_factory=Selection)
     limit: int = 0
     position: Position | None = None
     version: int | None = None
@@ -46,8 +44,7 @@ class ListOptions:
     timeout: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
-class Position:
+class Position(msgspec.Struct, frozen=True):
     """Where a paginated list goes on: at its version, after a key."""
 
     version: int

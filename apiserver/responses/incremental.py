@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Generator, Hashable
-from dataclasses import dataclass
 from weakref import WeakValueDictionary
+
+import msgspec
 
 from apis.record import Media, Record
 from apiserver.pace import Turns
@@ -18,8 +19,7 @@ from apiserver.pace import Turns
 Steps = Generator[None, None, bytes]
 
 
-@dataclass(frozen=True, slots=True)
-class Long:
+class Long(msgspec.Struct, frozen=True):
     """A text that is made in steps: who else wants it has the same ``key``, and finds it by ``kept``."""
 
     key: Hashable

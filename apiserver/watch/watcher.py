@@ -12,7 +12,8 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
+
+import msgspec
 
 from apiserver.pace import Turns
 from apiserver.storage.selection import Selection
@@ -21,8 +22,7 @@ from apiserver.watch.history import Entry
 ADDED, MODIFIED, DELETED, BOOKMARK, MARKER = "ADDED", "MODIFIED", "DELETED", "BOOKMARK", "MARKER"
 
 
-@dataclass(frozen=True, slots=True)
-class Marker:
+class Marker(msgspec.Struct, frozen=True):
     """Everything that follows from this Pod has been sent."""
 
     namespace: str

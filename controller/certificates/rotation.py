@@ -15,13 +15,14 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
+import msgspec
+
 from apiserver.certificates import KeyPair
 
 END = b"-----END CERTIFICATE-----"
 
 
-@dataclass(frozen=True, slots=True)
-class Identity:
+class Identity(msgspec.Struct, frozen=True):
     """A certificate with its key, and what clients must trust to accept it (PEM)."""
 
     pair: KeyPair

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import base64
 import binascii
-from dataclasses import dataclass
 from typing import Any
 
 import msgspec
@@ -27,8 +26,7 @@ logger = log.get("controller.tlssecret")
 SECRET = "antrea-controller-tls"
 
 
-@dataclass(frozen=True, slots=True)
-class Loaded:
+class Loaded(msgspec.Struct, frozen=True):
     """The stock, None where none can be read, and the Secret that it was in, if there is one."""
 
     stock: Stock | None = None

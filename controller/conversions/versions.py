@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final
+
+import msgspec
 
 from apiserver.resources import Object
 from apiserver.webhooks.conversionreview import unexpected_versions
@@ -15,8 +16,7 @@ NEW: Final = "crd.antrea.io/v1beta1"
 Change = Callable[[Object], None]
 
 
-@dataclass(frozen=True, slots=True)
-class Between:
+class Between(msgspec.Struct, frozen=True):
     """A converter of two functions that change an object of v1alpha2 into v1beta1, and back."""
 
     upgrade: Change

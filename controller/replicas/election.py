@@ -16,8 +16,9 @@ from __future__ import annotations
 
 import math
 import random
-from dataclasses import dataclass
 from typing import Final
+
+import msgspec
 
 SECONDS: Final = 3  # of a lease; a dead holder is replaced after that
 LONGEST: Final = 60
@@ -30,8 +31,7 @@ MOST_TRANSITIONS: Final = (1 << 31) - 1  # the API refuses a Lease with more, wh
 NEVER: Final = -math.inf
 
 
-@dataclass(frozen=True, slots=True)
-class Claim:
+class Claim(msgspec.Struct, frozen=True):
     """What to write into the Lease. ``instead``: the version that it replaces, 0 where there is no Lease."""
 
     holder: str

@@ -8,7 +8,6 @@ agents have told the others.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 from typing import Any, Final
 
 import msgspec
@@ -19,8 +18,7 @@ from controller.replicas.exchange import Exchange, Key
 REALIZED: Final = "realized"
 
 
-@dataclass(frozen=True, slots=True)
-class NodeReport:
+class NodeReport(msgspec.Struct, frozen=True):
     """One node's word on one policy."""
 
     generation: int
@@ -29,8 +27,7 @@ class NodeReport:
     stamp: int = 0  # see controller.replicas.exchange
 
 
-@dataclass(frozen=True, slots=True)
-class Summary:
+class Summary(msgspec.Struct, frozen=True):
     """A policy's realization: how many of the nodes in its span have the given generation in force."""
 
     desired: int

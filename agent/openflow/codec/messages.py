@@ -5,7 +5,9 @@ from __future__ import annotations
 import enum
 import struct
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+
+import msgspec
 
 from agent.openflow.codec import actions as a
 from agent.openflow.codec.errors import CodecError
@@ -233,8 +235,7 @@ _LAST_BUCKET = 0xFFFFFFFE
 _ALL_BUCKETS = 0xFFFFFFFF
 
 
-@dataclass(frozen=True, slots=True)
-class Bucket:
+class Bucket(msgspec.Struct, frozen=True):
     """One alternative of a group: actions and, for select groups, a weight."""
 
     actions: bytes
@@ -292,14 +293,13 @@ METER_ADD, METER_MODIFY, METER_DELETE = 0, 1, 2
 METER_KBPS, METER_PKTPS, METER_BURST = 1, 2, 4
 
 
-@dataclass(frozen=True, slots=True)
-class Meter:
+class Meter(msgspec.Struct, frozen=True):
     """A limit: packets (or kilobits) per second, and how many at once. What is above is dropped."""
 
     number: int
     rate: int
     burst: int
-    flags: int = field(default=METER_PKTPS | METER_BURST)
+    flags: int = msgspec.field(default=METER_PKTPS | METER_BURST)
 
 
 def meter_mod(xid: int, command: int, meter: Meter) -> bytes:
