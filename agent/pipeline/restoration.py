@@ -24,6 +24,7 @@ log = logging.getLogger(__name__)
 
 SNAPSHOT_PERIOD = 1.0  # seconds; longer when a snapshot takes long, because it holds up forwarding
 SNAPSHOT_SHARE = 0.01  # of vswitchd's time, at most
+SNAPSHOT_COST = 20e-6  # seconds for a connection; what takes longer was waiting for a processor
 BLOCK = 500
 
 
@@ -47,6 +48,7 @@ class Restoration:
         self._socket = Path(socket) if socket is not None else None
         self._hooks: dict[Moment, list[tuple[str, Hook]]] = {moment: [] for moment in Moment}
         self._snapshot: list[conntrack.Connection] = []
+        self._listed = 0  # connections in the last dump, also those that are not kept
         self._task: asyncio.Task[None] | None = None
         self.restored = 0  # connections put back by the last restoration
 
@@ -129,7 +131,7 @@ class Restoration:
         while True:
             began = loop.time()
             await self.take_snapshot()
-            taken = loop.time() - began
+            taken = min(loop.time() - began, self._listed * SNAPSHOT_COST)
             await asyncio.sleep(max(SNAPSHOT_PERIOD, taken / SNAPSHOT_SHARE))
 
     async def take_snapshot(self) -> int:
@@ -139,6 +141,7 @@ class Restoration:
         except unixctl.UnixctlError as error:
             log.debug("no snapshot of connections: %s", error)
             return len(self._snapshot)
+        self._listed = dump.count("\n")
         if len(dump) > 1 << 18:
             self._snapshot = await asyncio.to_thread(conntrack.parse, dump, self._snapshot)
         else:
