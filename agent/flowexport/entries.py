@@ -56,7 +56,9 @@ class Shape:
         else:
             sign = places.get(_STATE, places[_STATUS])
         named = len(key(message, 0)[1])
-        self.glance = _reader([(0, "I"), (conntrack.HEADERS, f"{named}s"), (sign.start, f"{len(sign)}s")])
+        self.glance = _reader(
+            [(0, "I"), (conntrack.HEADERS, f"{named}s"), (sign.start, f"{len(sign)}s")], "="
+        )
         self.length = len(message)
 
     def fits(self, data: bytes, offset: int) -> bool:
@@ -87,8 +89,8 @@ def _walk(data: bytes, offset: int, end: int, path: _Path = ()) -> Iterator[tupl
         offset += length + -length % 4
 
 
-def _reader(fields: list[tuple[int, str]]) -> Callable[..., tuple[Any, ...]]:
-    text = "!"
+def _reader(fields: list[tuple[int, str]], order: str = "!") -> Callable[..., tuple[Any, ...]]:
+    text = order
     for offset, code in fields:
         text += f"{offset - struct.calcsize(text)}x{code}"
     return struct.Struct(text).unpack_from

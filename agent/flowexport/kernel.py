@@ -10,7 +10,7 @@ import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +29,7 @@ from runtime import log
 logger = log.get(__name__)
 
 SETTINGS = {"net/netfilter/nf_conntrack_acct": "1", "net/netfilter/nf_conntrack_timestamp": "1"}
-DATAGRAMS = 32  # that a thread fetches at once: the kernel may search long for the next
+DATAGRAMS = 32  # that a thread fetches
 _MAXIMUM = Path("/proc/sys/net/netfilter/nf_conntrack_max")
 _OURS = tuple(conntrack.attribute(conntrack.ZONE, zone.to_bytes(2)) for zone in ZONE.values())
 _PADDING = bytes(1024)  # a glance at the last message may be one for a longer shape
@@ -98,11 +98,12 @@ class KernelConntrack:
         pace = Pace()
         with conntrack.connect() as sock:
             dump = conntrack.dump(sock)
-            while datagrams := await asyncio.to_thread(lambda: list(islice(dump, DATAGRAMS))):
-                for data in datagrams:
-                    self._read(data)
-                    if pace.due():
-                        await pace.rest()
+            # In a sparse table the kernel searches long for a datagram. One that fills so many is dense.
+            first = await asyncio.to_thread(lambda: list(islice(dump, DATAGRAMS)))
+            for data in chain(first, dump):
+                self._read(data)
+                if pace.due():
+                    await pace.rest()
         await self._sweep(pace)
         figures.TOTAL.set(self._seen + self._others)
 
@@ -131,10 +132,10 @@ class KernelConntrack:
         data += _PADDING
         while offset < end:
             entry = last.following
-            if entry is None or (
-                (now := entry.glance(data, offset)) != entry.silent
-                and not self._count(entry, now, data, offset)
-            ):
+            if entry is not None:
+                glance = entry.glance  # called as a method, it would be searched for in the class first
+                now = glance(data, offset)
+            if entry is None or (now != entry.silent and not self._count(entry, now, data, offset)):
                 length, key = entries.key(data, offset)
                 if not key.endswith(_OURS):
                     offset += length
@@ -159,10 +160,12 @@ class KernelConntrack:
         if shape is None or not entry.allowed:
             return False
         size, key, _ = entry.silent
-        if now[1] != key or now[0] != size or not shape.fits(data, offset):
+        if now[1] != key or now[0] != size:
             return False
         news = shape.news(data, offset)
-        if news[4] != entry.stamp:
+        if news[4] != entry.stamp or not (
+            entry.stamp or shape.fits(data, offset)
+        ):  # a stamp proves the shape
             return False
         entry.silent = size, key, now[2]
         self._tracker.update(entry, news[:4], TCP_STATES.get(news[5], ""))
@@ -190,8 +193,8 @@ class KernelConntrack:
         if entry is None:
             start = stamp / 1e9 - self._epoch if stamp else time.monotonic()
             entry = self.known.of(key)[key] = _Entry(values[:5], values[5], values[6], start, stamp=stamp)
-        size, _, sign = shape.glance(data, offset)
-        entry.glance, entry.length, entry.silent = shape.glance, shape.length, (size, key, sign)
+        sign = shape.glance(data, offset)[2]
+        entry.glance, entry.length, entry.silent = shape.glance, shape.length, (shape.length, key, sign)
         entry.shape = shape
         if not entry.allowed:
             label = int.from_bytes(label or b"", sys.byteorder)

@@ -109,7 +109,7 @@ async def _polls(
     watch, before, parts.backlog.living = Stopwatch(), _megabytes(), table.known
     return {
         "first poll s": await poll(),
-        "poll s": statistics.median([await poll(10) for _ in range(3)]),
+        "poll s": statistics.median([await poll(10) for _ in range(15)]),
         "all busy s": await poll(1) if traffic else None,
         "MB": _megabytes() - before,
         "records/s": round(count / await watch.time(_export(parts, count)), -3),
