@@ -16,7 +16,8 @@ import itertools
 import math
 import time
 from collections.abc import Callable, Mapping
-from typing import NamedTuple
+
+import msgspec
 
 from agent.interfaces import InterfaceStore
 from agent.model import IPAddress
@@ -36,11 +37,13 @@ _WITH_PORTS = (PROTO_TCP, PROTO_UDP)
 _WORDS = {disposition: disposition.name.capitalize() for disposition in Disposition}
 
 
-class _Line(NamedTuple):
+class _Line(msgspec.Struct, gc=False):
     columns: str
     decider: str  # policy and rule
     source: IPAddress
     destination: IPAddress
+    first: float = 0.0  # when it began to gather
+    count: int = 0
 
 
 class AuditLog:
@@ -60,7 +63,7 @@ class AuditLog:
         self._rule = rule
         self._naming = naming
         self._clock = clock
-        self._gathering: dict[_Line, tuple[float, int]] = {}  # line → when it was first seen, and how often
+        self._gathering: dict[tuple[str, str], _Line] = {}  # by columns and decider
         self._work = asyncio.Event()
 
     def log(self, event: PacketIn, registers: list[int], packet: Packet, staged: bool = False) -> None:
@@ -70,8 +73,8 @@ class AuditLog:
         if disposition is Disposition.ALLOW:
             self._write(line)
             return
-        first, count = self._gathering.get(line, (self._clock(), 0))
-        self._gathering[line] = (first, count + 1)
+        line.first = self._clock()
+        self._gathering.setdefault((line.columns, line.decider), line).count += 1
         self._work.set()
 
     def _write(self, line: _Line, repeated: str = "") -> None:
@@ -146,18 +149,18 @@ class AuditLog:
             await self._work.wait()
             self._work.clear()
             while self._gathering:
-                first, _ = next(iter(self._gathering.values()))
+                first = next(iter(self._gathering.values())).first
                 await asyncio.sleep(max(0.0, first + GATHER - self._clock()))
                 self.tell(self._clock() - GATHER)
 
     def tell(self, until: float = math.inf) -> bool:
         """Writes lines that began to gather until then, in that order. Whether there may be more of them."""
         now = self._clock()
-        for line, (first, count) in list(itertools.islice(self._gathering.items(), AT_ONCE)):
-            if first > until:
+        for key, line in list(itertools.islice(self._gathering.items(), AT_ONCE)):
+            if line.first > until:
                 return False
-            del self._gathering[line]
-            repeated = f" [{count} packets in {_duration(now - first)}]" if count > 1 else ""
+            del self._gathering[key]
+            repeated = f" [{line.count} packets in {_duration(now - line.first)}]" if line.count > 1 else ""
             self._write(line, repeated)
         return bool(self._gathering)
 

@@ -12,6 +12,7 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import Callable
+from functools import lru_cache
 
 from agent.interfaces import InterfaceStore
 from agent.model import Direction, IPAddress, PodInterface
@@ -22,6 +23,8 @@ PATIENCE = 3.0  # seconds that a line waits for a name
 WAITING = 2000  # lines that may wait
 LOOK = 0.05  # seconds between two looks at them, and for which it is kept who isolates a pod
 MOST = 8  # policies that are named where several isolate a pod
+
+_text = lru_cache(4096)(str)  # ipaddress is slow to print
 
 
 class Naming:
@@ -66,11 +69,15 @@ class Naming:
 
     def write(self, line: str, source: IPAddress, destination: IPAddress) -> None:
         """Lines keep their order."""
-        self._lines.append((time.monotonic(), line, source, destination))
-        if len(self._lines) > 1:  # its names are asked for while those before it wait
-            self._name(source)
-            self._name(destination)
-        self.flush()
+        names = self._name(source), self._name(destination)  # asked for also while earlier lines wait
+        if self._lines or None in names:
+            self._lines.append((time.monotonic(), line, source, destination))
+            self.flush()
+        else:
+            self._finish(line, names[0] or source, names[1] or destination)
+
+    def _finish(self, line: str, source: str | IPAddress, destination: str | IPAddress) -> None:
+        self._write(f"{line} from={_text(source)} to={_text(destination)}")
 
     def flush(self, patience: float = PATIENCE) -> None:
         while self._lines:
@@ -80,7 +87,7 @@ class Naming:
                 self._work.set()
                 return
             self._lines.popleft()
-            self._write(f"{line} from={names[0] or source} to={names[1] or destination}")
+            self._finish(line, names[0] or source, names[1] or destination)
 
     def _name(self, ip: IPAddress) -> str | None:
         pod = self._interfaces.by_ip(ip)
