@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import subprocess
 import time
 from base64 import b64decode
@@ -129,6 +130,7 @@ async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_re
         [first] = await until(collector.records)
         assert (first["packetDeltaCount"], first["clusterId"]) == (10, "east")
         assert json.loads(in_pod.get("/recordmetrics"))["withIPFIXExporter"]
+        assert re.search(rb'sink_up{sink="[^"]*ollector"} 1.0', in_pod.get("/metrics"))
 
         authority = await kube.get(SECRETS.path(CA_SECRET, NAME))
         await asyncio.to_thread(lab.stop_process, NAME)

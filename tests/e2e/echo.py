@@ -68,7 +68,7 @@ def talk(protocol: str, host: str, port: int) -> dict[str, float]:
                     with contextlib.suppress(BlockingIOError, ConnectionRefusedError):
                         sock.send(sent.to_bytes(8, "big"))
                     sent += 1
-                    due += INTERVAL
+                    due = max(due, now - INTERVAL) + INTERVAL  # no burst after a stall
                 watched = [sock, sys.stdin] if stop_at is None else [sock]
                 readable, _, _ = select.select(watched, [], [], max(0.0, due - time.monotonic()))
                 if sock in readable:

@@ -112,6 +112,16 @@ class Outside:
         mine = [address for _, name, address in sorted(self._answers) if name == pod.name]
         return [address for address, _ in itertools.groupby(filter("lost".__ne__, mine))]
 
+    async def hears(self, address: str = "") -> None:
+        """Waits until each pod has the answer to a question that it asks from now on; this one, if given."""
+        now, names = time.monotonic(), {pod.name for pod in self._pods}
+
+        async def all_have() -> bool:
+            fresh = [(name, said) for asked, name, said in self._answers if asked > now and said != "lost"]
+            return names == {name for name, said in fresh if address in ("", said)}
+
+        await until(all_have)
+
     @property
     def lost(self) -> float:
         """The share of questions that nobody answered."""
@@ -143,10 +153,10 @@ async def test_pods_of_all_nodes_leave_with_one_address_that_outlives_its_node(l
         running.sort(key=lambda pod: pod.name)
 
         with Outside(running) as outside:
-            await asyncio.sleep(stretched(0.2))
+            await outside.hears()
             await apply.apply_all(client, [EGRESS])
             await until(lambda: is_at(client, NODES))
-            await asyncio.sleep(stretched(0.2))
+            await outside.hears(ADDRESS)
         assert [outside.seen(pod) for pod in running] == [[f"172.31.0.{n}", ADDRESS] for n in (1, 2, 3)]
 
         home = await owner(client)
@@ -161,9 +171,10 @@ async def test_pods_of_all_nodes_leave_with_one_address_that_outlives_its_node(l
                 await until(lambda: is_at(client, others))
                 await restore()
                 await until(lambda: is_at(client, [home]))
+                await outside.hears()
             assert [outside.seen(pod) for pod in running] == [[ADDRESS]] * 3
             with Outside(elsewhere) as outside:
-                await asyncio.sleep(stretched(0.1))
+                await outside.hears()
             assert [outside.seen(pod) for pod in elsewhere] == [[ADDRESS]] * 2
 
 

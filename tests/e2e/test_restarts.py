@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import re
 import subprocess
 import sys
@@ -26,6 +27,7 @@ from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
 from tests.e2e.test_faults import POLICIES, policy
 from tests.support.lab import lab_of_checkout
+from tests.support.patience import stretched
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
 
@@ -70,6 +72,12 @@ class Conversation:
         self.name = f"{source.key} {protocol}"
         self._process = subprocess.Popen(
             ["nsenter", f"--net={source.netns}", sys.executable, ECHO, "talk", protocol, host, str(PORT)],
+            # Queues must hold what is sent while somebody waits for a processor, and TCP backs off meanwhile.
+            env={
+                "ECHO_INTERVAL": str(stretched(0.005)),
+                "ECHO_PATIENCE": str(45 if protocol == "tcp" else min(stretched(2), 10)),
+                **os.environ,
+            },
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
@@ -127,7 +135,7 @@ def list_messages(lab: Lab, node: str) -> None:
 
 
 def wait_until_up(lab: Lab, process: str, restarts: int, timeout: float = 15.0) -> None:
-    deadline = time.monotonic() + timeout
+    deadline = time.monotonic() + stretched(timeout)
     while True:
         row = lab.process(process)
         if row["state"] == "running" and int(row["restarts"]) > restarts:

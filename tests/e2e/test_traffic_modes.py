@@ -26,7 +26,7 @@ from tests.e2e.runner import Arena
 from tests.e2e.test_faults import policy
 from tests.e2e.test_policy_sets import BASE
 from tests.e2e.test_restarts import kill_and_wait, list_messages, received_mods
-from tests.e2e.underlay import Packet, Wiretap
+from tests.e2e.underlay import Wiretap
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -88,7 +88,7 @@ def start_agents(lab: Lab, **wanted: Any) -> None:
 
 
 def until(look: Callable[[], Any], expected: Any, timeout: float = 20.0) -> None:
-    deadline = time.monotonic() + timeout
+    deadline = time.monotonic() + stretched(timeout)
     while (found := look()) != expected:
         assert time.monotonic() < deadline, f"expected {expected}, found {found}"
         time.sleep(0.1)
@@ -183,15 +183,20 @@ async def test_a_pod_cannot_send_under_anothers_address(arena: Arena, mode: str)
     """The first datagrams pretend, the last one does not: when that is on the wire, the others would be."""
     sender, victim, target = pod_on(arena, "node-1"), pod_on(arena, "node-1", "y"), pod_on(arena, "node-3")
     foreign = pod_on(arena, "node-2")
-    with Wiretap(arena.lab) as wire:
+    seen: set[str] = set()
+
+    def send() -> bool:
         for source in (victim, foreign, sender):
             with inside(sender.netns), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
                 sock.setsockopt(socket.IPPROTO_IP, IP_TRANSPARENT, 1)
                 sock.bind((str(source.ip(4)), 0))
                 sock.sendto(b"?", (str(target.ip(4)), 9))
-        seen: list[Packet] = []
-        until(lambda: seen.extend(wire.packets()) or sender.ip(4) in {one.source for one in seen}, True)
-    assert {one.source for one in seen} & {victim.ip(4), foreign.ip(4)} == set()
+        seen.update(one.source for one in wire.packets())
+        return sender.ip(4) in seen
+
+    with Wiretap(arena.lab) as wire:
+        until(send, True)  # the last test's policy may still be in force
+    assert seen & {victim.ip(4), foreign.ip(4)} == set()
 
 
 async def test_a_restarted_agent_sends_nothing(arena: Arena, mode: str) -> None:

@@ -267,8 +267,9 @@ class _Attempt:
             self.sock = socket.socket(family, *kind[probe.protocol])
         self.sock.setblocking(False)
         self._target = (probe.target.ip(probe.version), 0 if probe.protocol == "SCTP" else probe.port)
-        if probe.protocol == "TCP":
+        if probe.protocol != "SCTP":  # a port of the kernel's choice may be one that conntrack still knows
             self.sock.bind(("", self._port))
+        if probe.protocol == "TCP":
             with suppress(BlockingIOError):
                 self.sock.connect(self._target)
         else:

@@ -240,8 +240,11 @@ def test_a_trace_is_drawn_up_to_the_rule_that_ends_it(page: Page, scene: Scene) 
 def test_flows_are_past_and_live_and_filtered_by_a_click(page: Page, scene: Scene) -> None:
     go(page, "Flows")
     expect(row(page, "TCP/5432")).to_contain_text("shop/webshop/dbTCP/5432Allowed by shop/db")
+    link(page, "Paused").click()  # or another row may move under the pointer
+    expect(link(page, "protect-payments")).to_have_attribute("href", re.compile("paused"))
     link(page, "protect-payments").click()
     expect(row(page, "TCP/5432")).to_have_count(0)
+    link(page, "Live").click()
     assert not scene.reaches("shop/web", "payments/gateway:8444")
     expect(row(page, "TCP/8444")).to_contain_text("Rejected by protect-payments rule others")
     link(row(page, "TCP/8444"), "Why?").click()
