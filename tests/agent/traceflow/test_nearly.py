@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import ipaddress
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -78,10 +79,10 @@ def test_a_rule_that_is_told_allows_what_it_says(rules: list[PolicyRule]) -> Non
     for one, text in nearly(TCP80, rules):
         if " only " in text:
             service = one.services[0]
-            changed = dataclasses.replace(TCP80, protocol=str(service.protocol), port=service.port or 0)
+            changed = msgspec.structs.replace(TCP80, protocol=str(service.protocol), port=service.port or 0)
             assert allowed(changed, one)
         elif far := next(iter(one.destinations), None):
             peer = far[0] if isinstance(far, ipaddress.IPv4Network) else far
-            assert allowed(dataclasses.replace(TCP80, peer=peer), one)  # type: ignore[arg-type]
+            assert allowed(msgspec.structs.replace(TCP80, peer=peer), one)  # type: ignore[arg-type]
         else:
             assert "nobody" in text

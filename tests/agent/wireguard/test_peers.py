@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import ipaddress
-from dataclasses import replace
+
+from msgspec.structs import replace
 
 from agent.model import IPNetwork
 from agent.nodes.objects import NodeFacts
