@@ -1,4 +1,4 @@
-"""tools/tiers on a Makefile of its own: what runs beside what, and what the end says."""
+"""tools/tiers on a Makefile of its own: what runs beside what, what is tried again, and what the end says."""
 
 from __future__ import annotations
 
@@ -68,14 +68,11 @@ def test_one_that_fails_keeps_no_other_from_running(checkout: Path) -> None:
     ]
 
 
-def test_ci_gives_no_second_chance(checkout: Path) -> None:
-    code, _, summary = run(checkout, "busy", CI="true")
-    assert (code, summary) == (1, ["FAILED busy 1 failed, 4 passed in 1.50s"])
-
-
-def test_arguments_reach_pytest(checkout: Path) -> None:
-    (checkout / "tried").touch()
-    assert "-k 'a or b'" in run(checkout, "busy", PYTEST_ARGS="-k 'a or b'")[1]
+def test_ci_tries_once_more_what_failed(checkout: Path) -> None:
+    code, said, summary = run(checkout, "busy", CI="true", PYTEST_ARGS="-k 'a or b'")
+    assert (code, summary) == (0, ["ok busy 1 failed, 4 passed in 1.50s, again: 1 passed in 0.10s"])
+    assert "-k 'a or b' -n 0 --last-failed --last-failed-no-failures none" in said
+    assert run(checkout, "broken", CI="true")[0] == 1
 
 
 def test_who_interrupts_gets_what_was_said_and_leaves_nothing(checkout: Path) -> None:
