@@ -16,7 +16,7 @@ import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 import yaml
@@ -29,9 +29,7 @@ from client.rest import RestClient
 from client.watch import WatchFrame, watch
 from lab import apply
 from lab.bootstrap import MANIFESTS, direct_to
-
-if TYPE_CHECKING:
-    from tests.kubernetes.cluster import Cluster
+from tests.kubernetes.cluster import Cluster, free_ports
 
 PROJECT = Path(__file__).parents[2]
 PATIENCE = 60.0  # seconds that a state may take to come about, on a machine that is busy
@@ -47,7 +45,7 @@ class ControlPlane:
     def __init__(self, directory: Path, cluster: Cluster | None = None) -> None:
         self.directory = directory
         self.cluster = cluster
-        self.api_port, self.controller_port = free_port(), free_port()
+        self.api_port, self.controller_port = free_ports(2)
         self.run_dir = directory / "controller"
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.kube: RestClient = None  # type: ignore[assignment]  # the administrator's

@@ -198,7 +198,8 @@ async def test_traffic_is_counted_whoever_is_restarted(lab: Lab, arena: Arena) -
             ingress=[{"ports": [{"protocol": "TCP", "port": 80}]}],
         )
     )
-    await expect(arena, [("z/b", "y/a", 81, "TCP", False), ("z/b", "y/a", 80, "TCP", True)])
+    await expect(arena, [("z/b", "y/a", 81, "TCP", False)])
+    await expect(arena, [("z/b", "y/a", 80, "TCP", True)])
     before = await until_counted(arena, 1)
     assert before["packets"] > before["sessions"]
     assert before["bytes"] > 40 * before["packets"]

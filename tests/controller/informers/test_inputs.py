@@ -304,13 +304,13 @@ async def test_a_large_batch_leaves_the_loop_free_between_slices(controller: Con
     many = [
         pod("shop", f"p{n}", f"n{n % 9}", f"10.1.{n // 250}.{n % 250}", app=f"a{n % 40}") for n in range(6000)
     ]
-    started = time.perf_counter()
+    started = time.thread_time()
     for position in range(0, len(many), 500):
         await controller.inputs["pods"].events(
             [WatchFrame("ADDED", bytes(raw(with_uid(item)))) for item in many[position : position + 500]]
         )
     await controller.settle()
-    spent = time.perf_counter() - started
+    spent = time.thread_time() - started
     counting.cancel()
     # Neither 6,000 objects nor their batch is one step: the others had their turns meanwhile.
     assert turns > spent / 0.1

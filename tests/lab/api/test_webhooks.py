@@ -354,14 +354,13 @@ def test_namespaces_are_selected_by_their_own_labels(hooks: Hooks) -> None:
 
 def test_a_write_that_was_outrun_while_it_was_reviewed_is_made_again(hooks: Hooks) -> None:
     hooks.post()
-    begun = threading.Event()
+    outrun = threading.Event()
 
     def slowly(request: dict[str, Any]) -> dict[str, Any]:
-        begun.set()
+        outrun.wait(10)
         return ALLOW
 
     hooks.server.handlers["/slowly"] = slowly
-    hooks.server.delay = 0.2
     hooks.add(VALIDATING, "slowly", objectSelector={"matchLabels": {"slow": "yes"}})
     answers: list[Any] = []
 
@@ -373,6 +372,7 @@ def test_a_write_that_was_outrun_while_it_was_reviewed_is_made_again(hooks: Hook
     thread.start()
     eventually(lambda: hooks.server.of("/slowly?timeout=10s"))
     assert hooks.api.merge(f"{hooks.path}/c", {"data": {"fast": "1"}}).status == 200
+    outrun.set()
     thread.join(10)
     assert answers[0].status == 200
     assert answers[0].json["data"] == {"fast": "1"}
