@@ -115,12 +115,8 @@ class Pending:
                         self.addresses[each] = None
                     if work.done():
                         yield None
-            if group.record is None:
-                group.record = group.new_record(span)
-                yield Change(group.resource, None, group.record)
-            else:
-                delta = (yield from self._long_delta(group, span)) if group.much_changed else None
-                yield self._group(group, group.record, span, endings, delta)
+            delta = (yield from self._long_delta(group, span)) if group.much_changed else None
+            yield self._group(group, span, endings, delta)
 
     def _address_groups(self, endings: list[Ending]) -> Iterator[Step]:
         groups, self.addresses = self.addresses, {}
@@ -142,12 +138,8 @@ class Pending:
                         yield from group.collect_in_steps()
                 elif span == old.span:
                     span = old.span  # equal sets are kept once
-            if group.record is None:
-                group.record = group.new_record(span)
-                yield Change(group.resource, None, group.record)
-            else:
-                delta = (yield from self._long_delta(group, span)) if group.much_changed else None
-                yield self._group(group, group.record, span, endings, delta)
+            delta = (yield from self._long_delta(group, span)) if group.much_changed else None
+            yield self._group(group, span, endings, delta)
 
     @staticmethod
     def _long_delta(group: AnyGroup, span: frozenset[str]) -> Generator[None, None, GroupDelta]:
@@ -157,12 +149,15 @@ class Pending:
     def _group(
         self,
         group: AnyGroup,
-        old: GroupRecord,
         span: frozenset[str],
         endings: list[Ending],
         delta: GroupDelta | None,
     ) -> Change | None:
         """What is to be told of a group before the policies; the rest goes to ``endings``."""
+        old = group.record
+        if old is None:
+            group.record = group.new_record(span)
+            return Change(group.resource, None, group.record)
         leaving = old.span - span if span is not old.span else NO_NODES
         if delta is None:
             delta = group.delta(leaving)

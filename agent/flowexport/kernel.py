@@ -163,9 +163,8 @@ class KernelConntrack:
         if now[1] != key or now[0] != size:
             return False
         news = shape.news(data, offset)
-        if news[4] != entry.stamp or not (
-            entry.stamp or shape.fits(data, offset)
-        ):  # a stamp proves the shape
+        # A stamp in its place proves the shape.
+        if news[4] != entry.stamp or not (entry.stamp or shape.fits(data, offset)):
             return False
         entry.silent = size, key, now[2]
         self._tracker.update(entry, news[:4], TCP_STATES.get(news[5], ""))

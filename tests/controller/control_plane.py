@@ -9,7 +9,6 @@ import asyncio
 import contextlib
 import os
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -33,12 +32,6 @@ from tests.kubernetes.cluster import Cluster, free_ports
 
 PROJECT = Path(__file__).parents[2]
 PATIENCE = 60.0  # seconds that a state may take to come about, on a machine that is busy
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 class ControlPlane:
