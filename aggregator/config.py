@@ -8,10 +8,10 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import Meta, field
 
-from apiserver.diagnostics.bundles import duration
 from client.flowsenders.address import parse_address
 from runtime import config, tls
 from runtime.config import Section
+from runtime.durations import duration
 from runtime.errors import ConfigurationError
 from runtime.settings import check_address
 

@@ -8,8 +8,8 @@ from contextlib import suppress
 
 from agent.model import TrafficMode
 from agent.section import FeatureSection
-from apiserver.diagnostics.bundles import duration
 from runtime.config import check
+from runtime.durations import duration
 from runtime.features import FeatureGates
 
 # Antrea 1.x has them at the top of the file.

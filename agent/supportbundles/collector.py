@@ -20,13 +20,13 @@ import msgspec
 from agent.supportbundles import sftp
 from apis.kubernetes.meta import ObjectMeta
 from apiserver.diagnostics.archive import Archive
-from apiserver.diagnostics.bundles import duration
 from client.errors import ApiError, ConnectionFailed
 from client.resources import CP_SUPPORT_BUNDLE_COLLECTIONS as COLLECTIONS
 from client.rest import RestClient
 from client.watch import error_of, watch
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.durations import duration
 
 logger = log.get(__name__)
 

@@ -6,7 +6,6 @@ The archive is there for an hour, or until it is deleted or collected anew. Noth
 from __future__ import annotations
 
 import asyncio
-import re
 import threading
 import time
 from collections.abc import Awaitable, Callable
@@ -16,23 +15,15 @@ from apis.meta.convert import time_text
 from apiserver.diagnostics.archive import Abandoned, Archive, Members, of_this_process, write
 from apiserver.resources import Object
 from runtime import log
+from runtime.durations import duration
 
 logger = log.get(__name__)
 
 KEPT_SECONDS = 3600.0
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_DURATION = re.compile(r"(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)")
 
 Contents = Callable[[float], Awaitable[Members]]
 """What the process has to say, given since when (Unix time) log files matter. What must be of one moment is
 taken at the call; what costs time is left to the members."""
-
-
-def duration(text: str) -> float:
-    """Seconds of a duration as Go writes it (``1h30m``). Raises ValueError."""
-    if not re.fullmatch(f"(?:{_DURATION.pattern})+", text):
-        raise ValueError(f'the duration "{text[:40]}" is not of the form 1h30m')
-    return sum(float(number) * _UNITS[unit] for number, unit in _DURATION.findall(text))
 
 
 @dataclass(eq=False, slots=True)

@@ -14,7 +14,8 @@ from typing import Any, BinaryIO
 import pytest
 
 from apiserver.diagnostics import archive
-from apiserver.diagnostics.bundles import SupportBundles, duration
+from apiserver.diagnostics.bundles import SupportBundles
+from runtime.durations import duration
 
 Make = Callable[..., SupportBundles]
 
