@@ -21,12 +21,11 @@ ASSURED = 4  # a bit of the status
 
 # What ``Shape.read`` gives, in this order: the attributes that lead to each, and its format.
 _Path = tuple[int, ...]
-_PACKETS, _START, _STATE, _STATUS = (9, 1), (20, 1), (4, 1, 1), (3,)
 _VALUES: dict[_Path, str] = {
     (1, 2, 1): "B", (1, 1, 1): "s", (1, 2, 2): "H", (1, 1, 2): "s", (1, 2, 3): "H",  # the original way
     (2, 1, 1): "s", (2, 2, 2): "H",  # who replies
-    _PACKETS: "Q", (9, 2): "Q", (10, 1): "Q", (10, 2): "Q",  # counts
-    _START: "Q", _STATE: "B", _STATUS: "I", (8,): "I", (22,): "s",  # the last two: mark, label
+    (9, 1): "Q", (9, 2): "Q", (10, 1): "Q", (10, 2): "Q",  # counts
+    (20, 1): "Q", (4, 1, 1): "B", (3,): "I", (8,): "I", (22,): "s",  # start, state, status, mark, label
 }  # fmt: skip
 _IPV6: dict[_Path, _Path] = {(1, 1, 3): (1, 1, 1), (1, 1, 4): (1, 1, 2), (2, 1, 3): (2, 1, 1)}
 _LENGTHS = struct.Struct("=I16xH").unpack_from  # of a message, and of its first attribute
@@ -40,9 +39,6 @@ def key(data: bytes, offset: int) -> tuple[int, bytes]:
 
 
 class Shape:
-    """``glance`` reads what stays the same while a connection is silent: the message's length, its `key`, and
-    the bytes of counters and start; without accounting, of the state."""
-
     def __init__(self, message: bytes) -> None:
         places = {
             _IPV6.get(path, path): span for path, span in _walk(message, conntrack.HEADERS, len(message))
@@ -50,20 +46,12 @@ class Shape:
         self._headers = _reader([(span.start - 4, "I") for path, span in places.items() if len(path) == 1])
         self._expected = self._headers(message)
         self.read = _picker(places, list(_VALUES))
-        self.news = _picker(places, list(_VALUES)[7:13])  # counts, start, state
-        if _PACKETS in places:
-            sign = range(places[_PACKETS].start, places.get(_START, places[10, 2]).stop)
-        else:
-            sign = places.get(_STATE, places[_STATUS])
-        named = len(key(message, 0)[1])
-        self.glance = _reader(
-            [(0, "I"), (conntrack.HEADERS, f"{named}s"), (sign.start, f"{len(sign)}s")], "="
-        )
+        self.news = _picker(places, list(_VALUES)[7:15])  # from the counts to the mark
         self.length = len(message)
 
-    def fits(self, data: bytes, offset: int) -> bool:
+    def fits(self, message: bytes) -> bool:
         """For a message of the same length."""
-        return self._headers(data, offset) == self._expected
+        return self._headers(message) == self._expected
 
 
 def _picker(places: dict[_Path, range], wanted: list[_Path]) -> Callable[[bytes, int], Any]:
@@ -89,8 +77,8 @@ def _walk(data: bytes, offset: int, end: int, path: _Path = ()) -> Iterator[tupl
         offset += length + -length % 4
 
 
-def _reader(fields: list[tuple[int, str]], order: str = "!") -> Callable[..., tuple[Any, ...]]:
-    text = order
+def _reader(fields: list[tuple[int, str]]) -> Callable[..., tuple[Any, ...]]:
+    text = "!"
     for offset, code in fields:
         text += f"{offset - struct.calcsize(text)}x{code}"
     return struct.Struct(text).unpack_from

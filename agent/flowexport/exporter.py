@@ -112,7 +112,8 @@ class Exporter:
     def _want(self) -> None:
         node, on = self._agent.node, bool(self._configured or self._objects.objects)
         build = self._programmer.builder(Category.FLOW_EXPORT)
-        self._programmer.want("flow-export", list(flows.static(build, node.meters, on)))
+        waking = () if node.userspace_datapath else flows.waking(build)
+        self._programmer.want("flow-export", [*flows.static(build, node.meters, on), *waking])
         self._counters.want(on and node.userspace_datapath)
         self._wake.set()
 

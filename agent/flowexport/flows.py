@@ -36,3 +36,12 @@ def static(build: Builder, metered: bool, on: bool) -> Iterator[Flow]:
         commit = a.ct(r.ZONE[version], table=build.layout.number(t.OUTPUT), commit=True, execute=marks)
         new = (m.ip(version), m.ct_state("+new+trk"), r.SNAT_MARK.match(0))
         yield build.flow(t.CONNTRACK_COMMIT, NORMAL + 1, *new, do=(commit,))
+
+
+def waking(build: Builder) -> Iterator[Flow]:
+    """Kernel datapath: the first packet of a connection that is asleep brings it into the next poll."""
+    clear = r.ASLEEP_MARK.load(0) + r.TURN_MARK.load(0)
+    for version in families(build.layout):
+        wake = a.clone(a.ct(r.ZONE[version], commit=True, execute=clear))  # the packet keeps its state
+        asleep = (m.ip(version), m.ct_state("-inv+trk"), r.ASLEEP_MARK.match(1), r.WOKEN.match(0))
+        yield detour(build, t.CONNTRACK_STATE, *asleep, do=(wake, r.WOKEN.load(1)))

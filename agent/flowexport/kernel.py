@@ -1,6 +1,11 @@
-"""Polls the kernel's conntrack table. Most connections are silent from one poll to the next, and the
-kernel lists them in the same order. So each remembers which came after it, and a silent one costs one
-comparison. The order is only a guess: where that fails, the connection is looked up."""
+"""Polls the kernel's conntrack table.
+
+Most connections are silent from one poll to the next, and the kernel takes longer to list one than the agent
+to read it. But it can leave out connections by their mark. So in a large table those that are not busy are
+put to sleep: each gets one bit of TURN_MARK, and only every eighth poll asks for that bit, to see who has
+expired. A packet clears the bit (``flows.waking``). Bits are set just before the poll that asks for them, so
+every packet is either counted by that poll or wakes its connection for the next.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ import socket
 import sys
 import time
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Iterator
 from itertools import chain, islice
 from pathlib import Path
 from typing import Any
@@ -22,7 +27,7 @@ from agent.flowexport.shards import Sharded
 from agent.flowexport.tracker import Tracker
 from agent.nodes import conntrack
 from agent.nodes.gateway import write_settings
-from agent.pipeline.registers import SNAT_ZONE, ZONE
+from agent.pipeline.registers import ASLEEP_MARK, SNAT_ZONE, TURN_MARK, ZONE
 from apiserver.pace import Pace
 from runtime import log
 
@@ -30,9 +35,14 @@ logger = log.get(__name__)
 
 SETTINGS = {"net/netfilter/nf_conntrack_acct": "1", "net/netfilter/nf_conntrack_timestamp": "1"}
 DATAGRAMS = 32  # that a thread fetches
+MANY = 2_000  # connections, below which none is put to sleep
+TURNS = tuple(1 << bit for bit in range(TURN_MARK.first, TURN_MARK.last + 1))
+_BATCH = 256
 _MAXIMUM = Path("/proc/sys/net/netfilter/nf_conntrack_max")
 _OURS = tuple(conntrack.attribute(conntrack.ZONE, zone.to_bytes(2)) for zone in ZONE.values())
-_PADDING = bytes(1024)  # a glance at the last message may be one for a longer shape
+_COUNT = _MAXIMUM.with_name("nf_conntrack_count")
+_TURN_MASK = TURN_MARK.mask
+_AWAKE = 0
 
 
 class Lookups:
@@ -64,16 +74,13 @@ class Lookups:
             self._socket = None
 
 
-class _Entry(Connection, gc=True):  # without gc, Python would free a chain of them by recursion
-    stamp: int = 0  # the kernel's, of its start
-    shape: Shape | None = None
-    length: int = 0
-    glance: Callable[[bytes, int], tuple[Any, ...]] = entries.key  # see Shape
-    silent: tuple[Any, ...] = ()  # what that gave last
-    following: _Entry | None = None
-
-    def end(self) -> None:
-        self.gone, self.silent, self.shape, self.following = True, (), None, None
+class _Entry(Connection, kw_only=True):
+    key: bytes
+    shape: Shape
+    stamp: int  # the kernel's, of its start
+    turn: int = _AWAKE
+    progress: int = -1
+    active: int = -1  # the last poll at which that was another
 
 
 class KernelConntrack:
@@ -85,118 +92,112 @@ class KernelConntrack:
         self._problems: dict[str, str] = {}
         self._poll = 0
         self._epoch = 0.0
-        self._head = self._last = _Entry((0, b"", 0, b"", 0), b"", 0, 0)  # stands before the first
-        self._missed: list[_Entry | None] = []  # those that were expected in vain
-        self._seen = self._others = 0
+        self._complete = False  # whether the last poll came to its end
+        self._by_turn: defaultdict[int, list[_Entry]] = defaultdict(list)  # also some that have another now
+        self._calm: list[_Entry] = []  # awake, and not active in both of the last two polls
 
     async def poll(self) -> None:
         """Raises OSError."""
         await asyncio.to_thread(self._prepare)
         self._poll += 1
         self._epoch = clock.epoch()
-        self._last, self._missed, self._seen, self._others = self._head, [], 0, 0
+        complete, self._complete = self._complete, False
+        calm, self._calm = self._calm, []
         pace = Pace()
-        with conntrack.connect() as sock:
-            dump = conntrack.dump(sock)
-            # In a sparse table the kernel searches long for a datagram. One that fills so many is dense.
-            first = await asyncio.to_thread(lambda: list(islice(dump, DATAGRAMS)))
-            for data in chain(first, dump):
-                self._read(data)
-                if pace.due():
-                    await pace.rest()
-        await self._sweep(pace)
-        figures.TOTAL.set(self._seen + self._others)
-
-    async def _sweep(self, pace: Pace) -> None:
-        self._missed.append(self._last.following)
-        self._last.following = None
-        while self._missed:
-            entry = self._missed.pop()
-            if entry is not None and entry.poll != self._poll and not entry.gone:
-                self._missed.append(entry.following)
-                key = entry.silent[1]
-                self._tracker.end(self.known.of(key).pop(key))
-            if pace.due():
-                await pace.rest()
-        if len(self.known) != self._seen:  # a poll that broke off, or listed some twice, has cut the chain
+        if complete and len(self.known) >= MANY:
+            turn = TURNS[self._poll % len(TURNS)]
+            expected = chain(self._by_turn.pop(_AWAKE, ()), self._by_turn.pop(turn, ()))
+            await self._put_to_sleep(calm, turn, pace)
+            await self._list(_TURN_MASK & ~turn, pace)
+            await self._end_missing(expected, turn, pace)
+        else:
+            self._by_turn.clear()
+            await self._list(0, pace)
             await self._tracker.sweep(self.known, self._poll)
+        self._complete = True
 
     def _prepare(self) -> None:
         before, self._problems = self._problems, write_settings(SETTINGS)
         for key in self._problems.keys() - before.keys():
             logger.warning("Flow records lack counts or exact times: %s", self._problems[key])
         figures.MAXIMUM.set(int(_MAXIMUM.read_text()))
+        figures.TOTAL.set(int(_COUNT.read_text()))
+
+    async def _put_to_sleep(self, calm: list[_Entry], turn: int, pace: Pace) -> None:
+        chosen = islice(calm, len(self.known) // 6 + 1)  # so that turns are of about one size
+        with conntrack.connect() as sock:
+            while named := [(entries.version_of(one.asked), one.key) for one in islice(chosen, _BATCH)]:
+                conntrack.set_marks(sock, named, ASLEEP_MARK.mask | turn, ASLEEP_MARK.mask | _TURN_MASK)
+                if pace.due():
+                    await pace.rest()
+
+    async def _list(self, without: int, pace: Pace) -> None:
+        with conntrack.connect() as sock:
+            dump = conntrack.dump(sock, without=without)
+            # In a thread: where it leaves out most, the kernel searches long for a datagram.
+            while datagrams := await asyncio.to_thread(lambda: list(islice(dump, DATAGRAMS))):
+                for data in datagrams:
+                    self._read(data)
+                    if pace.due():
+                        await pace.rest()
+
+    async def _end_missing(self, expected: Iterator[_Entry], turn: int, pace: Pace) -> None:
+        while batch := list(islice(expected, _BATCH)):
+            for entry in batch:
+                if entry.poll != self._poll and entry.turn in (_AWAKE, turn) and not entry.gone:
+                    self._tracker.end(self.known.of(entry.key).pop(entry.key))
+            if pace.due():
+                await pace.rest()
 
     def _read(self, data: bytes) -> None:
-        last, poll, offset, end, seen = self._last, self._poll, 0, len(data), 0
-        data += _PADDING
-        while offset < end:
-            entry = last.following
-            if entry is not None:
-                glance = entry.glance  # called as a method, it would be searched for in the class first
-                now = glance(data, offset)
-            if entry is None or (now != entry.silent and not self._count(entry, now, data, offset)):
-                length, key = entries.key(data, offset)
-                if not key.endswith(_OURS):
-                    offset += length
-                    self._others += 1
-                    continue
-                expected, entry = entry, self._take(data, offset, length, key)
-                if entry is not expected:
-                    last.following = entry
-                    if expected is not None:
-                        self._missed.append(expected)
-            if entry.poll != poll:
-                entry.poll = poll
-                seen += 1
-            offset += entry.length
-            last = entry
-        self._last = last
-        self._seen += seen
+        poll, end = self._poll, 0
+        while (offset := end) < len(data):
+            length, key = entries.key(data, offset)
+            end += length
+            if not key.endswith(_OURS):
+                continue
+            entry = self.known.of(key).get(key)
+            if not (
+                entry is not None
+                and entry.allowed
+                and entry.shape.length == length
+                and (news := entry.shape.news(data, offset))[4] == entry.stamp != 0  # that proves the shape
+            ):
+                entry, news = self._take(entry, key, data[offset:end])
+            busy = False
+            if (progress := _progress(news)) != entry.progress:
+                busy, entry.progress, entry.active = entry.active == poll - 1, progress, poll
+                self._tracker.update(entry, news[:4], TCP_STATES.get(news[5], ""))
+            entry.poll, entry.turn = poll, news[7] & _TURN_MASK
+            self._by_turn[entry.turn].append(entry)
+            if entry.turn == _AWAKE and not busy:
+                self._calm.append(entry)
 
-    def _count(self, entry: _Entry, now: tuple[Any, ...], data: bytes, offset: int) -> bool:
-        """Whether the message is of this allowed connection, which has had packets."""
-        shape = entry.shape
-        if shape is None or not entry.allowed:
-            return False
-        size, key, _ = entry.silent
-        if now[1] != key or now[0] != size:
-            return False
-        news = shape.news(data, offset)
-        # A stamp in its place proves the shape.
-        if news[4] != entry.stamp or not (entry.stamp or shape.fits(data, offset)):
-            return False
-        entry.silent = size, key, now[2]
-        self._tracker.update(entry, news[:4], TCP_STATES.get(news[5], ""))
-        return True
-
-    def _take(self, data: bytes, offset: int, length: int, key: bytes) -> _Entry:
-        entry = self.known.of(key).get(key)
-        if entry is not None and entry.glance(data, offset) == entry.silent:
-            return entry
-        for shape in self._shapes[length]:
-            if shape.fits(data, offset):
+    def _take(self, entry: _Entry | None, key: bytes, message: bytes) -> tuple[_Entry, tuple[Any, ...]]:
+        """Reads all of a message: its connection, and what ``Shape.news`` would give."""
+        for shape in self._shapes[len(message)]:
+            if shape.fits(message):
                 break
         else:
-            shape = Shape(data[offset : offset + length])
-            self._shapes[length].append(shape)
-        values, tracker = shape.read(data, offset), self._tracker
-        stamp, state, status, mark, label = values[11:]
-        if entry is not None:
-            key = entry.silent[1]  # equal bytes are kept once
-            if stamp != entry.stamp:  # the port is used again
-                self._seen -= entry.poll == self._poll
-                self._missed.append(entry.following)
-                tracker.end(entry)
-                entry = None
+            self._shapes[len(message)].append(shape := Shape(message))
+        values = shape.read(message, 0)
+        news = values[7:15]
+        stamp, _, status, mark, label = values[11:]
+        if entry is not None and stamp != entry.stamp:  # the port is used again
+            self._tracker.end(entry)
+            entry = None
         if entry is None:
             start = stamp / 1e9 - self._epoch if stamp else time.monotonic()
-            entry = self.known.of(key)[key] = _Entry(values[:5], values[5], values[6], start, stamp=stamp)
-        sign = shape.glance(data, offset)[2]
-        entry.glance, entry.length, entry.silent = shape.glance, shape.length, (shape.length, key, sign)
+            entry = _Entry(values[:5], values[5], values[6], start, key=key, shape=shape, stamp=stamp)
+            self.known.of(key)[key] = entry
         entry.shape = shape
-        if not entry.allowed:
+        # Only after a packet: that its last one was denied is forgotten before its entry is.
+        if not entry.allowed and _progress(news) != entry.progress:
             label = int.from_bytes(label or b"", sys.byteorder)
-            tracker.admit(entry, mark, label, bool(status & ASSURED), self._snat)
-        tracker.update(entry, values[7:11], TCP_STATES.get(state, ""))
-        return entry
+            self._tracker.admit(entry, mark, label, bool(status & ASSURED), self._snat)
+        return entry, news
+
+
+def _progress(news: tuple[int, ...]) -> int:
+    """A number that changes with each packet; without accounting, with TCP's state and the status."""
+    return (news[0] + news[2] or news[6]) << 4 | news[5]

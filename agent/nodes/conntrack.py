@@ -11,18 +11,19 @@ import struct
 from collections.abc import Collection, Iterable, Iterator
 
 # Attributes of a connection, then of a tuple, its addresses and its ports (CTA_… in Linux).
-ORIGINAL, REPLY, MARK, ZONE = 1, 2, 8, 18
+ORIGINAL, REPLY, MARK, ZONE, MARK_MASK = 1, 2, 8, 18, 21
 ADDRESSES, PROTOCOL = 1, 2
 SOURCE, DESTINATION = {4: 1, 6: 3}, {4: 2, 6: 4}
 PROTOCOL_NUMBER, SOURCE_PORT, DESTINATION_PORT = 1, 2, 3
 
 _NETFILTER = 12  # netlink's family
-_GET, _DELETE = 0x0101, 0x0102  # of connections
+_CHANGE, _GET, _DELETE = 0x0100, 0x0101, 0x0102  # of connections
 _REQUEST, _ACK, _DUMP = 0x01, 0x04, 0x300
 _ERROR = 2
 NESTED = 0x8000
 _HEAD = struct.Struct("=IHHII")  # length, type, flags, sequence, port
-HEADERS = _HEAD.size + 4  # before the attributes
+_HEADS = struct.Struct(_HEAD.format + "B3x")  # and netfilter's: family
+HEADERS = _HEADS.size  # before the attributes
 _SEQUENCE = 0x616E7472
 _DONE_LENGTH = 20
 _DONE = 3
@@ -38,9 +39,10 @@ def connections(version: int, signs: Collection[bytes]) -> list[Attributes]:
         return [attributes(message[HEADERS:]) for message in _messages(sock, _FAMILIES[version], signs)]
 
 
-def dump(sock: socket.socket, family: int = socket.AF_UNSPEC) -> Iterator[bytes]:
-    """The messages of all connections, about a hundred at a time. Blocks. Raises OSError."""
-    sock.send(_message(_GET, _REQUEST | _DUMP, family))
+def dump(sock: socket.socket, family: int = socket.AF_UNSPEC, without: int = 0) -> Iterator[bytes]:
+    """The messages of all connections whose mark is ``without`` these bits, about a hundred at a time.
+    Blocks. Raises OSError."""
+    sock.send(_message(_GET, _REQUEST | _DUMP, family, _mark(0, without) if without else b""))
     while True:
         data = sock.recv(1 << 16)
         if _HEAD.unpack_from(data)[1] == _ERROR:
@@ -58,6 +60,17 @@ def find(sock: socket.socket, version: int, way: bytes, zone: int) -> Attributes
     sock.send(_message(_GET, _REQUEST, _FAMILIES[version], named))
     data = sock.recv(1 << 12)
     return None if _HEAD.unpack_from(data)[1] == _ERROR else attributes(data[HEADERS:])
+
+
+def set_marks(sock: socket.socket, named: Iterable[tuple[int, bytes]], mark: int, mask: int) -> None:
+    """Of up to 500 connections: IP version, and the attributes of tuple and zone. Does not wait. The kernel
+    answers for those that are gone, so the socket is good for nothing else. Raises OSError."""
+    change = _mark(mark, mask)
+    sock.send(b"".join([_message(_CHANGE, _REQUEST, _FAMILIES[v], name + change) for v, name in named]))
+
+
+def _mark(mark: int, mask: int) -> bytes:
+    return attribute(MARK, mark.to_bytes(4)) + attribute(MARK_MASK, mask.to_bytes(4))
 
 
 def forget(version: int, found: Iterable[Attributes]) -> int:
@@ -128,5 +141,4 @@ def _check(data: bytes) -> None:
 
 
 def _message(kind: int, flags: int, family: int, named: bytes = b"") -> bytes:
-    length = _HEAD.size + 4 + len(named)
-    return _HEAD.pack(length, kind, flags, _SEQUENCE, 0) + struct.pack("=BBH", family, 0, 0) + named
+    return _HEADS.pack(HEADERS + len(named), kind, flags, _SEQUENCE, 0, family) + named

@@ -95,6 +95,7 @@ EGRESS_COPIED, INGRESS_COPIED = _reg(10, 16, 16), _reg(10, 17, 17)
 STAGED_RULE = _reg(3)
 # For agent.flowexport: the packet has been at the counters, has found one, has been copied for Suricata.
 COUNTED, HAS_COUNTER, MIRRORED = _reg(10, 8, 8), _reg(10, 9, 9), _reg(10, 10, 10)
+WOKEN = _reg(10, 11, 11)  # it has cleared ASLEEP_MARK
 # Never written, so always zero: clauses that match on it form classifier tables of their own (see
 # policy_flows).
 ZERO = 11
@@ -107,6 +108,8 @@ HAIRPIN_MARK = Bits(f.CT_MARK, 6, 6)
 L7_INGRESS_MARK, L7_EGRESS_MARK = Bits(f.CT_MARK, 7, 7), Bits(f.CT_MARK, 15, 15)
 PORT_MARK = Bits(f.CT_MARK, 8, 8)  # the connection's port is in STATE_LABEL (see fragments)
 ALLOWED_MARK = Bits(f.CT_MARK, 9, 9)  # it has passed all policies; set for the flow exporter only
+# The flow exporter lists it only in its turn, until a packet clears these (agent.flowexport.kernel).
+ASLEEP_MARK, TURN_MARK = Bits(f.CT_MARK, 23, 23), Bits(f.CT_MARK, 24, 31)
 
 INGRESS_LABEL = Bits(f.CT_LABEL, 0, 31)
 EGRESS_LABEL = Bits(f.CT_LABEL, 32, 63)

@@ -1,8 +1,9 @@
 """What flow export costs a node: ``python -m benchmarks.flowexport --only node`` (root, Open vSwitch).
 
 Real conntrack tables in a network namespace, with connections from one pod to 1,000 servers. Times are this
-process's processor seconds, the kernel's part included, vswitchd's not: for the first poll, for one when a
-tenth of the connections has had packets, and when all have. "dump" is the kernel's part of each. On the
+process's processor seconds, the kernel's part included, vswitchd's not: for the first poll, for later ones
+when a tenth of the connections, drawn anew each time, has had packets (the second; median and longest of the
+12th to 26th), and when all have. "dump" is what the kernel alone needs to list all of them. On the
 userspace datapath no packets pass, and nothing is counted. Records go to loopback as IPFIX. Rows above
 net.netfilter.nf_conntrack_max stay empty.
 """
@@ -15,6 +16,7 @@ import functools
 import ipaddress
 import multiprocessing
 import os
+import random
 import statistics
 import tempfile
 import time
@@ -41,7 +43,9 @@ TITLE = "Flow export on a node"
 COLUMNS = (
     "conntrack",
     "first poll s",
+    "second poll s",
     "poll s",
+    "longest poll s",
     "all busy s",
     "dump s",
     "longest step ms",
@@ -96,20 +100,24 @@ async def _polls(
     parts: Parts,
     table: KernelConntrack | UserspaceConntrack,
     count: int,
-    traffic: Callable[[range], None] | None,
+    traffic: Callable[[list[int]], None] | None,
 ) -> dict[str, Any]:
     async def poll(every: int = 0) -> float:
         if traffic and every:
-            traffic(range(0, count, every))
+            traffic(sorted(chance.sample(range(count), count // every)))
         parts.tracker.begin_poll()
         taken = await watch.time(table.poll())
         assert len(table.known) == count
         return taken
 
     watch, before, parts.backlog.living = Stopwatch(), _megabytes(), table.known
+    chance = random.Random(0)
+    first, later = await poll(), [await poll(10) for _ in range(25)]
     return {
-        "first poll s": await poll(),
-        "poll s": statistics.median([await poll(10) for _ in range(15)]),
+        "first poll s": first,
+        "second poll s": later[0],
+        "poll s": statistics.median(later[10:]),
+        "longest poll s": max(later[10:]),
         "all busy s": await poll(1) if traffic else None,
         "MB": _megabytes() - before,
         "records/s": round(count / await watch.time(_export(parts, count)), -3),

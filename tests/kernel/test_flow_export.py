@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
+import socket
+import struct
+import time
+from contextlib import ExitStack
+
 import pytest
 
+from agent.flowexport import kernel
+from agent.nodes import conntrack
+from agent.pipeline import registers as r
 from lab.handle import Lab
 from tests.e2e import test_flow_export as shared
 from tests.e2e.flowlab import Collector
+from tests.e2e.layer7lab import HTTP, answered
 from tests.e2e.test_flow_export import (  # noqa: F401
     collector,
     test_clients_outside_are_known_behind_a_node_port,
@@ -16,10 +25,64 @@ from tests.e2e.test_flow_export import (  # noqa: F401
     world,
 )
 from tests.e2e.test_layer7 import World
+from tests.support.podnet import inside
 
+# ruff: noqa: F811
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 
 
 @pytest.mark.soak
-def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:  # noqa: F811
+def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:
     shared.test_requests_of_annotated_pods(lab, world, collector)
+
+
+def test_a_packet_wakes_its_connection_and_is_counted_once(
+    lab: Lab, world: World, collector: Collector
+) -> None:
+    a, b, c = (world.pods[name] for name in "abc")
+
+    def entry(client: socket.socket) -> conntrack.Attributes:
+        version = 4 if client.family == socket.AF_INET else 6
+        port = conntrack.attribute(conntrack.SOURCE_PORT, client.getsockname()[1].to_bytes(2))
+        with inside(str(lab.node_netns("node-1"))):
+            found = conntrack.connections(version, [port])
+        (one,) = (one for one in found if one.get(conntrack.ZONE) == r.ZONE[version].to_bytes(2))
+        return one
+
+    def asleep(client: socket.socket) -> bool:
+        return bool(int.from_bytes(entry(client)[conntrack.MARK]) & r.TURN_MARK.mask)
+
+    def packets(client: socket.socket) -> tuple[int, int]:
+        """Sent and received, as TCP has counted them."""
+        return struct.unpack_from("=II", client.getsockopt(socket.SOL_TCP, socket.TCP_INFO, 144), 136)
+
+    with ExitStack() as stack:
+        clients = []
+        for target in [(ip, HTTP) for ip in b.ips] + [
+            (ip, HTTP - 8000) for ip in world.services["b"]["clusterIPs"]
+        ]:
+            shared.ask(a, *target)  # neighbours and tunnels are found
+            clients.append(stack.enter_context(shared.opened(a, target[0])))
+            clients[-1].connect(target)
+        crowd = stack.enter_context(shared.opened(a, c.ips[0], socket.SOCK_DGRAM))
+
+        def all_asleep() -> bool:
+            for port in range(kernel.MANY):
+                crowd.sendto(b"", (c.ips[0], 40_000 + port))
+            time.sleep(0.5)
+            return all(map(asleep, clients))
+
+        shared.until(all_asleep)
+        lab.kill("node-1/antrea-agent", "SIGSTOP")  # it would put them to sleep again
+        try:
+            for client in clients:
+                assert answered(client, "GET /", "shop.test", b"")
+                assert not asleep(client)
+        finally:
+            lab.kill("node-1/antrea-agent", "SIGCONT")
+
+        def exported(client: socket.socket) -> list[tuple[int, int]]:
+            flows = collector.records("node-1", client.getsockname()[1])
+            return [(flow.packet_total_count, flow.reverse_packet_total_count) for flow in flows]
+
+        shared.until(lambda: all(exported(client)[-1:] == [packets(client)] for client in clients))

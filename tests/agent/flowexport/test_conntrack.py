@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import collections
 from contextlib import suppress
 from pathlib import Path
 from unittest import mock
@@ -11,12 +12,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.flowexport import flows
+from agent.flowexport import flows, kernel
 from agent.flowexport.counters import Counters
 from agent.flowexport.kernel import KernelConntrack, Lookups
 from agent.flowexport.userspace import UserspaceConntrack
 from agent.nodes import conntrack
 from agent.nodes.gateway import write_settings
+from agent.pipeline import registers as r
 from agent.pipeline import unixctl
 from agent.pipeline.cookies import Category
 from apis.flow.record import EndReason
@@ -68,7 +70,7 @@ def test_the_order_of_a_dump_does_not_matter() -> None:
         table = KernelConntrack(Parts().tracker, Lookups())
         for listed, breaks in polls:
 
-            def dump(_, listed=listed, breaks=breaks):
+            def dump(_, without, listed=listed, breaks=breaks):
                 yield from (ages[age][server] for server, age in listed)
                 if breaks:
                     yield from [b""] * 40
@@ -94,6 +96,57 @@ def test_the_order_of_a_dump_does_not_matter() -> None:
             send(range(5))
             ages.append(messages())
         check()
+
+
+def test_sleep_delays_no_count_and_an_end_by_one_round_at_most(monkeypatch: pytest.MonkeyPatch) -> None:
+    def forget(servers) -> None:
+        conntrack.forget(4, conntrack.connections(4, [packed(f"127.1.0.{server}") for server in servers]))
+
+    def known(table: KernelConntrack) -> dict[int, int]:
+        return {one.asked[3][-1]: one.counts[0] for shard in table.known.shards for one in shard.values()}
+
+    async def follow(steps) -> None:
+        forget(range(6))
+        table, packets = KernelConntrack(Parts().tracker, Lookups()), collections.Counter()
+        for step, servers in [*steps, *[("send", [])] * len(kernel.TURNS)]:
+            if step == "restart":
+                table = KernelConntrack(Parts().tracker, Lookups())
+            elif step == "expire":
+                forget(servers)
+                for server in servers:
+                    del packets[server]
+            else:
+                send(servers)
+                packets.update(servers)
+            await table.poll()
+            assert known(table).items() >= packets.items()
+        assert known(table) == packets
+        with conntrack.connect() as sock:
+            assert not any(conntrack.dump(sock, without=r.ASLEEP_MARK.mask)), "all sleep by now"
+
+    @settings(deadline=None, max_examples=10)
+    @given(
+        st.lists(
+            st.tuples(st.sampled_from(["send", "send", "expire", "restart"]), st.lists(st.integers(0, 5))),
+            min_size=6,
+        )
+    )
+    def check(steps) -> None:
+        asyncio.run(follow(steps))
+
+    monkeypatch.setattr(kernel, "MANY", 1)
+    with tracked_namespace():
+        check()
+
+
+def test_marks_are_set_however_many_connections_are_gone_meanwhile() -> None:
+    with tracked_namespace():
+        table = KernelConntrack(Parts().tracker, Lookups())
+        send(range(12_000))
+        asyncio.run(table.poll())
+        conntrack.forget(4, conntrack.connections(4, [packed(POD)]))
+        asyncio.run(table.poll())
+        assert len(table.known) == 0
 
 
 async def test_userspace_counts_as_many_as_it_may(
