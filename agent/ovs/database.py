@@ -9,8 +9,7 @@ Three decisions, each because of what was measured with Open vSwitch 3.1:
 - Transactions do not wait for ovs-vswitchd (ovsdbapp's own do, through ``next_cfg``): with vswitchd dead such
   a wait would block the one OVSDB thread, and with it whoever is about to restart vswitchd. Who needs what
   vswitchd writes (an ofport) waits for the row on the event loop.
-- Only the columns in use are watched. ``statistics`` and ``status`` are rewritten every 5 s, and the library
-  parses JSON in Python.
+- Only the columns in use are watched. ``statistics`` and ``status`` are rewritten every 5 s.
 - A transaction may run twice (the server dies after the commit, before the reply), so every command states
   what must hold, and does nothing where it holds.
 """
@@ -27,6 +26,7 @@ from ovsdbapp.backend.ovs_idl import Backend, connection, idlutils, transaction
 from ovsdbapp.backend.ovs_idl.command import BaseCommand
 from ovsdbapp.exceptions import TimeoutException
 
+from agent.ovs import jsonstream
 from runtime import log
 from runtime.backoff import Backoff
 
@@ -214,6 +214,7 @@ class Database:
 
     def _connect_once(self) -> None:
         """Runs in a thread of its own: asks for the schema, loads the rows, starts the library's thread."""
+        jsonstream.install()
         helper = idlutils.get_schema_helper(self.endpoint, "Open_vSwitch")
         for table, columns in COLUMNS.items():
             helper.register_columns(table, list(columns))
