@@ -45,16 +45,17 @@ class BuiltInTiers:
     def __init__(self, client: RestClient, backoff: Backoff | None = None) -> None:
         self._client = client
         self._backoff = backoff or Backoff(initial=0.3, maximum=10)
-        self._begun = False
+        self._well = False
 
-    def problem(self) -> str | None:
+    def problem(self, leading: bool = True) -> str | None:
         """For the health check, which only says that the work has begun: without the Tiers the controller has
-        still other work, which nobody else does."""
-        return None if self._begun else "nothing has been done yet about the built-in Tiers"
+        still other work, which nobody else does. One that was well stays so when it becomes the leader."""
+        self._well = self._well or not leading
+        return None if self._well else "nothing has been done yet about the built-in Tiers"
 
     async def run(self) -> None:
         """Returns when all six are there."""
-        self._begun = True
+        self._well = True
         for name, words in TIERS_AT_START:
             complaint = ""
             while True:

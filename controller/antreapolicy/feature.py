@@ -139,8 +139,7 @@ class AntreaPolicy(Feature):
     def serve(self, server: ApiServer) -> None:
         server.health.add(
             "poststarthook/initialize-tiers",
-            # Others than the leader need not have begun.
-            lambda: self._built_in.problem() if self.controller.leadership.left() else None,
+            lambda: self._built_in.problem(leading=bool(self.controller.leadership.left())),
         )
 
     def duties(self) -> Mapping[str, Work]:

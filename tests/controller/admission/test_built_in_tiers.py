@@ -75,3 +75,8 @@ async def test_without_the_definition_it_waits_and_is_no_problem(bare: ControlPl
     await asyncio.wait_for(running, 30)
     await eventually(lambda: present(bare.kube), "the Tiers are there")
     assert len(await present(bare.kube)) == 6
+
+
+def test_a_replica_stays_ready_when_it_becomes_the_leader() -> None:
+    work = BuiltInTiers(None)
+    assert [work.problem(leading) for leading in (False, True)] == [None, None]
