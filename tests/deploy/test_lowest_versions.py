@@ -24,9 +24,20 @@ def test_every_command_starts_with_the_lowest_versions(tmp_path: Path) -> None:
     project = tomllib.loads((PROJECT / "pyproject.toml").read_text())["project"]
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"], check=True)
     python = tmp_path / "venv/bin/python"
+    installer = [
+        sys.executable,
+        "-m",
+        "pip",
+        "--python",
+        python,
+        "install",
+        "--prefer-binary",
+        "--no-compile",
+    ]
+    if (uv := Path(sys.executable).with_name("uv")).exists():  # where tools/setup has found it usable
+        installer = [uv, "pip", "install", "--python", python]
     made = subprocess.run(
-        [sys.executable, "-m", "pip", "--python", python, "install", "-q", "--prefer-binary", "--no-compile"]
-        + [lowest(requirement.replace(" ", "")) for requirement in project["dependencies"]],
+        installer + [lowest(requirement.replace(" ", "")) for requirement in project["dependencies"]],
         capture_output=True,
         text=True,
     )
