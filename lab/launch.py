@@ -17,3 +17,8 @@ def launch(module: str) -> None:
     gc.freeze()
     gc.enable()
     sys.exit(main())
+
+
+def command() -> None:
+    """antrea-lab"""
+    launch("lab.cli")
