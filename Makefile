@@ -21,7 +21,7 @@ demo: setup
 	$(PY) -m lab.demo
 
 test: test-tools
-	@tools/tiers lab kernel lint types unit kubernetes cluster
+	@tools/tiers lint types unit lab kernel kubernetes cluster
 
 # What concerns the files that were changed, in three minutes.
 quick: setup

@@ -11,9 +11,9 @@ import json
 import os
 import re
 import shutil
+import socket
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -26,26 +26,11 @@ import pytest
 from agent.cni import plugin
 from tests.agent.test_process import Node
 from tests.support.ovs import Namespace
+from tests.support.podnet import inside
 
 LIVES = 200
 WARM_UP = 40  # lives after which the process counts as settled
 GROWTH = 15.0  # MB of resident memory that the rest may cost
-
-# One TCP connection in either direction, orderly closed; the listener's address is the argument.
-TALK = """
-import socket, sys
-listener = socket.create_server((sys.argv[2], 0)) if sys.argv[1] == "listen" else None
-if listener:
-    print(listener.getsockname()[1], flush=True)
-    connection, _ = listener.accept()
-    connection.sendall(connection.recv(100))
-    connection.recv(1)
-else:
-    connection = socket.create_connection((sys.argv[2], int(sys.argv[3])), timeout=5)
-    connection.sendall(b"hello")
-    assert connection.recv(100) == b"hello"
-connection.close()
-"""
 
 
 @dataclass
@@ -95,16 +80,19 @@ class Pods:
         self.namespaces.pop(pod).delete()
 
     def talk(self, server: str, client: str) -> None:
-        listening = subprocess.Popen(
-            self.namespaces[server].command(sys.executable, "-SIc", TALK, "listen", self.addresses[server]),
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        assert listening.stdout is not None
-        port = listening.stdout.readline().strip()
-        self.namespaces[client].run(sys.executable, "-SIc", TALK, "connect", self.addresses[server], port)
-        assert listening.wait(10) == 0
-        listening.stdout.close()
+        """One TCP connection, orderly closed."""
+        with inside(self.namespaces[server].path):
+            listener = socket.create_server((self.addresses[server], 0))
+        with inside(self.namespaces[client].path):
+            asking = socket.create_connection(listener.getsockname(), timeout=30)
+        with listener, asking, listener.accept()[0] as answering:
+            asking.sendall(b"hello")
+            answering.sendall(answering.recv(100))
+            assert asking.recv(100) == b"hello"
+            asking.shutdown(socket.SHUT_WR)
+            assert answering.recv(1) == b""
+            answering.close()
+            assert asking.recv(1) == b""
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import os
 import signal
 import subprocess
@@ -29,9 +30,16 @@ from client.watch import WatchFrame, watch
 from lab import apply
 from lab.bootstrap import MANIFESTS, direct_to
 from tests.kubernetes.cluster import Cluster, free_ports
+from tests.support.forked import LAB_API, Forked
+from tests.support.lab import command
 
 PROJECT = Path(__file__).parents[2]
 PATIENCE = 60.0  # seconds that a state may take to come about, on a machine that is busy
+
+
+@functools.cache
+def _manifests() -> bytes:
+    return msgspec.json.encode(apply.read(MANIFESTS))
 
 
 class ControlPlane:
@@ -40,11 +48,11 @@ class ControlPlane:
         self.cluster = cluster
         self.api_port, self.controller_port = free_ports(2)
         self.run_dir = directory / "controller"
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.processes: dict[str, subprocess.Popen[bytes] | Forked] = {}
         self.kube: RestClient = None  # type: ignore[assignment]  # the administrator's
         self._direct: RestClient | None = None
         self._account: Path | None = None
-        self.program = "controller.main"  # the module that is antrea-controller
+        self.program = (command("antrea-controller"),)  # what Python is told to run
 
     # -- processes ---------------------------------------------------------------------------------------
     def _spawn(self, name: str, *command: str, **environment: str) -> None:
@@ -61,10 +69,9 @@ class ControlPlane:
         if self.cluster is not None:
             self.kube = self.cluster.kube
             return
-        self._spawn(
-            "api", "-m", "lab.api", "--state-dir", str(self.directory / "api"),
-            "--listen", f"127.0.0.1:{self.api_port}", "--no-scheduler",
-        )  # fmt: skip
+        state = ("--state-dir", str(self.directory / "api"))
+        arguments = (*state, "--listen", f"127.0.0.1:{self.api_port}", "--no-scheduler")
+        self.processes["api"] = Forked(LAB_API, arguments, self.directory / "api.log")
         path = self.directory / "api" / "kubeconfig"
         await eventually(path.exists, "the API writes its kubeconfig")
         if self.kube is None:
@@ -80,7 +87,13 @@ class ControlPlane:
         """CRDs, accounts and roles, and the controller behind its APIServices."""
         port = self.controller_port
         # Without webhooks: a test that has no controller may write what it likes.
-        documents = [d for d in apply.read(MANIFESTS) if not d["kind"].endswith("WebhookConfiguration")]
+        documents = [
+            d for d in msgspec.json.decode(_manifests()) if not d["kind"].endswith("WebhookConfiguration")
+        ]
+        if self.cluster is not None and self.cluster.has_definitions:
+            documents = [
+                d for d in documents if d["kind"] != "CustomResourceDefinition" or "conversion" in d["spec"]
+            ]
         direct_to(port, documents)
         documents.append(
             {
@@ -126,7 +139,7 @@ class ControlPlane:
         path.write_text(yaml.safe_dump(configuration))
         self._direct = None
         self._spawn(
-            "controller", "-m", self.program, "--config", str(path), *arguments,
+            "controller", *self.program, "--config", str(path), *arguments,
             POD_NAME="antrea-controller-0", POD_NAMESPACE="kube-system", NODE_NAME="n0",
         )  # fmt: skip
         if wait:

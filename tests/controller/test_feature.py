@@ -17,7 +17,7 @@ from tests.controller.control_plane import ControlPlane, eventually
 
 async def test_a_feature_brings_what_it_follows_serves_admits_and_does_while_it_leads(tmp_path: Path) -> None:
     plane = ControlPlane(tmp_path)
-    plane.program = "tests.controller.greeting"
+    plane.program = ("-m", "tests.controller.greeting")
     try:
         await plane.start_api()
         await plane.bootstrap()

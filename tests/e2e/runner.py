@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 from client.errors import ApiError
@@ -70,6 +71,7 @@ class Arena:
         self.pods: list[LabPod] = []
         self.oracle = oracle or Oracle()
         self._policies: dict[tuple[str, str, str], Manifest] = {}  # those that are there
+        self._denied: set[str] = set()  # the cells that were, when they were last probed
         self._applier = Applier(client)
 
     async def prepare(self, nodes: Sequence[str], static: bool = True) -> None:
@@ -130,6 +132,7 @@ class Arena:
 
     async def clear(self) -> None:
         """Back to the start: no policies, the labels that the pods were made with."""
+        self._denied.clear()
         for (_, namespace, name), manifest in list(self._policies.items()):
             await self.operate(Operation("delete", namespace, name, manifest))
         for pod in self.pods:
@@ -164,13 +167,15 @@ class Arena:
     async def disagreements(self, probes: Sequence[tuple[str, int]], settle: float = SETTLE) -> list[str]:
         """A sentence for each cell in which packets and oracle still disagree after the time to settle.
 
-        Cells that disagree are probed again, because a change takes some milliseconds to arrive; at the end
-        all cells are probed once more, so that one that agreed too early is caught.
+        A change takes some milliseconds to arrive. So first the cells that it turns are probed until they
+        agree, and then all of them.
         """
         cells = self.cells(probes)
         allowed = {str(cell) for cell in cells if self.expected(cell)}
         deadline = asyncio.get_running_loop().time() + stretched(settle) * self.patience
-        wrong = await self._disagreeing(cells, allowed)
+        turned = [cell for cell in cells if (str(cell) in allowed) == (str(cell) in self._denied)]
+        self._denied ^= set(map(str, turned))
+        wrong, _ = await asyncio.gather(self._disagreeing(turned, allowed), asyncio.sleep(PROBE_TIMEOUT))
         while True:
             while wrong and asyncio.get_running_loop().time() < deadline:
                 await asyncio.sleep(0.1)
@@ -215,3 +220,17 @@ class Arena:
                 break
         await self.clear()
         return found
+
+
+@asynccontextmanager
+async def arena_of(lab: Lab, oracle: Oracle | None = None) -> AsyncIterator[Arena]:
+    """In all of the lab's IP families. The pods stay for the next test, the policies go."""
+    families = {"ipv4": [4], "ipv6": [6], "dual": [4, 6]}[lab.directory.facts().family]
+    async with lab.client() as client:
+        with Prober(lab.directory.probe_ports) as prober:
+            made = Arena(lab, client, prober, families, oracle=oracle)
+            await made.prepare(lab.directory.nodes())
+            try:
+                yield made
+            finally:
+                await made.clear()

@@ -17,9 +17,8 @@ from agent.pipeline.telling import Reason
 from client.errors import ApiError, ConnectionFailed
 from client.rest import MERGE_PATCH
 from lab.handle import Lab
-from lab.probing import Prober
 from tests.e2e.policysets import pod_manifest
-from tests.e2e.runner import Arena
+from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_cases import deny_all_ingress, expect
 from tests.e2e.test_faults import policy
 from tests.support.lab import command, running_lab
@@ -38,12 +37,8 @@ def lab() -> Iterator[Lab]:
 
 @pytest.fixture
 async def arena(lab: Lab) -> AsyncIterator[Arena]:
-    async with lab.client() as client:
-        with Prober(lab.directory.probe_ports) as prober:
-            made = Arena(lab, client, prober, [4])
-            await made.prepare(lab.directory.nodes())
-            yield made
-            await made.clear()
+    async with arena_of(lab) as made:
+        yield made
 
 
 async def ask_for_logging(arena: Arena, namespace: str, value: str | None) -> None:

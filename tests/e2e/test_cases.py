@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from lab.handle import Lab
-from lab.probing import Outcome, Probe, Prober
+from lab.probing import Outcome, Probe
 from tests.e2e.policysets import Operation
-from tests.e2e.runner import SETTLE, Arena
+from tests.e2e.runner import SETTLE, Arena, arena_of
 from tests.e2e.test_faults import policy
 from tests.support.lab import lab_of_checkout
 
@@ -32,12 +32,8 @@ def lab() -> Any:
 
 @pytest.fixture
 async def arena(lab: Lab) -> AsyncIterator[Arena]:
-    async with lab.client() as client:
-        with Prober(lab.directory.probe_ports) as prober:
-            made = Arena(lab, client, prober, [4, 6])
-            await made.prepare(lab.directory.nodes())
-            yield made
-            await made.clear()
+    async with arena_of(lab) as made:
+        yield made
 
 
 async def reaches(arena: Arena, source: str, destination: str, port: int, protocol: str) -> set[bool]:

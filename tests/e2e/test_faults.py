@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -17,8 +18,8 @@ from lab.handle import Lab
 from lab.inventory import probe_between
 from lab.probing import Prober, Stream
 from tests.e2e.policysets import Operation
-from tests.e2e.runner import Arena
-from tests.support.lab import lab_of_checkout
+from tests.e2e.runner import Arena, arena_of
+from tests.support.lab import running_lab
 from tests.support.patience import stretched
 
 RATE = 10.0  # probes a second for each denied pair; a quarter of it shows that the others answer
@@ -68,21 +69,18 @@ POLICIES = [
 ]
 
 
-async def endure(rounds: int) -> None:
-    lab = lab_of_checkout("e2e-faults")
-    lab.up(nodes=2, family="ipv4")
-    try:
-        async with lab.client() as client:
-            with Prober(lab.directory.probe_ports) as prober:
-                arena = Arena(lab, client, prober, [4])
-                nodes = lab.directory.nodes()
-                await arena.prepare(nodes)
-                for operation in POLICIES:
-                    await arena.operate(operation)
-                assert await arena.disagreements([("TCP", 80)]) == []
-                await asyncio.to_thread(kill_and_watch, lab, arena, prober, nodes, rounds)
-    finally:
-        lab.down()
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    with running_lab("faults") as made:
+        yield made
+
+
+async def endure(lab: Lab, rounds: int) -> None:
+    async with arena_of(lab) as arena:
+        for operation in POLICIES:
+            await arena.operate(operation)
+        assert await arena.disagreements([("TCP", 80)]) == []
+        await asyncio.to_thread(kill_and_watch, lab, arena, arena.prober, lab.directory.nodes(), rounds)
 
 
 def kill_and_watch(lab: Lab, arena: Arena, prober: Prober, nodes: list[str], rounds: int) -> None:
@@ -124,11 +122,11 @@ def kill_and_watch(lab: Lab, arena: Arena, prober: Prober, nodes: list[str], rou
 
 @pytest.mark.lab
 @pytest.mark.timeout(300)
-async def test_three_rounds_of_kills_let_nothing_through() -> None:
-    await endure(3)
+async def test_three_rounds_of_kills_let_nothing_through(lab: Lab) -> None:
+    await endure(lab, 3)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(1200)
-async def test_twenty_rounds_of_kills_let_nothing_through() -> None:
-    await endure(20)
+async def test_twenty_rounds_of_kills_let_nothing_through(lab: Lab) -> None:
+    await endure(lab, 20)

@@ -15,10 +15,10 @@ from typing import Any
 import pytest
 
 from lab.handle import Lab
-from lab.probing import Outcome, Prober
+from lab.probing import Outcome
 from lab.probing import Probe as Attempt
 from tests.agent.packets.test_fqdn import connects, look_up
-from tests.e2e.runner import Arena
+from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_audit_log import find
 from tests.support.lab import running_lab
 from tests.support.podnet import Host, inside
@@ -36,12 +36,8 @@ def lab() -> Iterator[Lab]:
 
 @pytest.fixture
 async def arena(lab: Lab) -> AsyncIterator[Arena]:
-    async with lab.client() as client:
-        with Prober(lab.directory.probe_ports) as prober:
-            made = Arena(lab, client, prober, [4])
-            await made.prepare(lab.directory.nodes())
-            yield made
-            await made.clear()
+    async with arena_of(lab) as made:
+        yield made
 
 
 @asynccontextmanager

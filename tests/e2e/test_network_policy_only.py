@@ -21,9 +21,8 @@ import pytest
 from lab.handle import Lab
 from lab.nodes import netns
 from lab.nodes.kubelet.config import CNI_PATH, KubeletConfig, read
-from lab.probing import Prober
 from tests.e2e.policysets import Generator
-from tests.e2e.runner import Arena
+from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import policy
 from tests.e2e.test_policy_sets import BASE
 from tests.e2e.test_restarts import kill_and_wait, list_messages, received_mods
@@ -48,12 +47,8 @@ def lab() -> Iterator[Lab]:
 
 @pytest.fixture
 async def arena(lab: Lab) -> AsyncIterator[Arena]:
-    async with lab.client() as client:
-        with Prober(lab.directory.probe_ports) as prober:
-            made = Arena(lab, client, prober, FAMILIES)
-            await made.prepare(NODES)
-            yield made
-            await made.clear()
+    async with arena_of(lab) as made:
+        yield made
 
 
 def wanted_routes(arena: Arena, node: str) -> dict[str, str]:

@@ -7,73 +7,69 @@ failure names, so that `ANTREA_SEED=N pytest tests/e2e -k …` repeats it.
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
-from pathlib import Path
+from collections.abc import Iterator, Sequence
 
 import pytest
 
-from lab.probing import Prober
+from lab.handle import Lab
 from tests.computation.oracle import Oracle
 from tests.e2e.policysets import Generator
-from tests.e2e.runner import Arena
-from tests.support.lab import lab_of_checkout
+from tests.e2e.runner import arena_of
+from tests.support.lab import running_lab
 
 BASE = int(os.environ.get("ANTREA_SEED", "0"))
 
 
+over_ipv4 = pytest.mark.parametrize("lab", ["ipv4"], indirect=True)
+over_both = pytest.mark.parametrize("lab", ["dual"], indirect=True)
+
+
+@pytest.fixture(scope="module")
+def lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
+    with running_lab("sets", family=request.param) as made:
+        yield made
+
+
 async def run_sets(
-    name: str,
-    family: str,
-    families: Sequence[int],
-    seeds: Sequence[int],
-    generator: type[Generator] = Generator,
-    oracle: Oracle | None = None,
-    feature_gates: Mapping[str, bool] = {},
-    load: Path | None = None,
+    lab: Lab, seeds: Sequence[int], generator: type[Generator] = Generator, oracle: Oracle | None = None
 ) -> None:
-    """``load``: manifests that the cluster begins with."""
-    lab = lab_of_checkout(name)
-    lab.up(nodes=2, family=family, feature_gates=feature_gates, load=load)
-    try:
-        async with lab.client() as client:
-            with Prober(lab.directory.probe_ports) as prober:
-                arena = Arena(lab, client, prober, families, oracle=oracle)
-                await arena.prepare(lab.directory.nodes())
-                assert await arena.disagreements([("TCP", 80), ("UDP", 80), ("SCTP", 80)]) == []
-                wrong: list[str] = []
-                for seed in seeds:
-                    policies = generator(seed, arena.world, dual=len(families) > 1).generate()
-                    wrong += await arena.run(policies)
-                    if len(wrong) > 40:
-                        break
-                assert not wrong, f"ANTREA_SEED={BASE}\n" + "\n".join(wrong)
-    finally:
-        lab.down()
+    async with arena_of(lab, oracle) as arena:
+        assert await arena.disagreements([("TCP", 80), ("UDP", 80), ("SCTP", 80)]) == []
+        wrong: list[str] = []
+        for seed in seeds:
+            wrong += await arena.run(generator(seed, arena.world, dual=len(arena.families) > 1).generate())
+            if len(wrong) > 40:
+                break
+        assert not wrong, f"ANTREA_SEED={BASE}\n" + "\n".join(wrong)
 
 
 def seeds(first: int, count: int) -> list[int]:
     return list(range(BASE + first, BASE + first + count))
 
 
+@over_ipv4
 @pytest.mark.lab
 @pytest.mark.timeout(900)
-async def test_20_sets_over_ipv4() -> None:
-    await run_sets("e2e-v4", "ipv4", [4], seeds(0, 20))
+async def test_20_sets_over_ipv4(lab: Lab) -> None:
+    await run_sets(lab, seeds(0, 20))
 
 
+@over_ipv4
+@pytest.mark.soak
+@pytest.mark.timeout(2400)
+async def test_50_more_sets_over_ipv4(lab: Lab) -> None:
+    await run_sets(lab, seeds(20, 50))
+
+
+@over_both
 @pytest.mark.lab
 @pytest.mark.timeout(900)
-async def test_8_sets_over_both_families() -> None:
-    await run_sets("e2e-dual", "dual", [4, 6], seeds(1000, 8))
+async def test_8_sets_over_both_families(lab: Lab) -> None:
+    await run_sets(lab, seeds(1000, 8))
 
 
+@over_both
 @pytest.mark.soak
 @pytest.mark.timeout(2400)
-async def test_50_more_sets_over_ipv4() -> None:
-    await run_sets("e2e-v4-more", "ipv4", [4], seeds(20, 50))
-
-
-@pytest.mark.soak
-@pytest.mark.timeout(2400)
-async def test_22_more_sets_over_both_families() -> None:
-    await run_sets("e2e-dual-more", "dual", [4, 6], seeds(1008, 22))
+async def test_22_more_sets_over_both_families(lab: Lab) -> None:
+    await run_sets(lab, seeds(1008, 22))

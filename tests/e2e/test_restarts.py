@@ -22,11 +22,10 @@ import pytest
 
 from lab.handle import Lab
 from lab.inventory import LabPod
-from lab.probing import Prober
 from tests.e2e.policysets import Operation
-from tests.e2e.runner import Arena
+from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import POLICIES, policy
-from tests.support.lab import lab_of_checkout
+from tests.support.lab import running_lab
 from tests.support.patience import stretched
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
@@ -37,21 +36,19 @@ MODS = re.compile(r"received: OFPT_(FLOW_MOD|GROUP_MOD|METER_MOD|BUNDLE_ADD_MESS
 SERVER, NEIGHBOUR, STRANGER = "x/a", "x/c", "y/c"  # on node 1, node 1 and node 2
 
 
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    with running_lab("restarts") as made:
+        yield made
+
+
 @asynccontextmanager
-async def arena(name: str, more: list[Operation]) -> AsyncIterator[Arena]:
-    lab = lab_of_checkout(name)
-    lab.up(nodes=2, family="ipv4")
-    try:
-        async with lab.client() as client:
-            with Prober(lab.directory.probe_ports) as prober:
-                made = Arena(lab, client, prober, [4])
-                await made.prepare(lab.directory.nodes())
-                for operation in [*POLICIES, *more]:
-                    await made.operate(operation)
-                assert await made.disagreements([("TCP", 80)]) == []
-                yield made
-    finally:
-        lab.down()
+async def arena(lab: Lab, more: list[Operation]) -> AsyncIterator[Arena]:
+    async with arena_of(lab) as made:
+        for operation in [*POLICIES, *more]:
+            await made.operate(operation)
+        assert await made.disagreements([("TCP", 80)]) == []
+        yield made
 
 
 def talk_policy() -> Operation:
@@ -150,9 +147,9 @@ def kill_and_wait(lab: Lab, process: str) -> None:
     wait_until_up(lab, process, before)
 
 
-async def test_killed_agents_and_controllers_cost_no_packet_and_send_nothing() -> None:
-    async with arena("e2e-restarts", [talk_policy()]) as made:
-        lab, node = made.lab, made.lab.directory.nodes()[0]
+async def test_killed_agents_and_controllers_cost_no_packet_and_send_nothing(lab: Lab) -> None:
+    async with arena(lab, [talk_policy()]) as made:
+        node = lab.directory.nodes()[0]
         list_messages(lab, node)
 
         def faults() -> list[tuple[str, dict[str, float]]]:
@@ -175,9 +172,9 @@ async def test_killed_agents_and_controllers_cost_no_packet_and_send_nothing() -
         assert received_mods(lab, node) > before
 
 
-async def test_a_killed_vswitchd_ends_no_allowed_connection() -> None:
-    async with arena("e2e-vswitchd", [talk_policy()]) as made:
-        lab, node = made.lab, made.lab.directory.nodes()[0]
+async def test_a_killed_vswitchd_ends_no_allowed_connection(lab: Lab) -> None:
+    async with arena(lab, [talk_policy()]) as made:
+        node = lab.directory.nodes()[0]
 
         def faults() -> list[tuple[str, dict[str, float]]]:
             with conversations(made) as talking:
@@ -194,9 +191,8 @@ async def test_a_killed_vswitchd_ends_no_allowed_connection() -> None:
                 assert found["echoed"] > 0.5 * found["sent"], f"{name} did not go on: {found}"
 
 
-async def test_every_process_ends_within_five_seconds_of_sigterm() -> None:
-    async with arena("e2e-sigterm", []) as made:
-        lab = made.lab
+async def test_every_process_ends_within_five_seconds_of_sigterm(lab: Lab) -> None:
+    async with arena(lab, []) as made:
         node = lab.directory.nodes()[0]
 
         def stop_all() -> dict[str, float]:

@@ -20,9 +20,8 @@ from lab.addressing import routers
 from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.nodes import netns
-from lab.probing import Prober
 from tests.e2e.policysets import Generator
-from tests.e2e.runner import Arena
+from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import policy
 from tests.e2e.test_policy_sets import BASE
 from tests.e2e.test_restarts import kill_and_wait, list_messages, received_mods
@@ -60,12 +59,8 @@ def mode(lab: Lab, request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 async def arena(lab: Lab) -> AsyncIterator[Arena]:
-    async with lab.client() as client:
-        with Prober(lab.directory.probe_ports) as prober:
-            made = Arena(lab, client, prober, FAMILIES)
-            await made.prepare(NODES)
-            yield made
-            await made.clear()
+    async with arena_of(lab) as made:
+        yield made
 
 
 def configure(lab: Lab, mode: str, no_snat: bool = False) -> None:

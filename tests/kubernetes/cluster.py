@@ -68,6 +68,8 @@ def free_ports(count: int) -> list[int]:
 class Cluster:
     """The control plane's processes and files. ``directory`` is its own; everything stays below it."""
 
+    has_definitions = False  # whether the project's CRDs come with it
+
     def __init__(
         self,
         directory: Path,

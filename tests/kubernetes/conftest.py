@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Iterator
-from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
-from tests.kubernetes.cluster import Cluster, running
+from tests.kubernetes.cluster import Cluster
+from tests.kubernetes.reused import ReusedCluster
 
 
 @pytest.fixture(scope="package", autouse=True)
@@ -19,17 +20,24 @@ def _one_thread_each() -> Iterator[None]:
         yield
 
 
+@pytest.fixture(scope="package")
+def _reused(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ReusedCluster]:
+    made = ReusedCluster(tmp_path_factory.mktemp("cluster"))
+    yield made
+    asyncio.run(made.stop())
+
+
 @pytest_asyncio.fixture
-async def cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
-    """A control plane of the test's own: two seconds, nothing shared."""
-    async with running(tmp_path / "cluster") as started:
-        yield started
+async def cluster(_reused: ReusedCluster) -> AsyncIterator[Cluster]:
+    """A control plane with the project's CRDs, and nothing of other tests in it."""
+    async with _reused.turn() as lent:
+        yield lent
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Cluster]:
-    """A control plane for all tests of a file; they clean up after themselves or use names of their own.
+async def shared_cluster(_reused: ReusedCluster) -> AsyncIterator[Cluster]:
+    """The same for all tests of a file; they clean up after themselves or use names of their own.
 
     Its client belongs to the loop of the file: mark such tests ``asyncio(loop_scope="module")``."""
-    async with running(tmp_path_factory.mktemp("cluster")) as started:
-        yield started
+    async with _reused.turn() as lent:
+        yield lent

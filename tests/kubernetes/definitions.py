@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 
 from tests.kubernetes.cluster import Cluster
@@ -10,11 +11,17 @@ from tests.openapi.recorded import Api
 CRDS = Path(__file__).parents[2] / "openapi" / "crds"
 
 
-def install(cluster: Cluster) -> Api:
-    """Applies them as a user would, waits until they are served, and opens a connection. Close it."""
+def install(cluster: Cluster) -> None:
+    """Applies them as a user would, and waits until they and their roles are in force."""
     cluster.kubectl("apply", "-k", str(CRDS))
     cluster.kubectl("wait", "--for=condition=Established", "crd", "--all", "--timeout=60s")
-    assert cluster.kube is not None
+    for role in ("view", "edit", "admin"):
+        while "crd.antrea.io" not in cluster.kubectl("get", "clusterrole", role, "-o", "json").stdout:
+            time.sleep(0.1)
+
+
+def connect(cluster: Cluster) -> Api:
+    """Close it."""
     tls = cluster.kube.endpoint.tls
     assert tls is not None
     return Api("127.0.0.1", cluster.port, tls)

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from tests.kubernetes.cluster import Cluster
-from tests.kubernetes.definitions import install
+from tests.kubernetes.definitions import connect
 from tests.openapi import recorded, unrecorded
 from tests.openapi.recorded import Api, Case
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.kubernetes
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def api(shared_cluster: Cluster) -> AsyncIterator[Api]:
     """The API of a cluster with the definitions, and neither webhooks nor controller."""
-    opened = install(shared_cluster)
+    opened = connect(shared_cluster)
     yield opened
     opened.close()
 

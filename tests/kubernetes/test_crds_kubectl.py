@@ -11,7 +11,7 @@ import pytest_asyncio
 from openapi.definitions import DEFINITIONS
 from openapi.definitions.resource import Definition
 from tests.kubernetes.cluster import Cluster
-from tests.kubernetes.definitions import CRDS, install
+from tests.kubernetes.definitions import CRDS, connect
 from tests.openapi.recorded import KINDS, TABLES, Api, Object, check_table
 
 pytestmark = pytest.mark.kubernetes
@@ -22,7 +22,7 @@ AGE = re.compile(r"(?<!\S)(\d+[ydhms])+ *(?=\s)")  # and the blanks after it: it
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def api(shared_cluster: Cluster) -> AsyncIterator[Api]:
-    opened = install(shared_cluster)
+    opened = connect(shared_cluster)
     yield opened
     opened.close()
 

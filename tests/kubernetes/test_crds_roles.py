@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from tests.kubernetes.cluster import Cluster
-from tests.kubernetes.definitions import install
+from tests.kubernetes.definitions import connect
 from tests.openapi.recorded import Api
 
 pytestmark = pytest.mark.kubernetes
@@ -23,7 +23,7 @@ NOT_AGGREGATED = ("tiers", "groups", "egresses", "externalippools", "packetcaptu
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def api(shared_cluster: Cluster) -> AsyncIterator[Api]:
-    opened = install(shared_cluster)
+    opened = connect(shared_cluster)
     for role in ("admin", "edit", "view"):
         binding = ("clusterrolebinding", role, f"--clusterrole={role}", f"--user={role}")
         shared_cluster.kubectl("create", *binding)

@@ -36,6 +36,7 @@ def running_lab(
     encryption: str = "none",
     agent_config: Path | None = None,
     flows: bool = False,
+    load: Path | None = None,
 ) -> Iterator[Lab]:
     """A lab with a name of its own, up and ready; gone afterwards, whatever the test did to it.
 
@@ -55,6 +56,7 @@ def running_lab(
             encryption=encryption,
             agent_config=agent_config,
             flows=flows,
+            load=load,
         )
         yield lab
         failed = False

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 
@@ -15,14 +16,15 @@ def stretched(seconds: float) -> float:
 
 def end_within(process: subprocess.Popen[bytes], seconds: float) -> int:
     """Its exit status. Raises TimeoutExpired if it took longer, what it waited for a processor aside."""
-    schedule = Path(f"/proc/{process.pid}/schedstat")  # there until somebody asks for the status
+    schedule = Path(f"/proc/{process.pid}/schedstat")
 
     def spent() -> float:
         return time.monotonic() - int(schedule.read_text().split()[1]) / 1e9
 
-    began = spent()
-    while (took := spent() - began) < seconds:
-        if schedule.with_name("stat").read_text().rpartition(")")[2].split()[0] == "Z":
-            return process.wait()
-        time.sleep(0.01)
-    raise subprocess.TimeoutExpired(process.args, took)
+    with suppress(FileNotFoundError, ProcessLookupError):  # it was another's child
+        began = spent()
+        while process.poll() is None:
+            if (took := spent() - began) >= seconds:
+                raise subprocess.TimeoutExpired(process.args, took)
+            time.sleep(0.01)
+    return process.wait()

@@ -10,7 +10,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -24,17 +23,12 @@ import pytest
 from agent.cni import plugin
 from agent.cni.naming import host_interface_name
 from agent.cni.server import SERVICE
+from tests.support.forked import MINI_AGENT, Forked
 from tests.support.ovs import Namespace, OpenVSwitch, run, unique
 from tests.support.patience import end_within
 
 pytestmark = pytest.mark.lab
 
-ROOT = Path(__file__).resolve().parents[3]
-# With the libraries as the agent's command loads them, in a fifth less time.
-MINI_AGENT = (
-    "from agent import libraries; libraries.load(); "
-    "from lab.launch import launch; launch('tests.support.mini_agent')"
-)
 V4, V6 = "10.77.1.0/24", "fd00:10:77:1::/64"
 
 
@@ -45,18 +39,13 @@ class Node:
     directory: Path
     ovs: OpenVSwitch
     cidrs: str = V4
-    agent: subprocess.Popen[str] | None = None
+    agent: Forked | None = None
     mods: int = -1
     pods: dict[str, Namespace] = field(default_factory=dict)
 
     def start_agent(self, *extra: str) -> None:
-        command = [sys.executable, "-c", MINI_AGENT, str(self.directory)]
-        command += [str(self.ovs.run_dir), self.cidrs, *self.options(), *extra]
-        with open(self.directory / "agent.log", "ab") as log:
-            self.agent = subprocess.Popen(
-                self.ovs.namespace.command(*command), stdout=subprocess.PIPE, stderr=log, text=True, cwd=ROOT
-            )
-        assert self.agent.stdout is not None
+        arguments = [str(self.directory), str(self.ovs.run_dir), self.cidrs, *self.options(), *extra]
+        self.agent = Forked(MINI_AGENT, arguments, self.directory / "agent.log", self.ovs.namespace.path)
         line = self.agent.stdout.readline().split()
         assert line[:1] == ["ready"], (self.directory / "agent.log").read_text()[-4000:]
         self.mods = int(line[1])

@@ -8,14 +8,14 @@ import os
 import pathlib
 import signal
 import ssl
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
 import yaml
+
+from tests.support.forked import LAB_API, Forked
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 JSON = "application/json"
@@ -42,16 +42,14 @@ class LabApi:
 
     state: pathlib.Path
     arguments: list[str] = field(default_factory=list)
-    process: subprocess.Popen[bytes] | None = None
+    process: Forked | None = None
     url: str = ""
     token: str = ""
 
     def start(self) -> None:
         (self.state / "ready").unlink(missing_ok=True)
         self.state.mkdir(parents=True, exist_ok=True)
-        log = (self.state / "log").open("ab")
-        command = [sys.executable, "-m", "lab.api", "--state-dir", str(self.state), *self.arguments]
-        self.process = subprocess.Popen(command, cwd=ROOT, stdout=log, stderr=log)
+        self.process = Forked(LAB_API, ["--state-dir", str(self.state), *self.arguments], self.state / "log")
         self._wait_ready()
         config = yaml.safe_load((self.state / "kubeconfig").read_text())
         self.url = config["clusters"][0]["cluster"]["server"]
