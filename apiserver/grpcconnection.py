@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import struct
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Protocol
@@ -20,15 +20,18 @@ from h2.connection import H2Connection
 from h2.exceptions import ProtocolError, StreamClosedError
 from h2.settings import SettingCodes, Settings
 
+from apiserver.pace import Pace
+
 MAX_MESSAGE = 4 << 20
 MAX_CALLS = 8  # of one connection at a time
-STALL_SECONDS = 30.0  # for the preface, for more of a frame that has begun, and for taking an answer
+STALL_SECONDS = 30.0  # for the preface, for more of a frame or message, and for taking an answer
 RESOURCE_EXHAUSTED, UNIMPLEMENTED, INTERNAL = 8, 12, 13
 
 _PREFACE = 24  # bytes
 _MAX_FRAME = 1 << 14
 _FRAME = struct.Struct("!IBI")  # length << 8 | type, flags, stream
 _PREFIX = struct.Struct("!BI")  # of a message: compressed, length
+_CUT = "the call has ended in the middle of a message"
 _HEADERS = ((":status", "200"), ("content-type", "application/grpc"))
 
 
@@ -98,27 +101,32 @@ class GRPCConnection:
             raise ConnectionError(f"this is not gRPC: {error}") from None
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        rest = b""
+        received = bytearray()
         while True:
-            # What a peer has sent before it left still counts.
             if (data := self._http.data_to_send()) and not writer.is_closing():
                 writer.write(data)
                 async with asyncio.timeout(STALL_SECONDS):
                     await writer.drain()
-            async with asyncio.timeout(STALL_SECONDS if rest else None):
+            begun = received or any(stream.received for stream in self._streams.values())
+            async with asyncio.timeout(STALL_SECONDS if begun or self._unsent else None):
                 more = await reader.read(1 << 16)
             if not more:
+                if begun:
+                    self._refused(StatusError(INTERNAL, _CUT))
                 return
-            frames, rest = coalesce(rest + more)
-            happened = self._http.receive_data(frames)
-            leaving = any(isinstance(event, events.ConnectionTerminated) for event in happened)
-            for event in happened:
-                with suppress(ProtocolError if leaving else StreamClosedError):
-                    await self._handle(event)
-            if leaving:
-                return
-            for number in list(self._unsent):
-                self._send(number)
+            received += more
+            pace = Pace()
+            # One by one: h2 forgets a stream at its reset, and gives no events where a later frame is wrong.
+            for frame in frames(received):
+                for event in self._http.receive_data(frame):
+                    if isinstance(event, events.ConnectionTerminated):
+                        return
+                    with suppress(StreamClosedError):
+                        await self._handle(event)
+                for number in list(self._unsent):
+                    self._send(number)
+                if pace.due():
+                    await pace.rest()
 
     async def _handle(self, event: events.Event) -> None:
         number = getattr(event, "stream_id", 0)
@@ -138,13 +146,15 @@ class GRPCConnection:
             elif isinstance(event, events.StreamEnded) and stream is not None:
                 del self._streams[number]
                 if stream.received:
-                    raise StatusError(INTERNAL, "the call has ended in the middle of a message")
+                    raise StatusError(INTERNAL, _CUT)
                 answer = await stream.call.answer()
                 self._http.send_headers(number, _HEADERS)
                 self._unsent[number] = _PREFIX.pack(0, len(answer)) + answer
             elif isinstance(event, events.StreamReset):
                 self._streams.pop(number, None)
                 self._unsent.pop(number, None)
+                if stream is not None and stream.received:
+                    self._refused(StatusError(INTERNAL, _CUT))
         except StatusError as error:
             self._refused(error)
             self._streams.pop(number, None)
@@ -163,32 +173,27 @@ class GRPCConnection:
             self._http.send_headers(number, [("grpc-status", "0")], end_stream=True)
 
 
-def coalesce(data: bytes) -> tuple[bytes, bytes]:
-    """The whole frames, and the rest. Neighbouring DATA frames of a stream that have no flags become one:
-    h2 takes 20 µs for a frame, however short. Raises ProtocolError."""
-    parts: list[bytes] = []
-    runs: list[list[int]] = []  # of DATA frames: the place of their header in parts, stream, length
-    run: list[int] | None = None
-    at, end, unpack = 0, len(data), _FRAME.unpack_from
-    while (start := at + 9) <= end:
+def frames(received: bytearray) -> Iterator[bytes]:
+    """Takes the whole ones out. Neighbouring DATA frames of a stream that have no flags become one: h2 takes
+    20 µs for a frame, however short. Raises ProtocolError."""
+    data, at, end, unpack = bytes(received), 0, len(received), _FRAME.unpack_from
+    while at + 9 <= end:
         head, flags, stream = unpack(data, at)
         if (length := head >> 8) > _MAX_FRAME:
             raise ProtocolError(f"a frame has more than {_MAX_FRAME} bytes")
-        if start + length > end:
+        if at + 9 + length > end:
             break
-        if flags or head & 0xFF:
-            run = None
-            parts.append(data[at:start])
-        elif run is not None and run[1] == stream and run[2] + length <= _MAX_FRAME:
-            run[2] += length
-        else:
-            runs.append(run := [len(parts), stream, length])
-            parts.append(b"")
-        at = start + length
-        parts.append(data[start:at])
-    for place, stream, length in runs:
-        parts[place] = _FRAME.pack(length << 8, 0, stream)
-    return b"".join(parts), data[at:]
+        kind, parts = head & 0xFF, [data[at + 9 : at + 9 + length]]
+        at += 9 + length
+        while not (kind or flags) and (start := at + 9) <= end:
+            head, flagged, number = unpack(data, at)
+            more = head >> 8
+            if head & 0xFF or flagged or number != stream or length + more > _MAX_FRAME or start + more > end:
+                break
+            at, length = start + more, length + more
+            parts.append(data[start:at])
+        yield _FRAME.pack(length << 8 | kind, flags, stream) + b"".join(parts)
+    del received[:at]
 
 
 def _messages(received: bytearray) -> list[bytes]:

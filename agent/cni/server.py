@@ -134,6 +134,7 @@ class CNIServer:
             await GRPCConnection(self._methods, refused).serve(reader, writer)
         except OSError as error:
             logger.debug("A connection to the CNI socket has failed: %r", error)
+            writer.transport.abort()  # closing would wait for a peer that does not read
 
     async def _handle(
         self, command: str, function: Callable[[Request], Awaitable[bytes]], data: bytes

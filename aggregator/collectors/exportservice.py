@@ -19,7 +19,13 @@ class _Export:
         self._exporter = exporter
 
     async def take(self, messages: list[bytes]) -> None:
-        await self._pipeline.feed(partial(protobuf.decode, exporter=self._exporter), messages, self._exporter)
+        decode = partial(protobuf.decode, exporter=self._exporter)
+        if max(map(len, messages)) <= protobuf.PIECE:
+            await self._pipeline.feed(decode, messages, self._exporter)
+            return
+        for message in messages:
+            for piece in protobuf.pieces(message):
+                await self._pipeline.feed(decode, [piece], self._exporter)
 
     async def answer(self) -> bytes:
         return b""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from operator import attrgetter
 from typing import Any
 
@@ -11,6 +12,7 @@ import msgspec
 from google.protobuf.message import DecodeError
 from google.protobuf.timestamp_pb2 import Timestamp
 
+from apis.envelope import EnvelopeError, read_varint
 from apis.flow import v1alpha1_pb2 as pb
 from apis.flow.record import Flow
 from apis.flow.values import ADDRESSES, MalformedError, Memo, address_bytes
@@ -141,6 +143,22 @@ _ADDRESS_PAIRS = Memo(_addresses)
 _SECONDS = Memo(_seconds, 1 << 20)
 _DOMAINS = Memo[bytes, int](lambda data: pb.IPFIX.FromString(data).observation_domain_id, 1 << 16)
 _STATES = Memo[str, str](lambda state: state[:32], 1 << 16)
+
+
+PIECE = 32 << 10  # bytes that are decoded in a few milliseconds
+
+
+def pieces(data: bytes) -> Iterator[bytes]:
+    """An ExportRequest as several, of about PIECE bytes. What cannot be cut is left to ``decode``."""
+    start = at = 0
+    with suppress(EnvelopeError):
+        while len(data) - start > PIECE and at < len(data) and data[at] & 0x87 == 2:  # a field with a length
+            length, at = read_varint(data, at + 1)
+            at += length
+            if at - start >= PIECE:
+                yield data[start:at]
+                start = at
+    yield data[start:]
 
 
 def decode(data: bytes, exporter: str = "") -> list[Flow]:

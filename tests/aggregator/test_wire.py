@@ -142,6 +142,12 @@ def test_damage_is_malformed_or_gives_records_that_can_be_sent_on(at: int, noise
     assert len(decoded(Encoder(0).encode(flows, START))) == len(flows)
 
 
+def test_a_long_request_is_read_in_pieces() -> None:
+    pieces = list(protobuf.pieces(protobuf.encode(SAMPLES * 500, 0, START)))
+    assert max(map(len, pieces)) < 2 * protobuf.PIECE < sum(map(len, pieces))
+    assert [flow for piece in pieces for flow in protobuf.decode(piece)] == SAMPLES * 500
+
+
 def test_remembered_values_are_bounded() -> None:
     memo = Memo(bytes.decode, budget=10_000)
     assert all(memo[b"%1000d" % number].strip() == str(number) for number in range(100))

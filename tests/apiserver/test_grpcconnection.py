@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from agent.cni.plugin import frame, header
 from apiserver import grpcconnection
-from apiserver.grpcconnection import MAX_MESSAGE, GRPCConnection, Unary, coalesce
+from apiserver.grpcconnection import MAX_MESSAGE, GRPCConnection, Unary
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"")
 CALL = PREFACE + frame(1, 4, 1, b"\x83\x86" + header(b":path", b"/t/Many") + header(b":authority", b"x"))
@@ -102,8 +102,23 @@ async def test_a_refused_call_leaves_the_connection_usable(
         (frame(0, 1, 1, b"") + frame(7, 0, 0, bytes(8)), 0),
         (frame(0, 1, 1, MESSAGE[:-1]), 1),
         (frame(0, 0, 1, b"\1" + MESSAGE[1:]), 1),
+        (frame(0, 0, 1, MESSAGE[:-1]), 1),
+        (frame(0, 0, 1, MESSAGE)[:-1], 1),
+        (frame(0, 0, 1, MESSAGE[:-1]) + frame(3, 0, 1, bytes(4)), 1),
+        (frame(0, 1, 1, b"") + frame(3, 0, 1, bytes(4)) + frame(1, 4, 3, CALL[len(PREFACE) + 9 :]), 0),
     ],
-    ids=["closes", "resets", "ends and resets", "ends and goes away", "half a message", "compressed"],
+    ids=[
+        "closes",
+        "resets",
+        "ends and resets",
+        "ends and goes away",
+        "half a message",
+        "compressed",
+        "closes in a message",
+        "closes in a frame",
+        "resets in a message",
+        "cancels and calls again",
+    ],
 )
 async def test_what_came_before_the_end_counts(server, ending, refusals):
     assert await send(server, CALL + frame(0, 0, 1, MESSAGE) * 2 + ending) is None
@@ -117,10 +132,15 @@ async def test_nonsense_ends_the_connection(server, data):
     assert "this is not gRPC" in str(await send(server, data))
 
 
-@pytest.mark.parametrize("data", [b"", CALL[:-1]])
+@pytest.mark.parametrize("data", [b"", CALL[:-1], CALL + frame(0, 0, 1, MESSAGE[:-1])])
 async def test_a_peer_that_stalls_is_dropped(server, data, monkeypatch):
     monkeypatch.setattr(grpcconnection, "STALL_SECONDS", 0.05)
     assert isinstance(await send(server, data, ends=False), TimeoutError)
+
+
+async def test_what_came_before_nonsense_counts(server):
+    assert "this is not gRPC" in str(await send(server, CALL + frame(0, 0, 1, MESSAGE) + b"\xff" * 9))
+    assert server.taken == [b"hi"]
 
 
 def meaning(data):
@@ -152,6 +172,8 @@ DATA = st.builds(
 def test_coalescing_keeps_the_meaning_wherever_a_read_ends(frames, where):
     data = b"".join(each.serialize() for each in frames)
     cut = int(where * len(data))
-    first, rest = coalesce(data[:cut])
-    second, rest = coalesce(rest + data[cut:])
+    rest = bytearray(data[:cut])
+    first = b"".join(grpcconnection.frames(rest))
+    rest += data[cut:]
+    second = b"".join(grpcconnection.frames(rest))
     assert (meaning(first + second), rest) == (meaning(data), b"")
