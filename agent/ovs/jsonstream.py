@@ -1,6 +1,6 @@
 """Reads OVSDB's messages with Python's own JSON parser.
 
-The library ``ovs`` as PyPI has it parses character by character, which would take a tenth of an agent's start.
+The library ``ovs`` as PyPI has it parses character by character, in a tenth of an agent's start.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class MessageParser:
 
     def __init__(self) -> None:
         self._pieces: list[str] = []
-        self._open_string = ""  # with which the last piece ended
+        self._open_string = ""  # its quote, and a backslash that ended the last piece
         self._depth = 0
         self._done = False
 
@@ -29,7 +29,9 @@ class MessageParser:
         text = self._open_string + piece
         for found in _UP_TO_A_BRACE.finditer(text):
             if not found[1]:
-                self._open_string = text[found.end() :]
+                rest = text[found.end() :]
+                self._open_string = rest[:1] + "\\" * ((len(rest) - len(rest.rstrip("\\"))) % 2)
+                self._done = not self._depth and bool(text.strip())  # it is no object
                 break
             self._depth += 1 if found[1] == "{" else -1
             if self._depth <= 0:

@@ -3,6 +3,7 @@
 import json
 
 import ovs.json
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -26,10 +27,11 @@ def test_messages_come_out_as_they_went_in(messages, size):
     assert found == messages
 
 
-def test_the_library_hears_of_rubbish_and_still_reads_other_values():
+@pytest.mark.parametrize("rubbish", ["{no}", "HTTP/1.1 400"])
+def test_the_library_hears_of_rubbish_and_still_reads_other_values(rubbish):
     jsonstream.install()
     parser = ovs.json.Parser()
-    parser.feed("{no}")
+    parser.feed(rubbish)
     assert parser.is_done()
     assert isinstance(parser.finish(), str)
     assert ovs.json.from_string("[1]") == [1]
