@@ -135,7 +135,7 @@ class Exporter:
                 taken = time.monotonic() - began  # polls get half of the time at most
                 await asyncio.sleep(max(self._section.poll - taken, taken))
             else:
-                await self._tracker.sweep(self._conntrack.known, -1)
+                await self._conntrack.forget()
                 self._lookups.close()
                 await self._wake.wait()
                 self._tracker.since = time.monotonic()

@@ -13,11 +13,9 @@ from agent.pipeline import registers as r
 from agent.pipeline import tables as t
 from agent.pipeline.building import HIGH, NORMAL, Builder
 from agent.pipeline.entry import families
-from agent.pipeline.telling import DENIED_METER, Reason
+from agent.pipeline.telling import DENIED_METER, STORE_DENIED
 
 _FIRST = HIGH + 60  # before every other feature
-_BIT = r.PACKET_IN_REASON.first + Reason.STORE_DENIED.bit_length() - 1
-_STORE_DENIED = r.Bits(r.PACKET_IN_REASON.field, _BIT, _BIT)
 
 
 def detour(build: Builder, table: t.Table, *match: bytes, do: tuple[bytes, ...], above: int = 0) -> Flow:
@@ -29,8 +27,8 @@ def static(build: Builder, metered: bool, on: bool) -> Iterator[Flow]:
     """``on``: there is a destination."""
     up = a.controller(CONTROLLER_ID, bytes((Category.DENIED,)))
     copy = a.clone((a.meter(DENIED_METER) if metered else b"") + up) if on else b""
-    denied = (r.OUTPUT.match(r.TO_CONTROLLER), _STORE_DENIED.match(1))
-    yield detour(build, t.OUTPUT, *denied, do=(copy, _STORE_DENIED.load(0)))
+    denied = (r.OUTPUT.match(r.TO_CONTROLLER), STORE_DENIED.match(1))
+    yield detour(build, t.OUTPUT, *denied, do=(copy, STORE_DENIED.load(0)))
     marks = a.move(f.REG[0], f.CT_MARK, (r.PKT_SOURCE.first, r.PKT_SOURCE.last)) + r.ALLOWED_MARK.load(1)
     for version in families(build.layout):
         commit = a.ct(r.ZONE[version], table=build.layout.number(t.OUTPUT), commit=True, execute=marks)

@@ -116,6 +116,11 @@ class KernelConntrack:
             await self._tracker.sweep(self.known, self._poll)
         self._complete = True
 
+    async def forget(self) -> None:
+        self._by_turn.clear()
+        self._calm.clear()
+        await self._tracker.sweep(self.known, -1)
+
     def _prepare(self) -> None:
         before, self._problems = self._problems, write_settings(SETTINGS)
         for key in self._problems.keys() - before.keys():

@@ -41,6 +41,9 @@ class UserspaceConntrack:
         self._counters = counters
         self._poll = 0
 
+    async def forget(self) -> None:
+        await self._tracker.sweep(self.known, -1)
+
     async def poll(self) -> None:
         """Raises UnixctlError, ProgrammerError and OpenFlowError."""
         self._poll += 1

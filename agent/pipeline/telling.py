@@ -45,6 +45,10 @@ class Reason(enum.IntFlag):
     STORE_DENIED = 4  # for the flow exporter
 
 
+_BIT = r.PACKET_IN_REASON.first + Reason.STORE_DENIED.bit_length() - 1
+STORE_DENIED = r.Bits(r.PACKET_IN_REASON.field, _BIT, _BIT)
+
+
 class Disposition(enum.IntEnum):
     """What the rule decided, as the register has it."""
 

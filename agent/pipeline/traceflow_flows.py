@@ -32,7 +32,7 @@ from agent.pipeline.policy_tables import TABLES
 from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.service_nat import NOBODY_ANSWERS
 from agent.pipeline.tables import Stage
-from agent.pipeline.telling import TRACEFLOW_METER
+from agent.pipeline.telling import STORE_DENIED, TRACEFLOW_METER
 from agent.traceflow.model import Catch, Trace, TracedPacket
 from apis.antrea.traceflows import TAGS
 
@@ -84,6 +84,8 @@ class TraceFlows:
             tagged = (m.ip(version), m.ip_dscp(trace.tag))
             if not trace.live:
                 yield from self._as_a_first_packet(*tagged)
+                if self._node.flow_export:
+                    yield from self._not_exported(version, *tagged)
             yield from self._denied(*tagged)
             if self.services:
                 yield self._unanswered(trace, *tagged)
@@ -94,6 +96,16 @@ class TraceFlows:
         the tag: they are not what is traced."""
         yield self._build.flow(t.CONNTRACK_STATE, LOW + 1, *tagged, goto=Stage.PRE_ROUTING)
         yield self._build.flow(t.CONNTRACK_STATE, LOW + 2, *tagged, m.ct_state("+rpl+trk"))
+
+    def _not_exported(self, version: int, *tagged: bytes) -> Iterator[Flow]:
+        """A made-up packet is nobody's connection. These stand before those of agent.flowexport.flows."""
+        flow, output = self._build.flow, self._build.layout.number(t.OUTPUT)
+        source = a.move(f.REG[0], f.CT_MARK, (r.PKT_SOURCE.first, r.PKT_SOURCE.last))
+        commit = a.ct(r.ZONE[version], table=output, commit=True, execute=source)
+        new = (m.ct_state("+new+trk"), r.SNAT_MARK.match(0))
+        yield flow(t.CONNTRACK_COMMIT, NORMAL + 2, *tagged, *new, do=(commit,))
+        denied = (r.OUTPUT.match(r.TO_CONTROLLER), STORE_DENIED.match(1))
+        yield flow(t.OUTPUT, HIGH + 70, *tagged, *denied, do=(STORE_DENIED.load(0), a.resubmit(output)))
 
     def _caught(self, catch: Catch, tag: int) -> Iterator[Flow]:
         """The first packet of a connection gets the tag: where the pod sends it, or on the way to the pod.

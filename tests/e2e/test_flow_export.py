@@ -9,6 +9,7 @@ import os
 import re
 import signal
 import socket
+import subprocess
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -27,7 +28,7 @@ from tests.e2e.flowlab import PATIENCE, Collector, by_tshark, collecting, outsid
 from tests.e2e.layer7lab import HTTP, answered, policy, status, suricata_of
 from tests.e2e.policysets import Manifest
 from tests.e2e.test_layer7 import World, world  # noqa: F401
-from tests.support.lab import running_lab
+from tests.support.lab import command, running_lab
 from tests.support.podnet import inside
 
 # ruff: noqa: F811
@@ -181,6 +182,21 @@ def test_packets_and_bytes_are_counted_exactly(world: World, collector: Collecto
         )  # fmt: skip
         assert sum(flow.octet_delta_count for flow in collector.records(node, port)) == sent
         assert time.time() - 300 < last.flow_start_seconds <= last.flow_end_seconds <= time.time()
+
+
+def test_a_traceflow_is_no_connection(lab: Lab, world: World, collector: Collector) -> None:
+    a, b, ports = world.pods["a"], world.pods["b"], []
+    spec = {"podSelector": {"matchLabels": {"pod": "b"}}, "ingress": [{"ports": [{"port": HTTP}]}]}
+    with applied(lab, manifest("NetworkPolicy", "web", spec, namespace="x")):
+        for target, outcome in (HTTP, "delivered"), (22, "dropped"):
+            ports.append(next(PORTS))
+            trace = ["traceflow", "-S", "x/a", "-D", "x/b", "-f", f"tcp,tcp_src={ports[-1]},tcp_dst={target}"]
+            said = subprocess.check_output([command("antctl"), "-k", lab.kubeconfig, *trace], text=True)
+            assert outcome in said.lower()
+    later = ask(a, b.ips[0])
+    for node in "node-1", "node-2":
+        collector.expect(node, later, flow_end_reason=EndReason.END_OF_FLOW)
+        assert [collector.records(node, port) for port in ports] == [[], []]
 
 
 def test_records_name_pods_services_and_rules(lab: Lab, world: World, collector: Collector) -> None:
