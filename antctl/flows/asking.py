@@ -56,7 +56,7 @@ def show(session: Session, query: FlowQuery, form: str, follow: bool) -> None:
     elif found.more or len(flows) > limit:
         note(f"only the {'largest' if query.top else 'newest'}: there are more with a higher --limit")
     elif not flows:
-        note("no flows match; agents with the FlowExporter on report them within a minute or two")
+        note("no flows match: check the names; agents with the FlowExporter on report within a minute or two")
 
 
 def _follow(session: Session, query: FlowQuery, after: str, write: Callable[[Sequence[Flow]], None]) -> None:

@@ -53,7 +53,8 @@ class Printer:
             if line not in self._said:
                 if len(self._said) >= REMEMBERED:
                     self._said.clear()
-                self._said.add(line)
+                without_requests = sentences.sentence(msgspec.structs.replace(flow, http_vals=""))
+                self._said.update((line, hash((_connection(flow), without_requests))))
                 yield flow
 
 

@@ -78,6 +78,11 @@ class Suggestion:
         source = self._peer(flow, "source")
         if source is None:
             return
+        if _refused(flow):
+            self._notes.add(
+                f"{words.source(flow)} → {words.destination(flow)} {words.port(flow)} is allowed, though "
+                "nobody seems to listen there: remove it if that was a scan or a mistake"
+            )
         sources = [source, *filter(None, [_cidr(flow.proxy_snat_ip)])]  # behind another node's NodePort
         targets = {(self._peer(flow, "destination"), flow.destination_transport_port)}
         if flow.destination_service_port_name:
@@ -179,6 +184,13 @@ class Suggestion:
 def _unconfirmed(flow: Flow) -> bool:
     answered = flow.flow_end_seconds_from_destination_node or flow.reverse_packet_total_count
     return flow.flow_type == FlowType.INTER_NODE and not answered
+
+
+def _refused(flow: Flow) -> bool:
+    """All that came back is as short as TCP's reset."""
+    reset = 60 if ":" in flow.source_ip else 40
+    short = flow.reverse_octet_total_count == reset * flow.reverse_packet_total_count > 0
+    return short and words.PROTOCOLS[flow.protocol_identifier] == "TCP"
 
 
 def _cidr(address: str) -> str | None:

@@ -180,6 +180,13 @@ def test_a_follower_repeats_no_line(capsys: pytest.CaptureFixture[str]) -> None:
     assert len(capsys.readouterr().out.splitlines()) == 3
 
 
+def test_the_end_of_a_connection_does_not_repeat_its_request(capsys: pytest.CaptureFixture[str]) -> None:
+    end = flow()
+    Printer("text", sums=False).write([replace(end, http_vals='{"0": {"url": "/a"}}'), end])
+    (line,) = capsys.readouterr().out.splitlines()
+    assert line.endswith("/a")
+
+
 async def test_an_output_that_is_full_or_has_no_reader_ends_it(antctl: Antctl) -> None:
     with open(os.open("/dev/full", os.O_WRONLY), "w") as full, redirect_stdout(full):  # noqa: ASYNC230
         await antctl("-A flows -o csv -t -1s", 1)
@@ -254,7 +261,7 @@ async def test_a_suggestion_names_addresses_and_tells_what_it_leaves_out(antctl:
     await put(
         antctl.store,
         flow("shop/db", "192.0.2.9", 443),
-        flow("2001:db8::1", "shop/db", 5432),
+        flow("2001:db8::1", "shop/db", 5432, reverse_packet_delta_count=1, reverse_octet_delta_count=60),
         flow("shop/db", "192.0.2.10", 0, protocol_identifier=1),
         flow("secret/vault", "shop/db"),
     )
@@ -266,5 +273,6 @@ async def test_a_suggestion_names_addresses_and_tells_what_it_leaves_out(antctl:
         ingress: [{from: [{ipBlock: {cidr: "2001:db8::1/128"}}], ports: [{protocol: TCP, port: 5432}]}]
         egress: [{to: [{ipBlock: {cidr: 192.0.2.9/32}}], ports: [{protocol: TCP, port: 443}]}]
     """)
+    assert re.findall(r"(\d+) is allowed, though nobody seems to listen", antctl.told) == ["5432"]
     for said in ("ICMP was seen", "secret/vault are left out", "may not list pods in secret", "DNS"):
         assert said in antctl.told
