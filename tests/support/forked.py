@@ -28,7 +28,13 @@ class Forked:
         ours, theirs = _CONTEXT.Pipe(duplex=False)
         with ours, theirs:
             self.stdout = os.fdopen(os.dup(ours.fileno()))
-            given = (self.args, dict(os.environ), theirs, log, netns)
+            given = (
+                self.args,
+                dict(os.environ),
+                theirs,
+                log,
+                netns or os.path.realpath("/proc/thread-self") + "/ns/net",
+            )
             self._process = _CONTEXT.Process(target=_run, args=given, daemon=True)
             self._process.start()
         self.pid = self._process.pid
@@ -53,13 +59,12 @@ class Forked:
         self._process.kill()
 
 
-def _run(
-    argv: list[str], environment: dict[str, str], output: Connection, log: Path, netns: str | None
-) -> None:
+def _run(argv: list[str], environment: dict[str, str], output: Connection, log: Path, netns: str) -> None:
     gc.freeze()  # a collection would copy every page that is shared
     os.dup2(output.fileno(), 1)
     os.dup2(os.open(log, os.O_WRONLY | os.O_APPEND), 2)
     os.environ.update(environment)
     sys.argv = argv
-    with inside(netns):
+    same = os.path.samefile(netns, "/proc/self/ns/net")  # to enter even that would take root
+    with inside(None if same else netns):
         sys.exit(importlib.import_module(argv[0]).main())

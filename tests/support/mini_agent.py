@@ -228,8 +228,9 @@ async def follow_nodes(path: Path, nodes: NodeController) -> None:
 
     async def announce() -> None:
         """The pass that follows a list says so; those that the controller makes by itself do not."""
+        follows_list = not announced.is_set()
         await reconcile()
-        if not announced.is_set():
+        if follows_list:
             print("nodes", flush=True)
             announced.set()
 
@@ -239,10 +240,10 @@ async def follow_nodes(path: Path, nodes: NodeController) -> None:
         while True:
             objects = read_nodes(path)
             if objects is not None:
-                announced.clear()
                 await nodes.list_started()
                 await nodes.list_page(objects)
                 await nodes.list_finished()
+                announced.clear()
                 nodes.datapath_restarted()  # a pass also after a list that changes nothing
                 await announced.wait()
             await again.wait()
