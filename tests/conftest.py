@@ -15,7 +15,7 @@ import shutil
 from collections.abc import Callable, Generator
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
 from tests.cluster import prepare
 from tests.deploy import helm, image
@@ -24,9 +24,13 @@ from tests.kubernetes import binaries
 
 # CI tries the same examples each time, so that what it says of a change is about the change; everybody else
 # tries new ones, and so finds what nobody thought of.
-settings.register_profile("ci", derandomize=True)
-if os.environ.get("CI"):
-    settings.load_profile("ci")
+settings.register_profile(
+    "any machine",
+    derandomize=bool(os.environ.get("CI")),
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
+)
+settings.load_profile("any machine")
 
 os.environ["PATH"] = os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
 os.environ.setdefault("GOGC", "400")  # Kubernetes' programs live for seconds here: memory for processor time

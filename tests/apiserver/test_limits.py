@@ -101,7 +101,11 @@ async def test_malformed_requests(serve: Serve, data: bytes) -> None:
     assert await alive(session)
 
 
-@settings(max_examples=15, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=15,
+    deadline=None,
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
+)
 @given(st.integers(0, 2**32))
 async def test_random_bytes(serve: Serve, seed: int) -> None:
     session = await serve(make_cluster()[0], QUICK)

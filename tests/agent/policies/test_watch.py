@@ -524,7 +524,7 @@ async def test_reports_go_together_and_only_what_is_new(server: FakeController, 
     server.takes_lists = True
     for generation in range(1, 30):
         reporter.put([Realization("p", generation)])
-    await until(lambda: server.lists)
+    await until(lambda: reporter.reported)
     reporter.put([Realization("p", 29), Realization("q", 1, "no room"), Realization("r", 1)])
     await until(lambda: len(server.lists) == 2)
     assert server.lists == [[PolicyReport("p", 29)], [PolicyReport("q", 1, "no room"), PolicyReport("r", 1)]]
