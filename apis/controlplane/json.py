@@ -15,6 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from apis.controlplane.wire import read_varint
+from apis.joining import join_in_steps
 
 _OMIT, _ALWAYS = False, True
 
@@ -205,4 +206,4 @@ def to_json_in_steps(kind: str, fields: Iterable[bytes]) -> Generator[None, None
         parts.append(right)
     parts[:1] = [b"{"]
     parts.append(b"}")
-    return b"".join(parts)
+    return (yield from join_in_steps(parts))

@@ -20,6 +20,7 @@ from apis.envelope import (
     watch_line,
     wrap,
 )
+from apis.joining import join_in_steps
 from apis.meta import v1 as meta
 from apis.record import Media
 from apiserver.request import JSON, PROTOBUF, Form, truthy
@@ -145,7 +146,11 @@ class BodyEncoder:
     ) -> Steps:
         body = yield from steps
         yield
-        frame = keep(self._frame(event, info, kind, body))
+        if self._protobuf or len(body) <= LONG_TEXT:
+            frame = keep(self._frame(event, info, kind, body))
+        else:
+            start = self._frame(event, info, kind, b"{}").removesuffix(b"}}\n")
+            frame = keep((yield from join_in_steps((start, b",", memoryview(body)[1:], b"}\n"))))
         yield
         return frame
 
