@@ -322,6 +322,7 @@ async def test_a_question_sees_no_part_of_a_batch(
     await controller.list(**shop())
     await asyncio.wait_for(controller.pump.synced.wait(), 60)
     monkeypatch.setattr("controller.informers.pump.SLICE", 0.0)  # a pause after each object
+    monkeypatch.setattr("controller.informers.inputs.Pace.due", lambda _: False)  # they are queued at once
     new = [f"new-{number}" for number in range(20)]
 
     def known() -> Generator[None, None, int]:
