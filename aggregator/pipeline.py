@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Iterable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
 
 from aggregator.config import AggregatorConfig, seconds
 from aggregator.correlation import Correlator
@@ -56,10 +56,19 @@ class Pipeline:
                 self.incidents.note(kind, "A message of %s is dropped: %s", exporter, error)
         return flows
 
-    async def feed(self, decode: Decode, messages: Iterable[bytes], exporter: str) -> None:
-        """``read`` and ``take``, in steps. Meanwhile the exporter is not read from."""
+    async def feed(
+        self, decode: Decode, messages: Sequence[bytes], exporter: str, *, joinable: bool = False
+    ) -> None:
+        """``read`` and ``take``, in steps. Meanwhile the exporter is not read from.
+
+        ``joinable``: in a row the messages are one, as protobuf's are, which is quicker to read."""
         async with self._turn:
-            flows = self.read(decode, messages, exporter)
+            flows: list[Flow] = []
+            if joinable:
+                with suppress(MalformedError):
+                    flows = decode(b"".join(messages))
+            if len(flows) < len(messages):  # one by one, a damaged message does not spoil the others
+                flows = self.read(decode, messages, exporter)
             for start in range(0, len(flows) or 1, STEP):
                 self.take(flows[start : start + STEP])
                 await asyncio.sleep(0)

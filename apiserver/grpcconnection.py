@@ -28,6 +28,7 @@ STALL_SECONDS = 30.0  # for the preface, for more of a frame or message, and for
 RESOURCE_EXHAUSTED, UNIMPLEMENTED, INTERNAL = 8, 12, 13
 
 _PREFACE = 24  # bytes
+_WINDOW = 1 << 18  # that a peer may send ahead
 _MAX_FRAME = 1 << 14
 _FRAME = struct.Struct("!IBI")  # length << 8 | type, flags, stream
 _PREFIX = struct.Struct("!BI")  # of a message: compressed, length
@@ -84,13 +85,16 @@ class GRPCConnection:
         self._methods = methods
         self._refused = refused
         self._http = H2Connection(H2Configuration(client_side=False, header_encoding="latin-1"))
-        self._http.local_settings = Settings(False, {SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS})
+        self._http.local_settings = Settings(
+            False, {SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS, SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW}
+        )
         self._streams: dict[int, _Stream] = {}
         self._unsent: dict[int, bytes] = {}  # of answers that wait for the peer's window
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Until the peer leaves. Raises OSError, also where that does not speak HTTP/2."""
         self._http.initiate_connection()
+        self._http.increment_flow_control_window(_WINDOW)
         try:
             async with asyncio.timeout(STALL_SECONDS):
                 self._http.receive_data(await reader.readexactly(_PREFACE))

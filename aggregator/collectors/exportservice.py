@@ -21,7 +21,7 @@ class _Export:
     async def take(self, messages: list[bytes]) -> None:
         decode = partial(protobuf.decode, exporter=self._exporter)
         if max(map(len, messages)) <= protobuf.PIECE:
-            await self._pipeline.feed(decode, messages, self._exporter)
+            await self._pipeline.feed(decode, messages, self._exporter, joinable=True)
             return
         for message in messages:
             for piece in protobuf.pieces(message):

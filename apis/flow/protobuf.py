@@ -55,11 +55,10 @@ def encode(flows: Iterable[Flow], domain: int, now: int, dropped: int = 0) -> by
     """An ExportRequest, which is a GetFlowsResponse too."""
     batch = pb.ShallowFlows(dropped_count=dropped)
     origin = pb.IPFIX(export_time=Timestamp(seconds=now), observation_domain_id=domain)
-    own = origin.SerializeToString()
     add = batch.flows.add
     for flow in flows:
         message = add()
-        message.ipfix = own
+        message.ipfix.CopyFrom(origin)
         message.start_ts = _TIME_BYTES[flow.flow_start_seconds]
         message.end_ts = _TIME_BYTES[flow.flow_end_seconds]
         message.end_reason = flow.flow_end_reason  # type: ignore[assignment]
@@ -88,9 +87,8 @@ def encode(flows: Iterable[Flow], domain: int, now: int, dropped: int = 0) -> by
             requests = flow.http_vals.encode(errors="replace")
             message.app = pb.App(protocol_name=flow.app_protocol_name, http_vals=requests).SerializeToString()
         if flow.original_exporter_ip:
-            origin.exporter_ip = flow.original_exporter_ip
-            origin.observation_domain_id = flow.original_observation_domain_id
-            message.ipfix = origin.SerializeToString()
+            message.ipfix.exporter_ip = flow.original_exporter_ip
+            message.ipfix.observation_domain_id = flow.original_observation_domain_id
             message.flow_direction = flow.flow_direction  # type: ignore[assignment]
         if flow.flow_end_seconds_from_source_node or flow.flow_end_seconds_from_destination_node:
             _fill_aggregation(message.aggregation, flow)
@@ -141,7 +139,6 @@ def _seconds(data: bytes) -> int:
 _PROTOTYPES = Memo(_prototype, 8 << 20)
 _ADDRESS_PAIRS = Memo(_addresses)
 _SECONDS = Memo(_seconds, 1 << 20)
-_DOMAINS = Memo[bytes, int](lambda data: pb.IPFIX.FromString(data).observation_domain_id, 1 << 16)
 _STATES = Memo[str, str](lambda state: state[:32], 1 << 16)
 
 
@@ -172,7 +169,7 @@ def decode(data: bytes, exporter: str = "") -> list[Flow]:
 def _record(message: pb.ShallowFlow, exporter: str) -> Flow:
     flow: Flow = _PROTOTYPES[message.k8s].__copy__()  # type: ignore[attr-defined]
     flow.original_exporter_ip = exporter
-    flow.original_observation_domain_id = _DOMAINS[message.ipfix]
+    flow.original_observation_domain_id = message.ipfix.observation_domain_id
     flow.flow_start_seconds = _SECONDS[message.start_ts]
     flow.flow_end_seconds = _SECONDS[message.end_ts]
     flow.flow_end_reason = reason = message.end_reason

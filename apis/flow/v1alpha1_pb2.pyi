@@ -189,7 +189,7 @@ class ShallowFlow(_message.Message):
     PROXY_SNAT_IP_FIELD_NUMBER: _ClassVar[int]
     PROXY_SNAT_PORT_FIELD_NUMBER: _ClassVar[int]
     id: str
-    ipfix: bytes
+    ipfix: IPFIX
     start_ts: bytes
     end_ts: bytes
     end_reason: FlowEndReason
@@ -203,7 +203,7 @@ class ShallowFlow(_message.Message):
     aggregation: Aggregation
     proxy_snat_ip: bytes
     proxy_snat_port: int
-    def __init__(self, id: _Optional[str] = ..., ipfix: _Optional[bytes] = ..., start_ts: _Optional[bytes] = ..., end_ts: _Optional[bytes] = ..., end_reason: _Optional[_Union[FlowEndReason, str]] = ..., ip: _Optional[bytes] = ..., transport: _Optional[_Union[Transport, _Mapping]] = ..., k8s: _Optional[bytes] = ..., stats: _Optional[_Union[Stats, _Mapping]] = ..., reverse_stats: _Optional[_Union[Stats, _Mapping]] = ..., app: _Optional[bytes] = ..., flow_direction: _Optional[_Union[FlowDirection, str]] = ..., aggregation: _Optional[_Union[Aggregation, _Mapping]] = ..., proxy_snat_ip: _Optional[bytes] = ..., proxy_snat_port: _Optional[int] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., ipfix: _Optional[_Union[IPFIX, _Mapping]] = ..., start_ts: _Optional[bytes] = ..., end_ts: _Optional[bytes] = ..., end_reason: _Optional[_Union[FlowEndReason, str]] = ..., ip: _Optional[bytes] = ..., transport: _Optional[_Union[Transport, _Mapping]] = ..., k8s: _Optional[bytes] = ..., stats: _Optional[_Union[Stats, _Mapping]] = ..., reverse_stats: _Optional[_Union[Stats, _Mapping]] = ..., app: _Optional[bytes] = ..., flow_direction: _Optional[_Union[FlowDirection, str]] = ..., aggregation: _Optional[_Union[Aggregation, _Mapping]] = ..., proxy_snat_ip: _Optional[bytes] = ..., proxy_snat_port: _Optional[int] = ...) -> None: ...
 
 class ShallowFlows(_message.Message):
     __slots__ = ("flows", "dropped_count")

@@ -8,12 +8,14 @@ import struct
 import subprocess
 from contextlib import suppress
 from pathlib import Path
+from unittest import mock
 from xml.etree import ElementTree
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from aggregator.pipeline import Pipeline
 from apis.flow import protobuf
 from apis.flow import v1alpha1_pb2 as pb
 from apis.flow.ipfix.decoder import Decoder, TemplateError
@@ -172,3 +174,12 @@ def test_the_record_of_upstreams_agent_is_joined_as_upstream_joins_it() -> None:
     bench.metadata.cluster = theirs.cluster_uuid
     theirs.original_observation_domain_id = 7  # the agent's
     assert bench.at(0, *decoded(recorded("Agent")), from_destination()) == [theirs]
+
+
+@pytest.mark.parametrize("length", [1, 20, -1])
+async def test_a_request_that_is_cut_off_does_not_spoil_its_neighbours(length: int) -> None:
+    pipeline, taken = Pipeline(mock.Mock()), []
+    pipeline.take = taken.extend
+    request = protobuf.encode(SAMPLES[:1], 0, START)
+    await pipeline.feed(protobuf.decode, [request, request[:length], request], "", joinable=True)
+    assert taken == SAMPLES[:1] * 2
