@@ -19,8 +19,10 @@ _STATES = "SYN_SENT SYN_RECV ESTABLISHED FIN_WAIT CLOSE_WAIT LAST_ACK TIME_WAIT 
 TCP_STATES = dict(enumerate(_STATES.split(), 1))
 ASSURED = 4  # a bit of the status
 
-# What ``Shape.read`` gives, in this order: the attributes that lead to each, and its format.
 _Path = tuple[int, ...]
+_Pick = Callable[..., tuple[Any, ...]]
+
+# What ``Shape.read`` gives, in this order: the attributes that lead to each, and its format.
 _VALUES: dict[_Path, str] = {
     (1, 2, 1): "B", (1, 1, 1): "s", (1, 2, 2): "H", (1, 1, 2): "s", (1, 2, 3): "H",  # the original way
     (2, 1, 1): "s", (2, 2, 2): "H",  # who replies
@@ -28,43 +30,38 @@ _VALUES: dict[_Path, str] = {
     (20, 1): "Q", (4, 1, 1): "B", (3,): "I", (8,): "I", (22,): "s",  # start, state, status, mark, label
 }  # fmt: skip
 _IPV6: dict[_Path, _Path] = {(1, 1, 3): (1, 1, 1), (1, 1, 4): (1, 1, 2), (2, 1, 3): (2, 1, 1)}
-_LENGTHS = struct.Struct("=I16xH").unpack_from  # of a message, and of its first attribute
-
-
-def key(data: bytes, offset: int) -> tuple[int, bytes]:
-    """The length of a message, and its first three attributes: both ways, and the zone."""
-    length, of_way = _LENGTHS(data, offset)
-    first = offset + conntrack.HEADERS
-    return length, data[first : first + 2 * of_way + 8]
+LENGTHS = struct.Struct("=I16xH").unpack_from  # of a message, and of its first attribute
+LACKING = (0,)  # stands for the values that a message does not have
 
 
 class Shape:
+    """``order(unpack(data, offset) + LACKING)`` is a message's news: from the counts to the mark."""
+
     def __init__(self, message: bytes) -> None:
         places = {
             _IPV6.get(path, path): span for path, span in _walk(message, conntrack.HEADERS, len(message))
         }
         self._headers = _reader([(span.start - 4, "I") for path, span in places.items() if len(path) == 1])
         self._expected = self._headers(message)
-        self.read = _picker(places, list(_VALUES))
-        self.news = _picker(places, list(_VALUES)[7:15])  # from the counts to the mark
+        self._unpack_all, self._order_all = _picker(places, list(_VALUES))
+        self.unpack, self.order = _picker(places, list(_VALUES)[7:15])
         self.length = len(message)
 
     def fits(self, message: bytes) -> bool:
         """For a message of the same length."""
         return self._headers(message) == self._expected
 
+    def read(self, message: bytes) -> tuple[Any, ...]:
+        return self._order_all(self._unpack_all(message) + LACKING)
 
-def _picker(places: dict[_Path, range], wanted: list[_Path]) -> Callable[[bytes, int], Any]:
-    """Reads these values of a message; what it lacks is 0."""
+
+def _picker(places: dict[_Path, range], wanted: list[_Path]) -> tuple[_Pick, _Pick]:
+    """What reads those of these values that a message has, and what puts them in order."""
     present = [path for path in places if path in wanted]
     unpack = _reader(
         [(places[path].start, _VALUES[path].replace("s", f"{len(places[path])}s")) for path in present]
     )
-    order, lacking = (
-        operator.itemgetter(*(present.index(path) if path in places else -1 for path in wanted)),
-        (0,),
-    )
-    return lambda data, offset: order(unpack(data, offset) + lacking)
+    return unpack, operator.itemgetter(*(present.index(path) if path in places else -1 for path in wanted))
 
 
 def _walk(data: bytes, offset: int, end: int, path: _Path = ()) -> Iterator[tuple[_Path, range]]:
@@ -77,7 +74,7 @@ def _walk(data: bytes, offset: int, end: int, path: _Path = ()) -> Iterator[tupl
         offset += length + -length % 4
 
 
-def _reader(fields: list[tuple[int, str]]) -> Callable[..., tuple[Any, ...]]:
+def _reader(fields: list[tuple[int, str]]) -> _Pick:
     text = "!"
     for offset, code in fields:
         text += f"{offset - struct.calcsize(text)}x{code}"

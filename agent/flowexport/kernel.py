@@ -22,8 +22,8 @@ from typing import Any
 from agent.flowexport import clock, entries, figures
 from agent.flowexport.config import PROTOCOLS
 from agent.flowexport.connection import Connection, Way
-from agent.flowexport.entries import ASSURED, TCP_STATES, Shape
-from agent.flowexport.shards import Sharded
+from agent.flowexport.entries import ASSURED, LACKING, LENGTHS, TCP_STATES, Shape
+from agent.flowexport.shards import SHARDS, Sharded
 from agent.flowexport.tracker import Tracker
 from agent.nodes import conntrack
 from agent.nodes.gateway import write_settings
@@ -43,6 +43,8 @@ _OURS = tuple(conntrack.attribute(conntrack.ZONE, zone.to_bytes(2)) for zone in 
 _COUNT = _MAXIMUM.with_name("nf_conntrack_count")
 _TURN_MASK = TURN_MARK.mask
 _AWAKE = 0
+# A connection's key is the first three attributes of its message: both ways, and the zone.
+_KEY_START, _KEY_END = conntrack.HEADERS, conntrack.HEADERS + len(_OURS[0])
 
 
 class Lookups:
@@ -155,37 +157,41 @@ class KernelConntrack:
                 await pace.rest()
 
     def _read(self, data: bytes) -> None:
-        poll, end = self._poll, 0
-        while (offset := end) < len(data):
-            length, key = entries.key(data, offset)
+        """Half of a poll's time, and so written out."""
+        poll, shards, by_turn = self._poll, self.known.shards, self._by_turn
+        end, size = 0, len(data)
+        while (offset := end) < size:
+            length, of_way = LENGTHS(data, offset)
             end += length
-            if not key.endswith(_OURS):
-                continue
-            entry = self.known.of(key).get(key)
+            key = data[offset + _KEY_START : offset + _KEY_END + 2 * of_way]
+            entry = shards[hash(key) % SHARDS].get(key)
             if not (
                 entry is not None
                 and entry.allowed
-                and entry.shape.length == length
-                and (news := entry.shape.news(data, offset))[4] == entry.stamp != 0  # that proves the shape
-            ):
+                and (shape := entry.shape).length == length
+                and (news := shape.order(shape.unpack(data, offset) + LACKING))[4] == entry.stamp != 0
+            ):  # the stamp in its place proves the shape
+                if not key.endswith(_OURS):
+                    continue
                 entry, news = self._take(entry, key, data[offset:end])
             busy = False
             if (progress := _progress(news)) != entry.progress:
                 busy, entry.progress, entry.active = entry.active == poll - 1, progress, poll
                 self._tracker.update(entry, news[:4], TCP_STATES.get(news[5], ""))
-            entry.poll, entry.turn = poll, news[7] & _TURN_MASK
-            self._by_turn[entry.turn].append(entry)
-            if entry.turn == _AWAKE and not busy:
+            entry.poll = poll
+            entry.turn = turn = news[7] & _TURN_MASK
+            by_turn[turn].append(entry)
+            if turn == _AWAKE and not busy:
                 self._calm.append(entry)
 
     def _take(self, entry: _Entry | None, key: bytes, message: bytes) -> tuple[_Entry, tuple[Any, ...]]:
-        """Reads all of a message: its connection, and what ``Shape.news`` would give."""
+        """Reads all of a message: its connection, and its news."""
         for shape in self._shapes[len(message)]:
             if shape.fits(message):
                 break
         else:
             self._shapes[len(message)].append(shape := Shape(message))
-        values = shape.read(message, 0)
+        values = shape.read(message)
         news = values[7:15]
         stamp, _, status, mark, label = values[11:]
         if entry is not None and stamp != entry.stamp:  # the port is used again
