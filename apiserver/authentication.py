@@ -5,7 +5,6 @@ Those by client certificate are in apiserver.clientcertificates.
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import hmac
 import math
@@ -18,6 +17,7 @@ from aiohttp import web
 
 from apiserver.auth import MASTERS, User
 from apiserver.caching.singleflight import PATIENCE, SingleFlight
+from apiserver.caching.slowstart import SlowStart
 from apiserver.caching.ttlcache import TTLCache
 from apiserver.errors import StatusError, unauthorized, unavailable
 
@@ -84,7 +84,7 @@ class BearerTokens:
             _MAX_BAD, min(_BAD_SECONDS, cache_seconds) if bad_seconds is None else bad_seconds
         )
         self._asking: SingleFlight[bytes, User | None] = SingleFlight()
-        self._slots = asyncio.Semaphore(_MAX_REVIEWS)
+        self._slots = SlowStart(_MAX_REVIEWS)
 
     async def authenticate(self, request: web.BaseRequest) -> User | None:
         token = bearer_token(request)
@@ -109,7 +109,7 @@ class BearerTokens:
 
     async def _ask(self, digest: bytes, token: str) -> User | None:
         try:
-            async with asyncio.timeout(self._timeout), self._slots:
+            async with self._slots.turn(self._timeout):
                 user = await self._review(token)
         except StatusError:
             raise

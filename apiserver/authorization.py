@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 from apiserver.auth import ANONYMOUS, Decision, User
 from apiserver.caching.singleflight import PATIENCE, SingleFlight
+from apiserver.caching.slowstart import SlowStart
 from apiserver.caching.ttlcache import TTLCache
 from apiserver.errors import StatusError, internal, unavailable
 from apiserver.request import RequestInfo
@@ -46,8 +46,8 @@ class ReviewedAccess:
             _MAX_CACHED, cache_seconds if deny_seconds is None else deny_seconds
         )
         self._asking: SingleFlight[tuple[Any, ...], Decision] = SingleFlight()
-        self._slots = asyncio.Semaphore(_MAX_REVIEWS)
-        self._anonymous_slots = asyncio.Semaphore(_MAX_ANONYMOUS)
+        self._slots = SlowStart(_MAX_REVIEWS)
+        self._anonymous_slots = SlowStart(_MAX_ANONYMOUS)
 
     async def authorize(self, user: User, info: RequestInfo) -> Decision:
         key = _key(user, info)
@@ -77,7 +77,7 @@ class ReviewedAccess:
     async def _ask(self, user: User, info: RequestInfo) -> Decision:
         try:
             slots = self._anonymous_slots if user == ANONYMOUS else self._slots
-            async with asyncio.timeout(self._timeout), slots:
+            async with slots.turn(self._timeout):
                 return await self._review(user, info)
         except StatusError:
             raise

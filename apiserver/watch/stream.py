@@ -78,11 +78,16 @@ class Sender:
     async def send_initial(self, snapshot: Snapshot, first: Iterable[bytes]) -> None:
         """``first`` are ready frames to be sent after the snapshot: the bookmark, and markers."""
         with self._frames:
+            initial, due = self._encoder.initial, self._turns.due
             for step in snapshot.steps():
-                frame = b"" if step is None else self._encoder.initial(*step)
+                frame = b"" if step is None else initial(*step)
                 if isinstance(frame, Long):
                     frame = await self._makers.text(frame, True)
-                await self._add(frame, initial=True)
+                if self._size + len(frame) < JOIN_BYTES and not due():  # nearly all: nothing to wait for
+                    self._buffer.append(frame)
+                    self._size += len(frame)
+                else:
+                    await self._add(frame, initial=True)
         for frame in first:
             await self._add(frame, initial=True)
         await self._flush()
@@ -128,7 +133,7 @@ class Sender:
                 await self._turns.rest(initial)
 
     async def _flush(self) -> None:
-        if self._buffer:
+        if self._size:
             data = self._buffer[0] if len(self._buffer) == 1 else b"".join(self._buffer)
             self._buffer.clear()
             self._size = 0

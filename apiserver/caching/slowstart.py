@@ -1,0 +1,63 @@
+"""How many questions somebody else is asked at once.
+
+Each takes a connection of its own, and a TLS handshake costs both sides as much as ten questions. So a crowd
+begins with a few. They double while the process mostly waits for answers, and grow by one while it is busy.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Final
+
+FIRST: Final = 4
+LOOK_SECONDS: Final = 0.1
+_BUSY = 0.25  # of the time on the clock
+
+
+class SlowStart:
+    """A semaphore whose size grows up to ``most``."""
+
+    def __init__(self, most: int) -> None:
+        self._most = most
+        self._askers = 0  # waiting or asking
+        self._timer: asyncio.TimerHandle | None = None
+        self._begin()
+
+    def _begin(self) -> None:
+        self._size = min(FIRST, self._most)
+        self._slots = asyncio.Semaphore(self._size)
+
+    @asynccontextmanager
+    async def turn(self, seconds: float) -> AsyncIterator[None]:
+        """Waits so long for a turn, which may then last as long. Raises TimeoutError.
+
+        With one limit for both, each of a long queue would be cut off just after it began, and its connection
+        with it: nobody would get an answer."""
+        self._askers += 1
+        if self._timer is None:
+            self._look_later()
+        try:
+            async with asyncio.timeout(seconds) as limit, self._slots:
+                limit.reschedule(asyncio.get_running_loop().time() + seconds)
+                yield
+        finally:
+            self._askers -= 1
+            if not self._askers:
+                self._begin()
+
+    def _look_later(self) -> None:
+        if self._size < min(self._askers, self._most):
+            since = time.monotonic(), time.thread_time()
+            self._timer = asyncio.get_running_loop().call_later(LOOK_SECONDS, self._look, *since)
+
+    def _look(self, began: float, worked: float) -> None:
+        self._timer = None
+        busy = time.thread_time() - worked > _BUSY * (time.monotonic() - began)
+        lacking = range(self._size, min(self._askers, self._most))
+        for _ in lacking[: 1 if busy else self._size]:
+            self._size += 1
+            self._slots.release()
+        self._look_later()
