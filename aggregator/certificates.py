@@ -20,7 +20,8 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from apis.flow.query import GROUP, VERSION
-from apiserver.certificates import KeyPair, ServingTLS, create_authority, issue
+from apiserver.certificates import KeyPair, ServingTLS
+from apiserver.issuing import create_authority, issue
 from client.errors import ApiError
 from client.resources import API_SERVICES, CONFIG_MAPS, SECRETS, Resource
 from client.rest import RestClient

@@ -10,16 +10,18 @@ certificate is self-signed and new at each start; it is published in the node's 
 
 from __future__ import annotations
 
+import asyncio
 import secrets
 import ssl
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from agent.localapi import certificate
 from agent.localapi.answers import NOT_ENABLED, Answer, not_enabled, register
 from apiserver.auth import ANONYMOUS, AllowMasters, Authorizer, Decision, User
 from apiserver.authentication import LOOPBACK, BearerTokens, StaticTokens
 from apiserver.authorization import ReviewedAccess, access_review_spec
-from apiserver.certificates import ServingTLS, self_signed, write_private
+from apiserver.certificates import ServingTLS, write_private
 from apiserver.errors import unavailable
 from apiserver.listener import Limits, Listener
 from apiserver.request import RequestInfo
@@ -64,8 +66,8 @@ class LocalServer:
         self._kube = kube
         self._token_file = token_file
         self._token = secrets.token_urlsafe(32)
-        self._tls = ServingTLS(self_signed("localhost", ("localhost", "127.0.0.1", "::1")))
-        apply_tls(self._tls.context)
+        self._apply_tls = apply_tls
+        self._pair = asyncio.get_running_loop().run_in_executor(None, certificate.make)
         self.api = ApiServer(
             title="Antrea agent",
             version=version.document(),
@@ -78,8 +80,8 @@ class LocalServer:
 
     @property
     def certificate(self) -> bytes:
-        """What clients have to trust, in PEM."""
-        return self._tls.pair.certificate
+        """What clients have to trust, in PEM; once it listens."""
+        return self._pair.result().certificate
 
     def offer(self, answers: Mapping[str, Answer]) -> None:
         """Answers these paths from now on."""
@@ -89,7 +91,9 @@ class LocalServer:
     async def listen(self, address: str | None, port: int) -> tuple[str, int]:
         """Open the socket (without an address: one for IPv4 and one for IPv6) and write the token. Raises
         ConfigurationError where the address is taken."""
-        bound = await self._listener.listen(address, port, tls=self._tls.context)
+        tls = ServingTLS(await self._pair).context
+        self._apply_tls(tls)
+        bound = await self._listener.listen(address, port, tls=tls)
         try:
             write_private(self._token_file, self._token.encode())
         except OSError as error:

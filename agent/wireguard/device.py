@@ -9,7 +9,6 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 from pyroute2.netlink.generic.wireguard import WireGuard
@@ -48,6 +47,8 @@ def make(ipr: IPRoute, addresses: Collection[IPAddress], mtu: int, port: int) ->
     with _socket() as wireguard:
         key = _key(next(iter(wireguard.info(DEVICE))), "WGDEVICE_A_PUBLIC_KEY")
         if not key:
+            from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey  # once a boot
+
             private = base64.b64encode(X25519PrivateKey.generate().private_bytes_raw()).decode()
             wireguard.set(DEVICE, private_key=private)
             key = _key(next(iter(wireguard.info(DEVICE))), "WGDEVICE_A_PUBLIC_KEY")

@@ -20,7 +20,8 @@ from pathlib import Path
 
 from cryptography import x509
 
-from apiserver.certificates import KeyPair, ServingTLS, self_signed, write_private
+from apiserver.certificates import KeyPair, ServingTLS, write_private
+from apiserver.issuing import self_signed
 from client.controller import server_name
 from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from apis.ipsec import AUTHORITY, AUTHORITY_KEY, SIGNER
-from apiserver.certificates import create_authority
+from apiserver.issuing import create_authority
 from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector
 from client.resources import CONFIG_MAPS, SECRETS, SIGNING_REQUESTS

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from agent.knowncontroller import KnownController
-from apiserver.certificates import create_authority
+from apiserver.issuing import create_authority
 from client.controller import Whereabouts
 
 CA = create_authority("antrea-ca").certificate.decode()

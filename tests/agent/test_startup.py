@@ -21,7 +21,8 @@ def test_the_agent_imports_no_library_that_it_does_not_need_and_can_still_have_t
         with contextlib.suppress(SystemExit):
             commands.agent()
         assert "agent.main" in sys.modules
-        needless = {"pyroute2.ndb", "asyncssh", "kubernetes_asyncio", "OpenSSL", "rich"} & set(sys.modules)
+        needless = {"pyroute2.ndb", "asyncssh", "kubernetes_asyncio", "OpenSSL", "rich", "cryptography.x509"}
+        needless &= set(sys.modules)
         assert not needless, f"{needless}: import it where it is used, or see agent/libraries.py"
         assert os.environ.get("SSL_CERT_FILE") == before
 
@@ -48,4 +49,17 @@ def test_collections_pass_over_what_is_old_and_cycles_still_go() -> None:
         old = weakref.ref(old)
         kept += [[] for _ in range(800_000)]
         assert old() is None
+    """)
+
+
+def test_the_certificate_is_made_elsewhere_or_else_here() -> None:
+    run("""
+        import sys
+        from agent.localapi import certificate
+        from apiserver.certificates import ServingTLS
+
+        ServingTLS(certificate.make())
+        assert "cryptography" not in sys.modules
+        sys.executable = "/nonexistent"
+        assert not ServingTLS(certificate.make()).pair.needs_renewal()
     """)

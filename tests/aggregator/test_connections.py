@@ -24,7 +24,8 @@ from aggregator.streamservice import FlowStream
 from apis.flow import protobuf
 from apis.flow import v1alpha1_pb2 as pb
 from apis.flow.ipfix.encoder import Encoder
-from apiserver.certificates import KeyPair, ServingTLS, create_authority, issue
+from apiserver.certificates import KeyPair, ServingTLS
+from apiserver.issuing import create_authority, issue
 from client.flowsenders import ClientTLS, CollectorError, Format, connect
 from runtime.errors import ConfigurationError
 from tests.aggregator.collector import collecting, until

@@ -16,7 +16,7 @@ from antctl.errors import CommandError
 from antctl.mode import Mode
 from antctl.session import Session
 from antctl.transport import finish
-from apiserver.certificates import self_signed
+from apiserver.issuing import self_signed
 from lab.api.cluster import VERSION
 from tests.antctl.server import FixedServer, write_kubeconfig
 

@@ -20,7 +20,8 @@ from antctl.errors import CommandError
 from antctl.proxy.filters import Filter, patterns, without_port
 from antctl.proxy.server import Proxy, Settings, serving
 from antctl.proxy.target import Target
-from apiserver.certificates import ServingTLS, self_signed
+from apiserver.certificates import ServingTLS
+from apiserver.issuing import self_signed
 from client.endpoint import Endpoint, bearer, tls_context
 
 CALLER = "token-of-the-caller"

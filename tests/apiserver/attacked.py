@@ -13,8 +13,9 @@ from pathlib import Path
 import msgspec
 
 from apiserver.admission import ALLOWED, Admission, AdmissionRequest, Verdict
-from apiserver.certificates import ServingTLS, self_signed
+from apiserver.certificates import ServingTLS
 from apiserver.conversion import Conversion
+from apiserver.issuing import self_signed
 from apiserver.listener import Limits, Listener
 from controller.conversions.versions import egress
 from tests.apiserver.cluster import make_cluster

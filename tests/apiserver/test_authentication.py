@@ -13,8 +13,9 @@ from apiserver.auth import AllowMasters, Decision, User
 from apiserver.authentication import BearerTokens, StaticTokens
 from apiserver.authorization import ReviewedAccess, access_review_spec
 from apiserver.caching.ttlcache import TTLCache
-from apiserver.certificates import KeyPair, create_authority, issue
+from apiserver.certificates import KeyPair
 from apiserver.errors import unavailable
+from apiserver.issuing import create_authority, issue
 from apiserver.request import RequestInfo
 from tests.apiserver.conftest import Serve, bare_server
 

@@ -18,9 +18,10 @@ from cryptography.x509.oid import NameOID
 
 from apiserver.auth import User
 from apiserver.authentication import StaticTokens
-from apiserver.certificates import KeyPair, ServingTLS, create_authority, issue, self_signed, write_private
+from apiserver.certificates import KeyPair, ServingTLS, write_private
 from apiserver.clientcertificates import AuthorityPool, ClientCertificates, RequestHeaders
 from apiserver.connections import openssl
+from apiserver.issuing import create_authority, issue, self_signed
 from apiserver.listener import Listener
 from tests.apiserver.conftest import bare_server
 

@@ -19,8 +19,9 @@ from apiserver import admission, conversion
 from apiserver.auth import ANONYMOUS, Decision, User
 from apiserver.authentication import StaticTokens
 from apiserver.authorization import ReviewedAccess
-from apiserver.certificates import ServingTLS, self_signed
+from apiserver.certificates import ServingTLS
 from apiserver.filters import maxinflight as inflight
+from apiserver.issuing import self_signed
 from apiserver.listener import Limits, Listener
 from apiserver.parsing import bodylimits
 from apiserver.parsing.options import watch_seconds

@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from apiserver.certificates import create_authority
+from apiserver.issuing import create_authority
 from client import controller
 from client.controller import ControllerLocator, Rotation, Whereabouts
 from client.endpoint import Endpoint, no_headers

@@ -13,7 +13,8 @@ import pytest_asyncio
 import yaml
 from aiohttp import web
 
-from apiserver.certificates import ServingTLS, create_authority, issue
+from apiserver.certificates import ServingTLS
+from apiserver.issuing import create_authority, issue
 from client import kubeconfig, kubernetes_asyncio_light
 from client.controller import ControllerLocator
 from client.endpoint import Endpoint, TokenFile, no_headers, tls_context

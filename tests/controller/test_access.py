@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 from apiserver import delegation
-from apiserver.certificates import create_authority
 from apiserver.delegation import Access
+from apiserver.issuing import create_authority
 from client.endpoint import Endpoint
 from client.rest import RestClient
 from client.watch import WatchFrame

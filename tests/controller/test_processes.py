@@ -14,7 +14,8 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from apiserver.certificates import create_authority, issue, write_private
+from apiserver.certificates import write_private
+from apiserver.issuing import create_authority, issue
 from client.controller import ControllerLocator
 from client.endpoint import Endpoint, no_headers, tls_context
 from client.errors import ApiError

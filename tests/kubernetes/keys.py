@@ -10,7 +10,8 @@ import yaml
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from apiserver.certificates import KeyPair, create_authority, issue, write_private
+from apiserver.certificates import KeyPair, write_private
+from apiserver.issuing import create_authority, issue
 
 
 class Keys:

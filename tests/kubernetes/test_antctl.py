@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 
-from apiserver.certificates import self_signed
+from apiserver.issuing import self_signed
 from runtime.version import FULL
 from tests.controller.control_plane import ControlPlane
 from tests.kubernetes import binaries

@@ -16,7 +16,8 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from apiserver.certificates import ServingTLS, self_signed
+from apiserver.certificates import ServingTLS
+from apiserver.issuing import self_signed
 from client.resources import AGENT_INFOS
 from client.reviews import review_token
 from tests.controller.control_plane import ControlPlane, eventually

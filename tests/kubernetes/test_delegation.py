@@ -18,7 +18,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 
-from apiserver.certificates import KeyPair, create_authority, issue, write_private
+from apiserver.certificates import KeyPair, write_private
+from apiserver.issuing import create_authority, issue
 from client.endpoint import Endpoint, bearer, no_headers, tls_context
 from client.errors import ApiError
 from client.resources import API_SERVICES, CONFIG_MAPS, CP_ADDRESS_GROUPS

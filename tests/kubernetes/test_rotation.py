@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from apiserver.certificates import create_authority, issue
+from apiserver.issuing import create_authority, issue
 from client.controller import ControllerLocator
 from client.endpoint import Endpoint, bearer, tls_context
 from client.errors import ApiError, ConnectionFailed

@@ -23,7 +23,7 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 
 from aggregator import config, outputs
-from apiserver.certificates import create_authority, issue
+from apiserver.issuing import create_authority, issue
 
 SERVER = shutil.which("clickhouse-server", path=os.environ["PATH"] + ":/usr/sbin")
 INSTALLED = bool(SERVER) and all(map(importlib.util.find_spec, ("chdb", "moto", "clickhouse_driver")))

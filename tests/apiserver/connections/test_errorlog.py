@@ -11,8 +11,9 @@ from contextlib import closing, suppress
 import aiohttp
 import pytest
 
-from apiserver.certificates import ServingTLS, self_signed
+from apiserver.certificates import ServingTLS
 from apiserver.connections.errorlog import Complaints
+from apiserver.issuing import self_signed
 from apiserver.listener import Listener
 from apiserver.server import ApiServer
 

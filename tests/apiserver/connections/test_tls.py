@@ -21,9 +21,10 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.hkdf import HKDFExpand
 
-from apiserver.certificates import KeyPair, ServingTLS, self_signed
+from apiserver.certificates import KeyPair, ServingTLS
 from apiserver.connections.openssl import native
 from apiserver.connections.tls import Buffers, TlsConnection
+from apiserver.issuing import self_signed
 from client.endpoint import tls_context
 
 LONG = 300_000  # bytes: many records, and more than is read at once

@@ -15,7 +15,8 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from apiserver.certificates import KeyPair, create_authority, issue, self_signed
+from apiserver.certificates import KeyPair
+from apiserver.issuing import create_authority, issue, self_signed
 from client.errors import ApiError, ConnectionFailed
 from controller.certificates import serving as module
 from controller.certificates.files import ProvidedFiles

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from agent.ipsec.credentials import PEM, Credentials, signing_request
-from apiserver.certificates import create_authority
+from apiserver.issuing import create_authority
 from controller.ipsec.authority import Authority
 from controller.ipsec.requests import Refused, read
 

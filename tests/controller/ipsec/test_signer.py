@@ -19,7 +19,7 @@ import pytest_asyncio
 from agent.ipsec.certificates import Certificates
 from agent.ipsec.credentials import Credentials
 from apis.ipsec import AUTHORITY
-from apiserver.certificates import create_authority
+from apiserver.issuing import create_authority
 from client import kubeconfig
 from client.endpoint import bearer
 from client.resources import SECRETS, SERVICE_ACCOUNTS, SIGNING_REQUESTS
