@@ -9,22 +9,23 @@ per source, since two pods may use the same number at the same time.
 from __future__ import annotations
 
 import fcntl
+import itertools
 import os
 import random
 from pathlib import Path
 
 FIRST, LAST = 20_000, 60_000
 BLOCK = 250
+_blocks = itertools.count(random.randrange((LAST - FIRST) // BLOCK))
 
 
 class SourcePorts:
-    """``path`` is the shared counter's file; without one the sequence starts anywhere."""
+    """``path`` is the shared counter's file; without one the probers of this process share a counter."""
 
     def __init__(self, path: Path | None = None) -> None:
         self._path = path
         self._blocks: list[int] = []  # first port of each block that is ours
         self._used: dict[str, int] = {}  # source → how many ports it has had
-        self._next = random.randrange(FIRST, LAST, BLOCK)
 
     def take(self, source: str) -> int:
         count = self._used.get(source, 0)
@@ -36,9 +37,7 @@ class SourcePorts:
 
     def _reserve(self) -> int:
         if self._path is None:
-            start = self._next
-            self._next = _after(start)
-            return start
+            return FIRST + next(_blocks) * BLOCK % (LAST - FIRST)
         descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600)
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX)

@@ -14,6 +14,7 @@ from agent.policies.watch import Watcher
 from client.controller import Rotation
 from client.endpoint import Endpoint
 from client.errors import ConnectionFailed
+from tests.support.patience import stretched
 
 
 class Locator:
@@ -113,7 +114,7 @@ async def test_a_controller_that_cannot_serve_is_left_for_another(status: int | 
 
     watcher = Watcher("n1", connection.connect, apply, avoid=connection.failed)
     task = asyncio.create_task(watcher.run())
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(stretched(20)):
         while not watcher.connected:
             await asyncio.sleep(0.01)
     assert reached == ["/agentwatch"]

@@ -26,6 +26,7 @@ import pytest
 from agent.cni import plugin
 from tests.agent.test_process import Node
 from tests.support.ovs import Namespace
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 LIVES = 200
@@ -60,7 +61,7 @@ class Pods:
             env=environment,
             capture_output=True,
             text=True,
-            timeout=60,
+            timeout=stretched(60),
             check=False,
         )
         self.seconds[command].append(time.monotonic() - began)

@@ -23,6 +23,7 @@ from antctl.mode import Mode
 from antctl.session import Session
 from lab.api.cluster import VERSION
 from tests.antctl.server import Answer, FixedServer, write_kubeconfig
+from tests.support.patience import stretched
 
 
 class Node:
@@ -201,7 +202,7 @@ def test_checks_that_are_ended_leave_no_namespace(
     process = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True)
     assert unending.waited_for.wait(60)
     process.send_signal(number)
-    printed, _ = process.communicate(timeout=60)
+    printed, _ = process.communicate(timeout=stretched(60))
     assert process.returncode == 128 + number
     assert unending.deletions == 1
     assert "Deleting Namespace antrea-test-" in printed

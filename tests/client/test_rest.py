@@ -22,6 +22,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.rest import MERGE_PATCH, PROTOBUF, RestClient
 from runtime.errors import ConfigurationError
 from tests.client.kubernetes_api import ScriptedApi, serving
+from tests.support.patience import stretched
 
 
 async def test_requests_carry_body_query_and_content_type() -> None:
@@ -323,4 +324,4 @@ def test_the_light_import_loads_no_models() -> None:
         "assert not any(n.startswith('kubernetes_asyncio.client.models.') for n in sys.modules);"
         "import kubernetes_asyncio.client as c; assert c.V1Pod and c.ApiClient and c.CoreV1Api"
     )
-    subprocess.run([sys.executable, "-c", script], check=True, timeout=60)
+    subprocess.run([sys.executable, "-c", script], check=True, timeout=stretched(60))

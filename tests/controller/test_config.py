@@ -13,6 +13,7 @@ from controller import config
 from controller.features import FEATURES
 from runtime import tls
 from runtime.errors import ConfigurationError
+from tests.support.patience import stretched
 
 PROJECT = Path(__file__).parents[2]
 
@@ -104,7 +105,7 @@ def test_the_process_ends_with_the_sentence_and_status_one(tmp_path: Path) -> No
     path = tmp_path / "antrea-controller.conf"
     path.write_text("selfSignedCrt: true")
     command = [sys.executable, "-m", "controller.main", "--config", str(path)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=30, cwd=PROJECT)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=stretched(30), cwd=PROJECT)
     assert done.returncode == 1
     assert "selfSignedCrt" in done.stderr
     assert "did you mean selfSignedCert?" in done.stderr

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.deploy import image
+from tests.support.patience import stretched
 
 pytestmark = [pytest.mark.image, pytest.mark.timeout(1800)]
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -28,7 +29,7 @@ def run(root: Path, *words: str, **environment: str) -> subprocess.CompletedProc
     variables = [f"{key}={value}" for key, value in {"PATH": PATH, **environment}.items()]
     return subprocess.run(
         ["unshare", "--mount", "--net", "chroot", str(root), "/usr/bin/env", "-i", *variables, *words],
-        capture_output=True, text=True, timeout=60,
+        capture_output=True, text=True, timeout=stretched(60),
     )  # fmt: skip
 
 
@@ -106,7 +107,7 @@ def test_the_cni_plugins_are_installed_on_the_host(root: Path) -> None:
     assert {"utf_8"} <= modules <= compiled, "the others are in the interpreter itself"
     # Outside of the image: what was installed brings its interpreter along.
     done = subprocess.run(
-        [str(plugins / "antrea")], input="{}", capture_output=True, text=True, timeout=20,
+        [str(plugins / "antrea")], input="{}", capture_output=True, text=True, timeout=stretched(20),
         env={"CNI_COMMAND": "VERSION", "PATH": "/usr/bin:/bin"},
     )  # fmt: skip
     assert "1.0.0" in json.loads(done.stdout)["supportedVersions"]

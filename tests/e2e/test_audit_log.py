@@ -22,6 +22,7 @@ from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_cases import deny_all_ingress, expect
 from tests.e2e.test_faults import policy
 from tests.support.lab import command, running_lab
+from tests.support.patience import stretched
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
 
@@ -50,7 +51,7 @@ def printed(lab: Lab, node: str) -> subprocess.CompletedProcess[str]:
     """What `antrea-lab logs` says of a node's connections."""
     return subprocess.run(
         [command("antrea-lab"), "logs", "--name", lab.name, f"{node}/np.log", "-n", "100000"],
-        capture_output=True, text=True, timeout=60, check=False,
+        capture_output=True, text=True, timeout=stretched(60), check=False,
     )  # fmt: skip
 
 

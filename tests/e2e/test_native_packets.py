@@ -21,6 +21,7 @@ from tests.agent.packets.test_fqdn import connects, look_up
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_audit_log import find
 from tests.support.lab import running_lab
+from tests.support.patience import stretched
 from tests.support.podnet import Host, inside
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
@@ -167,7 +168,7 @@ def reaches(lab: Lab, source: str, address: str, port: int) -> bool:
 
 
 async def until(lab: Lab, source: str, address: str, port: int, wanted: bool) -> None:
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(stretched(30)):
         while await asyncio.to_thread(reaches, lab, source, address, port) is not wanted:
             await asyncio.sleep(0.1)
 
@@ -187,7 +188,7 @@ async def test_a_node_decides_who_reaches_it(lab: Lab, arena: Arena, servers: di
         await until(lab, two, servers[one], PORTS[1], False)
         assert reaches(lab, two, servers[one], PORTS[0])
         assert reaches(lab, one, servers[two], PORTS[1]), "the policy is not about the other node"
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(stretched(30)):
             while (status := (await arena.client.request("GET", f"{path}/p")).json().get("status", {})).get(
                 "phase"
             ) != "Realized":

@@ -30,6 +30,7 @@ from tests.e2e.test_traffic_modes import flows, pod_on, routes, seen_by, until
 from tests.e2e.underlay import Wiretap
 from tests.support.lab import running_lab
 from tests.support.ovs import Namespace, unique
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(180)]
@@ -143,7 +144,7 @@ class Container:
             ["nsenter", f"--net={netns.path_of(self.config.netns)}", "--",
              *(self.config.cni_command if plugin["type"] == "antrea" else program)],
             input=json.dumps({**plugin, **({"prevResult": previous} if previous else {})}),
-            env=environment, capture_output=True, text=True, timeout=30,
+            env=environment, capture_output=True, text=True, timeout=stretched(30),
         )  # fmt: skip
         answer = json.loads(done.stdout) if done.stdout else None
         if done.returncode:

@@ -31,6 +31,7 @@ from tests.e2e.policysets import ENFORCEMENT, Manifest, annotated
 from tests.e2e.test_audit_log import find
 from tests.e2e.test_native_sets import DEFINITIONS, GATES
 from tests.support.lab import lab_of_checkout
+from tests.support.patience import stretched
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
 
@@ -80,7 +81,10 @@ class Shop:
     def kubectl(self, words: str) -> list[list[str]]:
         command = ["kubectl", "--kubeconfig", str(self.lab.kubeconfig), *words.split()]
         command.append(f"--cache-dir={self.lab.directory.path}/kubectl")
-        return [line.split() for line in subprocess.check_output(command, text=True, timeout=60).splitlines()]
+        return [
+            line.split()
+            for line in subprocess.check_output(command, text=True, timeout=stretched(60)).splitlines()
+        ]
 
     @contextlib.asynccontextmanager
     async def having(self, *policies: Manifest) -> AsyncIterator[None]:

@@ -83,7 +83,7 @@ class Conversation:
         assert self._process.stdout.readline() == "talking\n", f"{self.name} could not begin"
 
     def end(self) -> dict[str, float]:
-        output, _ = self._process.communicate("", timeout=60)
+        output, _ = self._process.communicate("", timeout=stretched(60))
         return dict(json.loads(output))
 
     def kill(self) -> None:

@@ -19,6 +19,7 @@ from tests.e2e.hostdamage import test_what_somebody_takes_from_a_node_is_put_bac
 from tests.e2e.servicelab import ServiceLab, conversations
 from tests.e2e.test_restarts import PORT, kill_and_wait, list_messages, received_mods
 from tests.support.lab import command, running_lab
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(180)]
@@ -117,7 +118,7 @@ async def test_datagrams_move_on_when_their_endpoint_goes(world: ServiceLab) -> 
             sock.setblocking(False)
 
             async def answer(unlike: str = "") -> str:
-                async with asyncio.timeout(20):
+                async with asyncio.timeout(stretched(20)):
                     while True:
                         try:
                             sock.send(b"?\n")

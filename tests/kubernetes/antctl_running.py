@@ -20,6 +20,7 @@ from antctl.commands.version import CONTROLLER_INFO
 from client.resources import CONTROLLER_INFOS, NODES
 from tests.controller.control_plane import ControlPlane, eventually, running
 from tests.kubernetes.cluster import Cluster
+from tests.support.patience import stretched
 
 SCRIPTS = Path(sys.executable).parent
 
@@ -63,7 +64,7 @@ def antctl(
         env=environment(kubeconfig, **(pod or {})),
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=stretched(60),
         check=False,
     )
 

@@ -44,6 +44,7 @@ from tests.kubernetes.flow_aggregator import aggregate
 from tests.kubernetes.kubelet import Kubelet
 from tests.kubernetes.ordinary_pods import OrdinaryPods, cni
 from tests.support.fileserver import documented, file_server
+from tests.support.patience import stretched
 
 ROOT = Path(__file__).parents[2]
 NODE, ADDRESS, POD_CIDR = "node-1", "10.88.0.1", "10.89.0.0/24"
@@ -164,7 +165,9 @@ spec: {source: {namespace: default, pod: nobody}}
 
 
 def sh(*words: str, env: dict[str, str] | None = None) -> str:
-    done = subprocess.run(words, capture_output=True, text=True, timeout=60, env=env, cwd=ROOT, check=False)
+    done = subprocess.run(
+        words, capture_output=True, text=True, timeout=stretched(60), env=env, cwd=ROOT, check=False
+    )
     assert done.returncode == 0, f"{words}: {done.stderr}"
     return done.stdout
 
@@ -172,7 +175,7 @@ def sh(*words: str, env: dict[str, str] | None = None) -> str:
 def fetch(request: urllib.request.Request) -> Any:
     # The agent's certificate is new at each start; who wants to verify it finds it in AntreaAgentInfo.
     context = ssl._create_unverified_context()
-    with urllib.request.urlopen(request, timeout=10, context=context) as answer:
+    with urllib.request.urlopen(request, timeout=stretched(10), context=context) as answer:
         return json.loads(answer.read())
 
 
@@ -180,7 +183,7 @@ def status(url: str) -> int:
     """Of a request without credentials."""
     context = ssl._create_unverified_context()
     try:
-        with urllib.request.urlopen(url, timeout=10, context=context) as answer:
+        with urllib.request.urlopen(url, timeout=stretched(10), context=context) as answer:
             return int(answer.status)
     except urllib.error.HTTPError as error:
         return int(error.code)

@@ -24,6 +24,7 @@ from tests.controller.control_plane import ControlPlane
 from tests.kubernetes import binaries
 from tests.kubernetes.antctl_running import SCRIPTS, antctl, environment, kubeconfig, with_controller
 from tests.kubernetes.cluster import Cluster
+from tests.support.patience import stretched
 
 pytestmark = pytest.mark.kubernetes
 MODULE = pytest.mark.asyncio(loop_scope="module")
@@ -45,7 +46,9 @@ async def test_kubectl_runs_it_as_its_plugin(plane: ControlPlane, shared_cluster
     def kubectl(*words: str) -> subprocess.CompletedProcess[str]:
         command = [str(binaries.require("kubectl")), *words]
         variables = environment(shared_cluster.kubeconfig, HOME=str(shared_cluster.directory))
-        return subprocess.run(command, env=variables, capture_output=True, text=True, timeout=60, check=False)
+        return subprocess.run(
+            command, env=variables, capture_output=True, text=True, timeout=stretched(60), check=False
+        )
 
     own = antctl("get", "networkpolicy", kubeconfig=shared_cluster.kubeconfig)
     done = kubectl("antctl", "get", "networkpolicy")

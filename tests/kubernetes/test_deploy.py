@@ -15,6 +15,7 @@ import yaml
 
 from tests.kubernetes import binaries
 from tests.kubernetes.deployed import SETTINGS
+from tests.support.patience import stretched
 
 ROOT = Path(__file__).parents[2]
 OVERLAYS = sorted(path.name for path in (ROOT / "deploy" / "overlays").glob("*") if path.is_dir())
@@ -226,7 +227,7 @@ def test_three_controllers_are_one_component(tmp_path: Path) -> None:
     component = f"{deploy}/components/high-availability"
     (tmp_path / "kustomization.yaml").write_text(f"resources: [{deploy}]\ncomponents: [{component}]\n")
     command = [str(binaries.require("kubectl")), "kustomize", str(tmp_path)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=stretched(60))
     assert done.returncode == 0, done.stderr
     documents = {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(done.stdout)}
     spec = documents["Deployment", "antrea-controller"]["spec"]
@@ -240,7 +241,7 @@ def test_three_controllers_are_one_component(tmp_path: Path) -> None:
 @pytest.mark.parametrize("overlay", OVERLAYS)
 def test_overlays_build(overlay: str) -> None:
     command = [str(binaries.require("kubectl")), "kustomize", str(ROOT / "deploy" / "overlays" / overlay)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=stretched(60))
     assert done.returncode == 0, done.stderr
     assert "kind: DaemonSet" in done.stdout
     assert ("ANTREA_REQUIRE_ENCRYPTION" in done.stdout) == overlay.startswith(("ipsec", "wireguard"))

@@ -22,6 +22,7 @@ from lab.handle import Lab
 from lab.nodes import netns
 from lab.probing import Prober
 from tests.support.lab import command, lab_of_checkout, running_lab
+from tests.support.patience import stretched
 
 pytestmark = pytest.mark.lab
 
@@ -162,7 +163,7 @@ def test_a_second_supervisor_is_refused_and_disturbs_nothing(lab: Lab) -> None:
         [sys.executable, "-m", "lab.supervisor", str(lab.directory.path), "1"],
         capture_output=True,
         text=True,
-        timeout=20,
+        timeout=stretched(20),
     )
     assert second.returncode == 1
     assert f"the lab {lab.name!r} has a supervisor already" in second.stderr
@@ -338,7 +339,7 @@ def test_a_supervisor_that_is_killed_while_it_comes_up_leaves_nothing(seconds: f
         for process in processes.of_lab(token):
             if "lab.supervisor" in process.command:
                 os.kill(process.pid, signal.SIGKILL)
-        assert starting.wait(timeout=60) in (0, 1)
+        assert starting.wait(timeout=stretched(60)) in (0, 1)
     finally:
         starting.kill()
         starting.wait()
@@ -372,7 +373,7 @@ def test_without_nodes_only_the_control_plane_runs() -> None:
         document = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "x"}}
         refused = subprocess.run(
             [command("antrea-lab"), "apply", "--name", lab.name, "-f", "-"],
-            input=json.dumps(document), capture_output=True, text=True, timeout=60, check=False,
+            input=json.dumps(document), capture_output=True, text=True, timeout=stretched(60), check=False,
         )  # fmt: skip
         assert "does not know Deployment of apps/v1; a lab has no controllers" in refused.stderr
         assert {process["name"] for process in lab.status()["processes"]} == {"api", "antrea-controller"}

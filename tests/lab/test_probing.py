@@ -214,9 +214,10 @@ def alive(pid: int) -> bool:
         return False
 
 
-def test_source_ports_do_not_repeat_within_a_prober_nor_between_two(tmp_path: Path) -> None:
-    one, two = SourcePorts(tmp_path / "ports"), SourcePorts(tmp_path / "ports")
-    taken = [ports.take("x/a") for _ in range(3 * BLOCK) for ports in (one, two)]
+@pytest.mark.parametrize("with_file", [True, False])
+def test_source_ports_do_not_repeat_within_a_prober_nor_between_them(tmp_path: Path, with_file: bool) -> None:
+    probers = [SourcePorts(tmp_path / "ports" if with_file else None) for _ in range(40)]
+    taken = [ports.take("x/a") for _ in range(3 * BLOCK) for ports in probers]
     assert len(set(taken)) == len(taken)
     assert all(FIRST <= port < LAST + BLOCK <= 65535 for port in taken)
 

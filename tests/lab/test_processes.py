@@ -12,6 +12,7 @@ import pytest
 
 from lab import processes
 from lab.directory import new_token
+from tests.support.patience import stretched
 
 SLEEP = [sys.executable, "-c", "import time; time.sleep(60)"]
 
@@ -37,7 +38,7 @@ def test_only_the_labs_own_processes_are_found_and_ended(token: str) -> None:
         assert [found.pid for found in processes.of_lab(token)] == [ours.pid]
         ended = processes.end_all(token)
         assert [found.pid for found in ended] == [ours.pid]
-        assert ours.wait(timeout=5) == -9
+        assert ours.wait(timeout=stretched(5)) == -9
         assert theirs.poll() is None
     finally:
         theirs.kill()
@@ -72,7 +73,7 @@ time.sleep(60)
     assert process.stdout is not None
     process.stdout.readline()
     processes.end_all(token, grace=5.0)
-    assert process.wait(timeout=5) == 7
+    assert process.wait(timeout=stretched(5)) == 7
 
 
 def test_this_process_and_its_ancestors_are_spared() -> None:

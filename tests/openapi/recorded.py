@@ -17,6 +17,7 @@ from typing import Any
 
 from controller.admission.unbuilt import remark
 from controller.externalnodes.feature import SWITCHED_OFF
+from tests.support.patience import stretched
 
 DATA = Path(__file__).parents[1] / "data" / "crd"
 
@@ -98,7 +99,7 @@ class Api:
     """A Kubernetes API by plain HTTP, over one connection."""
 
     def __init__(self, host: str, port: int, context: ssl.SSLContext, token: str = "") -> None:
-        self._connection = http.client.HTTPSConnection(host, port, context=context, timeout=30)
+        self._connection = http.client.HTTPSConnection(host, port, context=context, timeout=stretched(30))
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
 
     def request(

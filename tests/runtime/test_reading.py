@@ -8,6 +8,7 @@ import socket
 import uvloop
 
 from runtime.reading import read_on
+from tests.support.patience import stretched
 
 
 def test_a_reader_goes_on_after_an_error() -> None:
@@ -33,7 +34,7 @@ def test_a_reader_goes_on_after_an_error() -> None:
             own.connect(there)
             own.setblocking(False)
             asyncio.get_running_loop().add_reader(own.fileno(), read, own)
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(stretched(20)):
                 own.send(b"?")
                 while not heard:
                     await asyncio.sleep(0.01)

@@ -157,14 +157,14 @@ def test_sigterm_ends_a_process_within_five_seconds(what: str) -> None:
     assert process.stdout.readline() == "up\n"
     started = time.monotonic()
     process.send_signal(signal.SIGTERM)
-    _, stderr = process.communicate(timeout=15)
+    _, stderr = process.communicate(timeout=stretched(15))
     assert process.returncode == 0, stderr
     assert time.monotonic() - started < stretched(5)
 
 
 def test_a_refused_configuration_is_one_sentence_and_status_one() -> None:
     process = start("refuse")
-    _, stderr = process.communicate(timeout=15)
+    _, stderr = process.communicate(timeout=stretched(15))
     assert process.returncode == 1
     assert "p: The key x in f.conf is wrong: correct it." in stderr
     assert "Traceback" not in stderr
@@ -172,6 +172,6 @@ def test_a_refused_configuration_is_one_sentence_and_status_one() -> None:
 
 def test_a_crash_of_what_is_needed_is_status_one() -> None:
     process = start("crash")
-    _, stderr = process.communicate(timeout=15)
+    _, stderr = process.communicate(timeout=stretched(15))
     assert process.returncode == 1
     assert "ValueError: oh" in stderr

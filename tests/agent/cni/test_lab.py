@@ -25,7 +25,7 @@ from agent.cni.naming import host_interface_name
 from agent.cni.server import SERVICE
 from tests.support.forked import MINI_AGENT, Forked
 from tests.support.ovs import Namespace, OpenVSwitch, run, unique
-from tests.support.patience import end_within
+from tests.support.patience import end_within, stretched
 
 pytestmark = pytest.mark.lab
 
@@ -106,7 +106,7 @@ class Node:
             env=environment,
             capture_output=True,
             text=True,
-            timeout=60,
+            timeout=stretched(60),
             check=False,
         )
         assert result.stderr == ""

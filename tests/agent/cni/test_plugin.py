@@ -24,6 +24,7 @@ from hypothesis import strategies as st
 from agent.cni import plugin
 from agent.cni import v1beta1_pb2 as pb
 from agent.cni.server import SERVICE
+from tests.support.patience import stretched
 
 CONFIG = {"cniVersion": "1.0.0", "name": "antrea", "type": "antrea", "ipam": {"type": "host-local"}}
 ENVIRONMENT = {
@@ -84,7 +85,7 @@ async def execute(
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
     )
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(stretched(30)):
         out, err = await process.communicate(json.dumps(CONFIG).encode() if stdin is None else stdin)
     assert err == b""
     assert process.returncode is not None

@@ -14,6 +14,7 @@ import pytest
 
 from agent.container.install_cni import install_plugin
 from agent.pipeline.cookies import ROUND_FILE
+from tests.support.patience import stretched
 
 ROOT = Path(__file__).parents[3]
 CONFLIST = ROOT / "deploy/base/config/antrea-cni.conflist"
@@ -25,7 +26,7 @@ def install(host: Path, *options: str, **environment: str) -> subprocess.Complet
         "--run-dir", str(host / "run"), "--plugins", str(host / "plugins"), *options,
     ]  # fmt: skip
     return subprocess.run(
-        command, cwd=ROOT, capture_output=True, text=True, timeout=60,
+        command, cwd=ROOT, capture_output=True, text=True, timeout=stretched(60),
         env={**os.environ, "SKIP_LOADING_KERNEL_MODULES": "1", **environment},
     )  # fmt: skip
 
@@ -105,7 +106,7 @@ def test_the_plugin_runs_where_there_is_nothing_but_the_kernel(host: Path) -> No
         done = subprocess.run(
             ["unshare", "--mount", "--pid", "--fork", "sh", "-c", inside], input="{}",
             env={"PATH": os.environ["PATH"], "CNI_COMMAND": "VERSION"}, capture_output=True, text=True,
-            timeout=60,
+            timeout=stretched(60),
         )  # fmt: skip
         assert done.stderr == ""
         return done.returncode, json.loads(done.stdout)
@@ -123,7 +124,12 @@ def test_on_other_machines_a_shell_starts_the_plugin(tmp_path: Path, monkeypatch
     install_plugin(tmp_path)
     command = [tmp_path / "antrea"]
     done = subprocess.run(
-        command, input="{}", env={"CNI_COMMAND": "VERSION"}, capture_output=True, text=True, timeout=60
+        command,
+        input="{}",
+        env={"CNI_COMMAND": "VERSION"},
+        capture_output=True,
+        text=True,
+        timeout=stretched(60),
     )
     assert "1.0.0" in json.loads(done.stdout)["supportedVersions"]
 

@@ -12,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.patience import stretched
+
 ROOT = Path(__file__).parents[3]
 pytestmark = pytest.mark.lab
 
@@ -52,11 +54,11 @@ class Container:
             ".",
             column,
         ]
-        return subprocess.run(command, capture_output=True, text=True, timeout=20).stdout.strip()
+        return subprocess.run(command, capture_output=True, text=True, timeout=stretched(20)).stdout.strip()
 
     def set(self, assignment: str) -> None:
         command = ["ovs-vsctl", f"--db=unix:{self.run}/db.sock", "--no-wait", "set", "Open_vSwitch", "."]
-        subprocess.run([*command, assignment], check=True, timeout=20)
+        subprocess.run([*command, assignment], check=True, timeout=stretched(20))
 
     def stop(self) -> float:
         assert self.process is not None

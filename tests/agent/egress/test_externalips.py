@@ -31,6 +31,7 @@ from runtime.tasks import Supervisor
 from tests.agent.egress.world import Adapter, Addresses, Flows, Gossip, World
 from tests.agent.pipeline.nodes import NODE1
 from tests.lab.api.process import LabApi
+from tests.support.patience import stretched
 
 ROOT = Path(__file__).parents[3]
 MANIFESTS = (ROOT / "openapi" / "crds", ROOT / "deploy" / "base" / "access-agent.yaml")
@@ -134,7 +135,7 @@ class Agent:
     supervisor: Supervisor = field(default_factory=Supervisor)
 
     async def until(self, condition: Any) -> Any:
-        async with asyncio.timeout(15):
+        async with asyncio.timeout(stretched(15)):
             while not (value := await asyncio.to_thread(condition)):
                 await asyncio.sleep(0.02)
         return value

@@ -16,6 +16,7 @@ from agent.egress.snat import SourceNAT
 from agent.nodes.netlink import Netlink
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, unique
+from tests.support.patience import stretched
 
 IPS = [
     LocalIP(ipaddress.ip_address("2001:db8::100"), 17),
@@ -85,7 +86,7 @@ asyncio.run(run())
 """
     with Namespace(unique("aoeg")) as namespace:
         namespace.run("ip", "link", "add", "antrea-gw0", "type", "bridge")
-        subprocess.run(namespace.command(sys.executable, "-c", code), check=True, timeout=30)
+        subprocess.run(namespace.command(sys.executable, "-c", code), check=True, timeout=stretched(30))
         rules = namespace.run("nft", "list", "ruleset")
         tables = json.loads(namespace.run("nft", "-j", "list", "tables"))["nftables"]
     names = {entry["table"]["name"] for entry in tables if "table" in entry}

@@ -25,6 +25,7 @@ from apis.flow.record import EndReason
 from tests.agent.flowexport.parts import POD, Parts, packed, send, tracked_namespace
 from tests.agent.pipeline.enforcing import running_agent, three_pods
 from tests.support.ovs import run
+from tests.support.patience import stretched
 
 pytestmark = pytest.mark.lab
 
@@ -166,7 +167,7 @@ async def test_userspace_counts_as_many_as_it_may(
             for target in b, b, c:
                 run("nsenter", f"--net={a.namespace}", "ping", "-c1", target.ip(4))
             seen: dict[str, tuple[int, int]] = {}
-            async with asyncio.timeout(30):
+            async with asyncio.timeout(stretched(30)):
                 while seen != {b.ip(4): (168, 168), c.ip(4): (0, 0)}:
                     await asyncio.sleep(0.05)
                     await table.poll()

@@ -22,6 +22,7 @@ from agent.nodes.netlink import Netlink
 from tests.agent.nodepolicies.test_ruleset import of_node
 from tests.agent.policies.support import Datapath
 from tests.support.ovs import Namespace, unique
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.lab
@@ -248,7 +249,7 @@ async def test_a_table_that_somebody_takes_away_comes_back(
     async with running(policies):
         for command in (["flush", "ruleset"], ["flush", "table", *TABLE.split()]):
             hosts["node"].namespace.run("nft", *command)
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(stretched(20)):
                 while connect(hosts, "other", "node", 80) != "dropped":
                     await asyncio.sleep(0.05)
         policies.set(into("drop", 0, Action.DROP, peers=["192.0.2.9"]))

@@ -93,7 +93,7 @@ class World:
         return json.loads(text) if text is not None else None
 
     async def until(self, condition: Callable[[], Any]) -> Any:
-        async with asyncio.timeout(15):
+        async with asyncio.timeout(stretched(15)):
             while not (value := await asyncio.to_thread(condition)):
                 await asyncio.sleep(0.02)
         return value

@@ -15,6 +15,7 @@ from client.endpoint import Endpoint, bearer
 from client.resources import PODS
 from client.rest import RestClient
 from tests.lab.api.process import LabApi
+from tests.support.patience import stretched
 
 ENTRIES = (Entry(61000, "IPv4", 80, "192.0.2.1", "tcp"),)
 PATH = PODS.path("web", "default")
@@ -67,7 +68,7 @@ def annotations(api: LabApi) -> dict[str, str]:
 
 
 async def until(api: LabApi, expected: dict[str, str]) -> None:
-    async with asyncio.timeout(15):
+    async with asyncio.timeout(stretched(15)):
         while await asyncio.to_thread(annotations, api) != expected:
             await asyncio.sleep(0.01)
 

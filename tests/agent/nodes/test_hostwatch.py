@@ -15,6 +15,7 @@ from agent.nodes.hostwatch import Concern
 from agent.nodes.netlink import Netlink
 from agent.nodes.nft import Table
 from tests.support.ovs import Namespace, unique
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.lab
@@ -40,7 +41,7 @@ class Owner:
         self.told += 1
 
     async def hears(self, since: int = 0) -> int:
-        async with asyncio.timeout(15):
+        async with asyncio.timeout(stretched(15)):
             while self.told <= since:
                 await asyncio.sleep(0.01)
         return self.told

@@ -11,6 +11,7 @@ import pytest
 from agent.nodes import nft
 from agent.nodes.nft import NftError, Table
 from tests.support.ovs import Namespace, unique
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.lab
@@ -103,7 +104,7 @@ def test_an_nft_that_takes_too_long_is_ended_and_named(
         table = Table("inet own")
         with pytest.raises(TimeoutError, match="nft has not finished within"):
             await table.change("flush table inet own\n")
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(stretched(20)):
             while there(table.writers[0]):
                 await asyncio.sleep(0.01)
 

@@ -143,7 +143,7 @@ async def test_each_of_hundreds_of_endpoints_gets_datagrams_of_a_client(
                     sock.sendto(b"?", (str(ADDRESS[4]), 80))
 
     found: list[int] = []
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(stretched(30)):
         while len(found) < count or min(found) == 0:
             await asyncio.to_thread(ask_from_many_ports)
             await services.agent.settled()
@@ -176,7 +176,7 @@ async def test_after_the_time_of_its_affinity_a_client_gets_any_endpoint(
     a, b, c = net.hosts.values()
     await services.set(b, c, affinity=1)
     seen: set[str] = set()
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(stretched(30)):
         while seen != {"b", "c"}:
             seen |= set(await ask(prober, a))
 

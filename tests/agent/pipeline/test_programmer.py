@@ -31,6 +31,7 @@ from agent.pipeline.client import (
 from agent.pipeline.cookies import ROUND_FILE
 from tests.agent.pipeline.nodes import CLI0, DUAL, NODE1, NODE2, WEB0, peer, rule
 from tests.support.ovs import OpenVSwitch, unique
+from tests.support.patience import stretched
 
 pytestmark = pytest.mark.lab
 
@@ -312,7 +313,7 @@ async def test_flows_that_somebody_removes_or_adds_are_put_right_without_being_a
         ["add-flow", bridge.bridge(BRIDGE), "table=0,priority=65000,actions=NORMAL"],
     ):
         bridge.ofctl(*harm)
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(stretched(30)):
             while sorted(await asyncio.to_thread(dump, bridge)) != before:
                 await asyncio.sleep(0.05)
     await programmer.stop()

@@ -17,6 +17,7 @@ from agent.proxy.model import BalancedPort, Endpoint, Entrance, Frontend, PortKe
 from agent.proxy.trackers import SwitchTracker
 from runtime.tasks import Supervisor
 from tests.support.ovs import Namespace, OpenVSwitch, unique
+from tests.support.patience import stretched
 
 DNS, OTHER = PortKey("n", "dns", "", 4), PortKey("n", "other", "", 4)
 
@@ -61,7 +62,7 @@ class Tracker:
 
 
 async def until(condition: Any) -> None:
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(stretched(20)):
         while not condition():
             await asyncio.sleep(0.01)
 
@@ -165,7 +166,9 @@ def test_the_kernel_forgets_connections() -> None:
         for address in ("10.96.0.1/32", "127.0.0.2/32", "fd00::1/128", "fd00::2/128"):
             more = ("nodad",) if ":" in address else ()
             namespace.run("ip", "addr", "add", address, "dev", "lo", *more)
-        subprocess.run(namespace.command("nft", "-f", "-"), input=RULES, text=True, check=True, timeout=10)
+        subprocess.run(
+            namespace.command("nft", "-f", "-"), input=RULES, text=True, check=True, timeout=stretched(10)
+        )
         namespace.run(sys.executable, "-c", send)
         lines = namespace.run(sys.executable, "-c", IN_KERNEL).splitlines()
     both = ("10.96.0.1 53 127.0.0.2 5353", "fd00::1 53 fd00::2 5353")

@@ -17,6 +17,7 @@ from agent.proxy.model import Changes, PortKey
 from agent.proxy.options import Options
 from runtime.tasks import Supervisor
 from tests.agent.proxy.world import World, raw
+from tests.support.patience import stretched
 
 ALL = Options(proxy_all=True)
 
@@ -120,7 +121,7 @@ async def test_affinity_has_a_limit(caplog: pytest.LogCaptureFixture) -> None:
 
 
 async def until(condition: Any) -> None:
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(stretched(20)):
         while not condition():
             await asyncio.sleep(0.01)
 

@@ -15,6 +15,7 @@ import pytest
 from agent.proxy.config import bind_address
 from agent.proxy.health import PATIENCE, HealthServers, Progress
 from agent.proxy.model import BalancedPort, Endpoint, PortKey
+from tests.support.patience import stretched
 
 WEB = PortKey("shop", "web", "http", 4)
 HERE = [Endpoint(ipaddress.ip_address(f"10.77.1.{number}"), 80, local=True) for number in (3, 4, 5)]
@@ -42,7 +43,7 @@ async def running(servers: HealthServers) -> AsyncIterator[aiohttp.ClientSession
 
 async def ask(session: aiohttp.ClientSession, port: int, path: str = "/") -> tuple[int, str, str]:
     """Status, weight, body, as soon as there is a server."""
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(stretched(20)):
         while True:
             try:
                 async with session.get(f"http://127.0.0.1:{port}{path}") as answer:
@@ -89,7 +90,7 @@ async def test_ports_open_and_close_with_their_services() -> None:
         servers.put(WEB, checked(second, *HERE))
         assert (await ask(session, second))[0] == 200
         servers.put(WEB, None)
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(stretched(20)):
             for port in (first, second):
                 with pytest.raises(OSError):
                     while True:

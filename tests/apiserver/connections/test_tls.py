@@ -26,6 +26,7 @@ from apiserver.connections.openssl import native
 from apiserver.connections.tls import Buffers, TlsConnection
 from apiserver.issuing import self_signed
 from client.endpoint import tls_context
+from tests.support.patience import stretched
 
 LONG = 300_000  # bytes: many records, and more than is read at once
 
@@ -90,7 +91,7 @@ async def serving(make: Callable[[], asyncio.Protocol]) -> AsyncIterator[Server]
 @pytest.fixture(params=[asyncio.new_event_loop, uvloop.new_event_loop], ids=["asyncio", "uvloop"])
 def on_loop(request: pytest.FixtureRequest) -> Callable[[Awaitable[None]], None]:
     async def bounded(main: Awaitable[None]) -> None:
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(stretched(30)):
             await main
 
     def run(main: Awaitable[None]) -> None:

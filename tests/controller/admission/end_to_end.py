@@ -26,6 +26,7 @@ from tests.controller.control_plane import PROJECT, ControlPlane, eventually
 from tests.kubernetes import binaries
 from tests.kubernetes.cluster import Cluster
 from tests.openapi.recorded import Api, check
+from tests.support.patience import stretched
 
 RECORDED_PORT = "42010"  # of the controller, in the messages
 WEBHOOKS = PROJECT / "deploy" / "base" / "webhooks.yaml"
@@ -165,7 +166,7 @@ def _kubectl(plane: ControlPlane, case: Case) -> None:
     file.write_text(json.dumps(case.get("manifest")))
     arguments = [str(file) if word == "FILE" else word for word in case["argv"][1:]]
     done = subprocess.run(
-        [str(binaries.require("kubectl")), *arguments], text=True, capture_output=True, timeout=60,
+        [str(binaries.require("kubectl")), *arguments], text=True, capture_output=True, timeout=stretched(60),
         check=False, env={"KUBECONFIG": str(kubeconfig(plane)), "HOME": str(plane.directory)},
     )  # fmt: skip
     found = {

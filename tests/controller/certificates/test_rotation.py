@@ -22,6 +22,7 @@ from controller.certificates import serving as module
 from controller.certificates.files import ProvidedFiles
 from controller.certificates.rotation import Identity, Stock, contains, joined, split
 from controller.certificates.serving import Certificates, usable
+from tests.support.patience import stretched
 
 NAMES = ["antrea.kube-system.svc"]
 
@@ -181,7 +182,7 @@ def serving(controller: Certificates) -> bytes:
 
 
 async def until(check: Any, what: str) -> None:
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(stretched(20)):
         while not check():
             await asyncio.sleep(0.01)
     assert check(), what

@@ -12,6 +12,7 @@ import yaml
 from lab.api import credentials
 from lab.api.access.rbac import Ask, Rbac, Who, covers, rule_allows
 from tests.lab.api.process import LabApi, eventually
+from tests.support.patience import stretched
 
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 
@@ -177,7 +178,7 @@ def _post_with(api: LabApi, context: ssl.SSLContext, path: str, body: Any) -> An
     import http.client
     import json
 
-    connection = http.client.HTTPSConnection("127.0.0.1", api.port, context=context, timeout=10)
+    connection = http.client.HTTPSConnection("127.0.0.1", api.port, context=context, timeout=stretched(10))
     connection.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
     return json.loads(connection.getresponse().read())
 

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from tests.lab.api.process import LabApi, eventually
+from tests.support.patience import stretched
 
 pytestmark = pytest.mark.skipif(
     shutil.which("kubectl") is None,
@@ -57,7 +58,7 @@ def kubectl(api: LabApi, tmp_path: pathlib.Path, request: pytest.FixtureRequest)
             input=stdin,
             capture_output=True,
             text=True,
-            timeout=60,
+            timeout=stretched(60),
         )
         if result.returncode:
             raise Failed(result.stdout + result.stderr)

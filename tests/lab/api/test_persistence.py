@@ -18,6 +18,7 @@ import yaml
 
 from lab.api.journal import Entry, Journal
 from tests.lab.api.process import ROOT, LabApi, eventually
+from tests.support.patience import stretched
 
 POLICIES = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
 
@@ -193,7 +194,7 @@ def test_on_a_disk_that_is_really_full(tmp_path: pathlib.Path) -> None:
     command = ["unshare", "-m", "sh", "-c", mount + '"$@"', "sh", sys.executable, "-c", FULL, str(tmp_path)]
     if os.geteuid() or shutil.which("unshare") is None:
         pytest.skip("needs root and util-linux's unshare, to mount a small file system")
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=stretched(60))
     if "mount:" in done.stderr:
         pytest.skip(f"nothing may be mounted here: {done.stderr.strip()}")
     assert done.returncode == 0, done.stderr
@@ -272,7 +273,7 @@ def test_a_bad_command_line_is_refused_with_a_sentence(
     tmp_path: pathlib.Path, arguments: list[str], sentence: str
 ) -> None:
     command = [sys.executable, "-m", "lab.api", "--state-dir", str(tmp_path / "s"), *arguments]
-    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=30)
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=stretched(30))
     assert result.returncode != 0
     assert sentence in result.stderr
     assert "Traceback" not in result.stderr
