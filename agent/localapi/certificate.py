@@ -1,6 +1,7 @@
-"""The local API's certificate, made by a process of its own while the agent starts.
+"""The local API's certificate: self-signed, for localhost.
 
-What makes certificates takes 5 MB, which would stay with the agent for as long as it runs.
+A process of its own makes it: what that takes would stay with the agent as 5 MB. It is kept beside the
+loopback token, for the restarts of the next days.
 """
 
 from __future__ import annotations
@@ -8,32 +9,51 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import time
+from contextlib import suppress
+from pathlib import Path
 
-from apiserver.certificates import KeyPair
+from apiserver.certificates import KeyPair, ServingTLS, write_private
 
-SECONDS = 60.0
-_BETWEEN = b"\0"
+KEPT_SECONDS = 7 * 86400
+MAKING_SECONDS = 60.0
+_KEY = b"-----BEGIN PRIVATE KEY-----"
 
 
-def make() -> KeyPair:
-    """Self-signed, for localhost. Blocks. Where no process can be started, it is made in this one."""
+def kept_or_new(file: Path) -> KeyPair:
+    """Blocks. Neither a file that is damaged nor one that cannot be written is an error."""
+    with suppress(OSError):  # SSLError is one
+        if 0 <= time.time() - file.stat().st_mtime < KEPT_SECONDS:
+            return ServingTLS(_pair(file.read_bytes())).pair
+    made = _make_elsewhere()
+    with suppress(OSError):
+        write_private(file, made)
+    return _pair(made)
+
+
+def _pair(pem: bytes) -> KeyPair:
+    certificate, begin, key = pem.partition(_KEY)
+    return KeyPair(certificate, begin + key)
+
+
+def _make_elsewhere() -> bytes:
+    """Or here, where no process can be started."""
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
     try:
-        made = subprocess.run(
+        return subprocess.check_output(
             [sys.executable, "-P", "-m", __name__],
-            stdin=subprocess.DEVNULL, capture_output=True, env=environment, timeout=SECONDS, check=True,
+            stdin=subprocess.DEVNULL, env=environment, timeout=MAKING_SECONDS,
         )  # fmt: skip
     except (OSError, subprocess.SubprocessError):
         return _make()
-    return KeyPair(*made.stdout.split(_BETWEEN))
 
 
-def _make() -> KeyPair:
+def _make() -> bytes:
     from apiserver.issuing import self_signed
 
-    return self_signed("localhost", ("localhost", "127.0.0.1", "::1"))
+    pair = self_signed("localhost", ("localhost", "127.0.0.1", "::1"))
+    return pair.certificate + pair.key
 
 
 if __name__ == "__main__":
-    pair = _make()
-    sys.stdout.buffer.write(pair.certificate + _BETWEEN + pair.key)
+    sys.stdout.buffer.write(_make())

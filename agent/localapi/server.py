@@ -5,7 +5,7 @@ from elsewhere, and so can any Pod. Who may: the loopback token in a file that o
 administrator can read (antctl in agent mode; new at each start), else whom the Kubernetes API lets, asked by
 TokenReview and SubjectAccessReview on the path. Whoever shows no credentials is refused without asking,
 whatever roles the cluster gives to everybody; only the health paths are open, as kubelet needs. The
-certificate is self-signed and new at each start; it is published in the node's AntreaAgentInfo.
+certificate is self-signed, and published in the node's AntreaAgentInfo.
 """
 
 from __future__ import annotations
@@ -67,7 +67,8 @@ class LocalServer:
         self._token_file = token_file
         self._token = secrets.token_urlsafe(32)
         self._apply_tls = apply_tls
-        self._pair = asyncio.get_running_loop().run_in_executor(None, certificate.make)
+        kept = token_file.with_name("self-signed.pem")
+        self._pair = asyncio.get_running_loop().run_in_executor(None, certificate.kept_or_new, kept)
         self.api = ApiServer(
             title="Antrea agent",
             version=version.document(),

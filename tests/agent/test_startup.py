@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import textwrap
+from pathlib import Path
 
 
 def run(script: str) -> None:
@@ -52,14 +53,14 @@ def test_collections_pass_over_what_is_old_and_cycles_still_go() -> None:
     """)
 
 
-def test_the_certificate_is_made_elsewhere_or_else_here() -> None:
-    run("""
-        import sys
-        from agent.localapi import certificate
+def test_the_certificate_is_made_elsewhere_or_else_here(tmp_path: Path) -> None:
+    run(f"""
+        import pathlib, sys
+        from agent.localapi.certificate import kept_or_new
         from apiserver.certificates import ServingTLS
 
-        ServingTLS(certificate.make())
+        ServingTLS(kept_or_new(pathlib.Path("{tmp_path}/one")))
         assert "cryptography" not in sys.modules
         sys.executable = "/nonexistent"
-        assert not ServingTLS(certificate.make()).pair.needs_renewal()
+        assert not ServingTLS(kept_or_new(pathlib.Path("{tmp_path}/one/no-folder"))).pair.needs_renewal()
     """)

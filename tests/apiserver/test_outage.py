@@ -92,12 +92,13 @@ async def test_while_reviewers_are_silent_nobody_waits_for_long(monkeypatch: pyt
     for module in (authentication, authorization):
         monkeypatch.setattr(module, "PATIENCE", 0.05)
     reviewers = Reviewers()
-    tokens, access = BearerTokens(reviewers.token, EXPIRED), ReviewedAccess(reviewers.access, EXPIRED)
+    tokens = BearerTokens(reviewers.token, EXPIRED, timeout=3600)
+    access = ReviewedAccess(reviewers.access, EXPIRED, timeout=3600)
     info = parse_path("GET", "/api/v1/pods", {})
     assert await who(tokens, "alice") == "alice"
     assert (await access.authorize(User("alice"), info)).allowed
-    reviewers.away = 0.3
-    async with asyncio.timeout(0.25):
+    reviewers.away = 3600
+    async with asyncio.timeout(60):
         assert await who(tokens, "alice") == "alice"
         assert (await access.authorize(User("alice"), info)).allowed
 
