@@ -15,10 +15,12 @@ from prometheus_client.registry import Collector
 from aggregator.pipeline import STEP, Pipeline
 from apis.flow.ipfix.named import named
 from apis.flow.ipfix.templates import Templates
+from apis.flow.words import PROTOCOLS
 from apiserver.request import JSON, Context
 from apiserver.server import ApiServer
 
 _PREFIX = "antrea_flow_aggregator_"
+_PROTOCOLS = {name.lower(): number for number, name in PROTOCOLS.items()}
 _FILTERS = {
     "srcip": "source_ip",
     "dstip": "destination_ip",
@@ -100,6 +102,8 @@ def _wanted(query: Mapping[str, str]) -> dict[str, Any]:
             continue
         if flag.endswith("ip"):
             wanted[field] = str(ipaddress.ip_address(text))
+        elif flag == "proto" and text.lower() in _PROTOCOLS:
+            wanted[field] = _PROTOCOLS[text.lower()]
         elif text.isdecimal() and int(text) < (256 if flag == "proto" else 65536):
             wanted[field] = int(text)
         else:

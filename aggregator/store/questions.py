@@ -18,6 +18,10 @@ EXACT = 1_000_000
 
 _FIELDS = [name if name in COLUMNS else "0" for name in Flow.__struct_encode_fields__]
 _SIDES = {"ingress": "destination", "egress": "source"}
+_ADDRESSES = {
+    "source": ("sourceIP", "egressIP"),
+    "destination": ("destinationIP", "destinationClusterIP", "destinationServiceIP"),
+}
 _DENIED = f"greatest(ingressNetworkPolicyRuleAction, egressNetworkPolicyRuleAction) >= {RuleAction.DROP:d}"
 _COUNTS = ("packet", "octet", "reversePacket", "reverseOctet")
 _ORDER = {"bytes": "octet + reverseOctet", "packets": "packet + reversePacket", "connections": "connections"}
@@ -103,6 +107,8 @@ class Question:
         stops = f"{side}NetworkPolicyRuleAction >= {RuleAction.DROP:d}"
         named = f"{side}NetworkPolicyName = {self._value(name)}"
         isolated = f"{side}NetworkPolicyType <= {PolicyType.NETWORK_POLICY:d} AND {stops}"
+        if kind := self._query.policy_type():
+            named += f" AND {side}NetworkPolicyType = {kind:d}"
         if namespace:
             place = self._value(namespace)
             named += f" AND {side}NetworkPolicyNamespace = {place}"
@@ -121,10 +127,7 @@ class Question:
         if text.count(":") == 1 or "]:" in text:
             raise ValueError(f"flows are not selected by port: write the {end} {text!r} without one")
         if ":" in text or ("." in parts[0] and parts[0].replace(".", "").isdigit()):
-            columns = [f"{end}IP"]
-            if end == "destination":
-                columns += ["destinationClusterIP", "destinationServiceIP"]
-            return " OR ".join(f"({self._within(column, text)})" for column in columns)
+            return " OR ".join(f"({self._within(column, text)})" for column in _ADDRESSES[end])
         if len(parts) > 2 or not all(parts) or "*" in text[:-1]:
             raise ValueError(
                 f"the {end} {text!r} is none of [NAMESPACE/]POD (* at the end for any rest), an address, "

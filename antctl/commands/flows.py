@@ -33,7 +33,10 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         session = session_of(mode, values)
         if values.pop("all_namespaces"):
             values["namespace"] = None
-        values["since"] = math.ceil(duration(values["since"], "--since"))
+        try:
+            values["since"] = math.ceil(duration(values["since"], "--since"))
+        except CommandError as error:
+            raise CommandError(f"{error}: write it as 90s, 10m or 24h") from None
         query = FlowQuery(**{key: value for key, value in values.items() if value is not None})
         if query.denied and query.allowed:
             raise CommandError("no flow is both --denied and --allowed: leave both out to see all")
@@ -65,7 +68,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         click.Option(["--to", "destination"], metavar="END", help="to whom"),
         click.Option(["--denied"], is_flag=True, help="only what policies stopped"),
         click.Option(["--allowed"], is_flag=True, help="only what they did not stop"),
-        click.Option(["--policy"], metavar="[NAMESPACE/]NAME", help="what this policy decided"),
+        click.Option(["--policy"], metavar="[KIND:][NS/]NAME", help="what this policy decided"),
         click.Option(["--egress"], metavar="NAME", help="what left through this Egress"),
         click.Option(["--since"], default="0", metavar="DURATION", help="such as 10m; else all that is kept"),
         click.Option(["--top"], metavar="WHAT", help="sums, by bytes, packets or connections"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 import select
 import sys
 from collections.abc import Callable, Sequence
@@ -49,6 +50,7 @@ def show(session: Session, query: FlowQuery, form: str, follow: bool) -> None:
     flows = isolation.sift(found.items)
     printer = Printer(form, sums=bool(query.top))
     printer.write(flows[:limit] if query.top else flows[-limit:])
+    isolation.tell_if_gone(flows)
     if follow:
         _follow(
             session, query, found.metadata.resource_version, lambda new: printer.write(isolation.sift(new))
@@ -57,6 +59,19 @@ def show(session: Session, query: FlowQuery, form: str, follow: bool) -> None:
         note(f"only the {'largest' if query.top else 'newest'}: there are more with a higher --limit")
     elif not flows:
         note("no flows match: check the names; agents with the FlowExporter on report within a minute or two")
+        if hint := _how_ends_are_read(query):
+            note(hint)
+
+
+def _how_ends_are_read(query: FlowQuery) -> str:
+    """For an end that may be meant otherwise."""
+    for end in query.source, query.destination:
+        if re.fullmatch("(service|svc)/[^/]+", end):
+            return f"{end} is taken for a Pod: a Service is service/NAMESPACE/NAME"
+        if end != "outside" and re.fullmatch("[a-z][a-z0-9-]*", end):
+            place = f" in {query.namespace}" if query.namespace else ""
+            return f"{end} is taken for a Pod{place}: others are NAMESPACE/POD, or 'NAMESPACE/*'"
+    return ""
 
 
 def _follow(session: Session, query: FlowQuery, after: str, write: Callable[[Sequence[Flow]], None]) -> None:

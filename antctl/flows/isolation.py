@@ -2,24 +2,32 @@
 
 It has no rule that denies: it isolates Pods, and the record of what is dropped there names just one of the
 policies that do, or none if it comes from upstream's agent. So ``--policy`` asks for all those records, and
-keeps the ones at Pods that the policy selects today.
+keeps the ones at Pods that the policy selects today, as far as they are not older than the policy.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
+from typing import NamedTuple
 
 import msgspec
 
-from antctl.flows.cluster import Cluster
+from antctl.errors import CommandError
+from antctl.flows.cluster import Cluster, Object
 from antctl.flows.printing import note
 from apis.flow import words
 from apis.flow.query import FlowQuery
 from apis.flow.record import Flow, PolicyType
 from apis.kubernetes import enforcement
-from apis.labels import LabelSelector, from_label_selector
+from apis.labels import LabelSelector, Selector, from_label_selector
 
 STAGED = {enforcement.ANNOTATION: "audit"}
+
+
+class _Isolating(NamedTuple):
+    selector: Selector
+    created: float
 
 
 class Isolation:
@@ -27,19 +35,39 @@ class Isolation:
         self._cluster = cluster
         self._denied = query.denied
         self._namespace, self._name = query.named_policy()
-        place = self._namespace or query.namespace
-        found = cluster.items("networkpolicies", place, "/apis/networking.k8s.io/v1") if self._name else []
-        self.policies = {
-            (each["metadata"]["namespace"], direction.lower()): from_label_selector(
-                msgspec.convert(each["spec"].get("podSelector") or {}, LabelSelector)
-            )
-            for each in found
-            if each["metadata"]["name"] == self._name
-            and not STAGED.items() <= (each["metadata"].get("annotations") or {}).items()
-            for direction in each["spec"].get("policyTypes") or ()
-        }
+        try:
+            self._type = query.policy_type()
+        except ValueError as error:
+            raise CommandError(str(error)) from None
+        self.policies: dict[tuple[str, str], _Isolating] = {}  # by Namespace and direction
+        self._staged = False
+        if self._name and self._type in (None, PolicyType.NETWORK_POLICY):
+            place = self._namespace or query.namespace
+            for each in cluster.items("networkpolicies", place, "/apis/networking.k8s.io/v1"):
+                if each["metadata"]["name"] == self._name:
+                    self._add(each["metadata"], each["spec"])
         for what in cluster.forbidden:
             note(f"you may not list {what}, so what a NetworkPolicy stops by isolating Pods may be missing")
+
+    def _add(self, metadata: Object, spec: Object) -> None:
+        if STAGED.items() <= (metadata.get("annotations") or {}).items():
+            self._staged = True
+            note(f"{metadata['namespace']}/{self._name} is staged and stops nothing: see kubectl get staged")
+            return
+        selector = from_label_selector(msgspec.convert(spec.get("podSelector") or {}, LabelSelector))
+        created = datetime.fromisoformat(metadata.get("creationTimestamp") or "1970-01-01T00:00:00Z")
+        for direction in spec.get("policyTypes") or ():
+            self.policies[metadata["namespace"], direction.lower()] = _Isolating(
+                selector, created.timestamp()
+            )
+
+    def tell_if_gone(self, flows: Sequence[Flow]) -> None:
+        """Without the policy nobody knows which Pods it selected."""
+        if self.policies or self._staged or self._cluster.forbidden or not self._name:
+            return
+        decisions = (each for flow in flows for each in words.decisions(flow))
+        if any((each.name, each.type) == (self._name, PolicyType.NETWORK_POLICY) for each in decisions):
+            note(f"the NetworkPolicy {self._name} is gone: you see only the drops that name it")
 
     def sift(self, flows: Sequence[Flow]) -> list[Flow]:
         return [flow for flow in flows if not self.policies or self._concerns(flow)]
@@ -47,11 +75,12 @@ class Isolation:
     def _concerns(self, flow: Flow) -> bool:
         for end, decision in zip(("source", "destination"), words.decisions(flow), strict=True):
             named = decision.name == self._name and self._namespace in ("", decision.namespace)
-            if named and (decision.stops or not self._denied):
+            if named and self._type in (None, decision.type) and (decision.stops or not self._denied):
                 return True
-            selector = self.policies.get((getattr(flow, f"{end}_pod_namespace"), decision.direction))
-            if selector is not None and decision.stops and decision.type <= PolicyType.NETWORK_POLICY:
+            policy = self.policies.get((getattr(flow, f"{end}_pod_namespace"), decision.direction))
+            isolated = decision.stops and decision.type <= PolicyType.NETWORK_POLICY
+            if policy is not None and isolated and flow.flow_end_seconds >= policy.created:
                 labels = self._cluster.labels(flow, end)
-                if labels is None or selector.matches(labels):
+                if labels is None or policy.selector.matches(labels):
                     return True
         return False

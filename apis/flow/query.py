@@ -7,6 +7,7 @@ from urllib.parse import quote
 import msgspec
 
 from apis.flow.record import Flow
+from apis.flow.words import POLICY_TYPES
 
 GROUP = "flow.antrea.io"
 VERSION = "v1alpha1"
@@ -24,7 +25,7 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     destination: str = ""  # the same, or service/namespace/name
     denied: bool = False
     allowed: bool = False
-    policy: str = ""  # name, or namespace/name
+    policy: str = ""  # [kind:][namespace/]name
     isolation: bool = False  # with ``policy``: also what was dropped for want of a rule, whatever it names
     egress: str = ""
     since: int = 0  # seconds before now
@@ -32,9 +33,21 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     limit: int = 100
 
     def named_policy(self) -> tuple[str, str]:
-        """Namespace and name. A kind before them, as sentences have it, does not matter."""
+        """Namespace and name."""
         namespace, _, name = self.policy.rpartition(":")[2].rpartition("/")
         return namespace, name
+
+    def policy_type(self) -> int | None:
+        """Of the kind before the policy's name, as sentences have it; None without one. Raises ValueError."""
+        kind = self.policy.rpartition(":")[0]
+        for number, name in POLICY_TYPES.items():
+            if name.lower() == kind.lower():
+                return number
+        if kind:
+            raise ValueError(
+                f"{kind!r} is no kind of policy: write one of {', '.join(POLICY_TYPES.values())}"
+            )
+        return None
 
     def path(self) -> str:
         """The Namespace is a part of it, so that a Role there is enough."""

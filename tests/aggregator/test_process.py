@@ -100,7 +100,9 @@ async def test_halves_over_grpc_and_ipfix_are_one_flow_in_the_api_and_in_antctl(
     ]
     for line, status, printed in (
         ("get flowrecords --dstip 10.9.9.9 -o json", 0, "[]"),
-        ("get flowrecords --proto tcp", 1, "write the number"),
+        ("get flowrecords --proto tcp", 0, "40000"),
+        ("get flowrecords --proto UDP -o json", 0, "[]"),
+        ("get flowrecords --dstport http", 1, "write the number"),
         ("get recordmetrics", 0, "RECORDS-EXPORTED RECORDS-RECEIVED RECORDS-DROPPED FLOWS"),
         ("get recordmetrics -o json", 0, '"numRecordsReceived": 2'),
         ("version", 0, "flowAggregatorVersion: v2.7.0"),

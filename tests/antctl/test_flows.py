@@ -164,6 +164,49 @@ async def test_a_networkpolicy_stops_what_is_dropped_at_the_pods_it_isolates(ant
     assert re.findall(r"TCP/(\d)", await antctl("flows --policy db --denied")) == ["1", "5"]
 
 
+async def test_a_networkpolicy_has_stopped_nothing_before_it_was_there_nor_while_staged(
+    antctl: Antctl, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    metadata = CLUSTER["networkpolicies"][0]["metadata"]
+    monkeypatch.setitem(metadata, "creationTimestamp", "1970-01-01T00:01:40Z")
+    await put(
+        antctl.store,
+        flow(port=1, flow_end_seconds=99, **decided("ingress", 2, "shop/old")),
+        flow(port=2, flow_end_seconds=100, **decided("ingress", 2, "shop/old")),
+    )
+    assert re.findall(r"TCP/(\d)", await antctl("flows --policy shop/db --denied")) == ["2"]
+    assert not antctl.told
+    assert re.findall(r"TCP/(\d)", await antctl("flows --policy shop/old --denied")) == ["1", "2"]
+    assert "the NetworkPolicy old is gone" in antctl.told
+    monkeypatch.setitem(metadata, "annotations", {"policy.antrea.io/enforcement": "audit"})
+    assert await antctl("flows --policy shop/db --denied") == ""
+    assert "shop/db is staged" in antctl.told
+
+
+async def test_a_kind_tells_policies_of_one_name_apart(antctl: Antctl) -> None:
+    named = {1: "shop/db", 2: "shop/db", 3: "db"}
+    await put(antctl.store, *(flow(port=kind, **decided("ingress", 2, named[kind], kind)) for kind in named))
+    for policy, expected in {
+        "db": "123",
+        "K8sNetworkPolicy:shop/db": "1",
+        "AntreaNetworkPolicy:shop/db": "2",
+        "AntreaClusterNetworkPolicy:db": "3",
+    }.items():
+        assert re.findall(r"TCP/(\d)", await antctl(f"flows --policy {policy}")) == list(expected)
+
+
+async def test_who_finds_nothing_is_told_how_the_ends_were_read(antctl: Antctl) -> None:
+    await put(antctl.store, flow(to="192.0.2.9", egress_name="out", egress_ip="192.0.2.40"))
+    assert "shop/web →" in await antctl("flows --from 192.0.2.40")
+    for words, said in {
+        "--from shop": "shop is taken for a Pod: ",
+        "-n shop --from pc": "pc is taken for a Pod in shop",
+        "--to service/db": "a Service is service/NAMESPACE/NAME",
+    }.items():
+        assert await antctl(f"flows {words}") == ""
+        assert said in antctl.told
+
+
 async def test_what_a_silent_node_may_have_dropped_is_not_called_allowed(antctl: Antctl) -> None:
     half = {"flow_type": 2, "flow_end_seconds_from_source_node": 1, "tcp_state": "SYN_SENT"}
     mute = {**half, "reverse_packet_total_count": 0}
@@ -201,6 +244,8 @@ async def test_an_output_that_is_full_or_has_no_reader_ends_it(antctl: Antctl) -
 async def test_refusals_say_what_to_do(antctl: Antctl) -> None:
     for words, said in {
         "--since 10": "missing unit",
+        "--since 1d": "as 90s, 10m or 24h",
+        "--policy acnp:db": "write one of K8sNetworkPolicy, ",
         "--top size": "one of bytes, packets, connections",
         "--top bytes -f": "cannot be followed",
         "--to a/b/c": "service/NAMESPACE/NAME",

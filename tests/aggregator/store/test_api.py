@@ -70,6 +70,7 @@ async def test_each_condition(served: Served, rest: RestClient) -> None:
         FlowQuery(policy="all", denied=True): [4],
         FlowQuery(policy="shop/db"): [3],
         FlowQuery(policy="AntreaNetworkPolicy:shop/db"): [3],
+        FlowQuery(policy="K8sNetworkPolicy:shop/db"): [],
         FlowQuery(policy="bank/db"): [],
         FlowQuery(policy="bank/db", isolation=True): [6],
         FlowQuery(policy="bank/db", isolation=True, namespace="shop"): [],
