@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager
 
 from aggregator.config import AggregatorConfig, seconds
 from aggregator.correlation import Correlator
@@ -56,29 +56,27 @@ class Pipeline:
                 self.incidents.note(kind, "A message of %s is dropped: %s", exporter, error)
         return flows
 
-    async def feed(
-        self, decode: Decode, messages: Sequence[bytes], exporter: str, *, joinable: bool = False
-    ) -> None:
-        """``read`` and ``take``, in steps. Meanwhile the exporter is not read from.
-
-        ``joinable``: in a row the messages are one, as protobuf's are, which is quicker to read."""
+    async def feed(self, decode: Decode, messages: Iterable[bytes], exporter: str) -> None:
+        """``read`` and ``take``, in steps. Meanwhile the exporter is not read from."""
         async with self._turn:
-            flows: list[Flow] = []
-            if joinable:
-                with suppress(MalformedError):
-                    flows = decode(b"".join(messages))
-            if len(flows) < len(messages):  # one by one, a damaged message does not spoil the others
-                flows = self.read(decode, messages, exporter)
+            flows = self.read(decode, messages, exporter)
             for start in range(0, len(flows) or 1, STEP):
                 self.take(flows[start : start + STEP])
                 await asyncio.sleep(0)
 
     def take(self, flows: list[Flow]) -> None:
         self.received += len(flows)
-        # Beyond this, throughput would not fit its 64 bits, and a sink would refuse a whole batch.
-        sound = [flow for flow in flows if flow.octet_total_count + flow.reverse_octet_total_count < 1 << 60]
+        # Beyond this, throughput and sums would not fit their 64 bits, and a sink would refuse a whole batch.
+        sound = [
+            flow
+            for flow in flows
+            if flow.octet_total_count + flow.reverse_octet_total_count < 1 << 60
+            and flow.octet_delta_count + flow.reverse_octet_delta_count < 1 << 48
+            and flow.packet_delta_count + flow.reverse_packet_delta_count < 1 << 48
+        ]
         if absurd := len(flows) - len(sound):
-            self.incidents.note("malformed", "Records of more than 2^60 bytes are dropped", count=absurd)
+            text = "Records of more than 2^60 bytes, or with a delta beyond 2^48, are dropped"
+            self.incidents.note("malformed", text, count=absurd)
         if self._proxy:
             for flow in sound:
                 if bool(flow.source_pod_name) != bool(flow.destination_pod_name):

@@ -85,15 +85,15 @@ class GRPCConnection:
         self._methods = methods
         self._refused = refused
         self._http = H2Connection(H2Configuration(client_side=False, header_encoding="latin-1"))
-        self._http.local_settings = Settings(
-            False, {SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS, SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW}
-        )
+        self._http.local_settings = Settings(False, {SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW})
         self._streams: dict[int, _Stream] = {}
         self._unsent: dict[int, bytes] = {}  # of answers that wait for the peer's window
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Until the peer leaves. Raises OSError, also where that does not speak HTTP/2."""
         self._http.initiate_connection()
+        # Not among the first settings: h2 would end the connection of a client that has yet to read them.
+        self._http.update_settings({SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS})
         self._http.increment_flow_control_window(_WINDOW)
         try:
             async with asyncio.timeout(STALL_SECONDS):
@@ -124,6 +124,8 @@ class GRPCConnection:
             for frame in frames(received):
                 for event in self._http.receive_data(frame):
                     if isinstance(event, events.ConnectionTerminated):
+                        if any(stream.received for stream in self._streams.values()):
+                            self._refused(StatusError(INTERNAL, _CUT))
                         return
                     with suppress(StreamClosedError):
                         await self._handle(event)
@@ -146,6 +148,8 @@ class GRPCConnection:
                 path = next((str(value) for name, value in event.headers if str(name) == ":path"), "")
                 if path not in self._methods:
                     raise StatusError(UNIMPLEMENTED, "there is no such method")
+                if len(self._streams) + len(self._unsent) >= MAX_CALLS:
+                    raise StatusError(RESOURCE_EXHAUSTED, f"a connection carries {MAX_CALLS} calls at a time")
                 self._streams[number] = _Stream(self._methods[path]())
             elif isinstance(event, events.StreamEnded) and stream is not None:
                 del self._streams[number]

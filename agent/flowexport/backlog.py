@@ -35,14 +35,17 @@ class _Waiting(msgspec.Struct, gc=False):
 
 class Backlog:
     def __init__(self, active: float, idle: float, protocols: Collection[int], losses: Losses) -> None:
-        """``active``, ``idle``: the timeouts in seconds. ``protocols``: none means all."""
         self.living: Sized = ()  # what conntrack has
-        self._active, self._idle = active, idle
-        self._protocols = protocols
+        self.configure(active, idle, protocols)
         self._losses = losses
         self._waiting = Sharded[Connection, _Waiting]()
         self._turns: deque[Connection] = deque()  # the same; this can be gone through while it changes
         self._http_bytes = 0
+
+    def configure(self, active: float, idle: float, protocols: Collection[int]) -> None:
+        """``active``, ``idle``: the timeouts in seconds. ``protocols``: none means all."""
+        self._active, self._idle = active, idle
+        self._protocols = protocols
 
     def __len__(self) -> int:
         return len(self._turns)

@@ -38,6 +38,17 @@ class Destination:
         self._polled = 0.0
         self._wake = asyncio.Event()
 
+    def redirect(self, target: Target) -> None:
+        """While it does not run. What waits goes to the new target."""
+        self.target, self.problem = target, ""
+        self.backlog.configure(target.active, target.idle, target.protocols)
+
+    def give_up(self) -> None:
+        """It does not run again."""
+        if self.problem:
+            self._losses.count(Loss.DELETED, len(self.backlog))
+            self._losses.tell()
+
     def polled(self, began: float) -> None:
         self._polled = began
         self._wake.set()
@@ -77,7 +88,7 @@ class Destination:
         for batch in self.backlog.due(self._polled, self._interval):
             try:
                 await sender.send(batch)
-            except CollectorError:
+            except (CollectorError, asyncio.CancelledError):
                 self._losses.count(Loss.SEND, len(batch))  # sent again, some might count twice
                 raise
             sent.inc(len(batch))

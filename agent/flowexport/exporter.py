@@ -142,17 +142,25 @@ class Exporter:
 
     async def _follow(self, supervisor: Supervisor) -> None:
         wanted = self._configured | self._objects.objects
+        changed: dict[str, Destination] = {}
         for name, (destination, task) in list(self._running.items()):
             if wanted.get(name) != destination.target:
                 del self._running[name]
                 task.cancel()
                 await asyncio.wait([task])
+                if name in wanted:
+                    destination.redirect(wanted[name])
+                    changed[name] = destination
+                else:
+                    destination.give_up()
         for name in wanted.keys() - self._running.keys():
             target = wanted[name]
             logger.info(
                 "Flows for %s go to %s, port %d, by %s", name, target.host, target.port, target.protocol
             )
-            destination = Destination(name, target, self._dialer.connect, self._section.poll, self._losses)
+            destination = changed.get(name) or Destination(
+                name, target, self._dialer.connect, self._section.poll, self._losses
+            )
             destination.backlog.living = self._conntrack.known
             self._running[name] = destination, supervisor.start("destination", destination.run)
         self._tracker.backlogs = [destination.backlog for destination, _ in self._running.values()]

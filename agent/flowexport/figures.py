@@ -41,6 +41,7 @@ POLL = Histogram(
 class Loss(enum.Enum):
     BACKLOG = "records: too many wait for a collector that is slow or away"
     SEND = "records: the connection to a collector failed while they were sent"
+    DELETED = "records: their destination was deleted while its collector was away"
     DENIED = "denied packets: there are too many different ones"
     HTTP = "HTTP requests: too many wait, they are too long, or their connection is not exported"
     MIRROR = "copies of packets: Suricata does not keep up; annotate fewer Pods"

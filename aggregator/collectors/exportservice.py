@@ -19,13 +19,12 @@ class _Export:
         self._exporter = exporter
 
     async def take(self, messages: list[bytes]) -> None:
-        decode = partial(protobuf.decode, exporter=self._exporter)
-        if max(map(len, messages)) <= protobuf.PIECE:
-            await self._pipeline.feed(decode, messages, self._exporter, joinable=True)
-            return
-        for message in messages:
-            for piece in protobuf.pieces(message):
-                await self._pipeline.feed(decode, [piece], self._exporter)
+        decode = partial(protobuf.decode, exporter=self._exporter, refuse=self._refuse)
+        for request in protobuf.regrouped(messages):
+            await self._pipeline.feed(decode, [request], self._exporter)
+
+    def _refuse(self, reason: str) -> None:
+        self._pipeline.incidents.note("malformed", "A record of %s is dropped: %s", self._exporter, reason)
 
     async def answer(self) -> bytes:
         return b""

@@ -10,6 +10,7 @@ import duckdb
 
 from apis.flow.query import KEPT
 
+MEMORY = "384MiB"
 COLUMNS = {field.encode_name: "VARCHAR" if field.type is str else "UBIGINT" for field in KEPT}
 DEFAULTS = {field.encode_name: repr(field.default) for field in KEPT}
 
@@ -19,7 +20,7 @@ def connect(path: str = ":memory:") -> duckdb.DuckDBPyConnection:
     database = duckdb.connect(
         path,
         config={
-            "memory_limit": "384MiB",
+            "memory_limit": MEMORY,
             "threads": 2,
             "autoinstall_known_extensions": False,
             "autoload_known_extensions": False,

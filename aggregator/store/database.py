@@ -35,6 +35,7 @@ ANSWER_BYTES = 16 << 20  # of the texts in an answer that have no bound of their
 _DAMAGE = re.compile(
     r"corrupt|checksum|not a valid DuckDB|could not read enough|version number|replaying WAL|serializ", re.I
 )
+_NO_MEMORY = re.compile(r"checkpoint.*(offload|allocate|pin block|out of memory)", re.I)
 
 
 class _OtherFormat(Exception):
@@ -58,6 +59,9 @@ class Database:
         self._max_bytes = max(max_bytes, SMALLEST)
         self._retention = retention
         self._trimmed = float("-inf")
+        # A checkpoint merges the small groups of rows that earlier ones left, which saves 250 kB for each.
+        # Many long HTTP requests do not fit into memory for that.
+        self._merges = True
         self._connection: duckdb.DuckDBPyConnection | None = None
 
     def append(self, chunks: Sequence[bytes], now: float) -> None:
@@ -74,6 +78,15 @@ class Database:
 
     def trim(self, now: float) -> None:
         """When it is due: removes what is too old, and the oldest of the rest while room is short."""
+        merged = self._merges
+        try:
+            self._trim(now)
+        except Unavailable:
+            if merged == self._merges:
+                raise
+            self._trim(now)
+
+    def _trim(self, now: float) -> None:
         with self._open() as database:
             if abs(now - self._trimmed) < min(60, self._retention) and _size(self._log) < LOG_BYTES:
                 return
@@ -125,6 +138,8 @@ class Database:
         except (duckdb.Error, OSError, UnicodeDecodeError, _OtherFormat) as error:
             self.close()  # after a failed write DuckDB answers nothing until it is opened again
             said = _brief(error).replace(str(self.path), self.path.name)
+            if _NO_MEMORY.search(said) and isinstance(error, duckdb.FatalException):
+                self._merges = False
             # Not for errors that can quote a question: nobody may talk the store into giving its file up.
             of_file = not isinstance(error, duckdb.DataError | duckdb.ProgrammingError)
             if isinstance(error, _OtherFormat | UnicodeDecodeError) or (of_file and _DAMAGE.search(said)):
@@ -137,6 +152,8 @@ class Database:
         self.path.chmod(0o600)
         # Checkpoints are trim's: one that fails inside an INSERT leaves open whether the rows are there.
         database.execute("SET checkpoint_threshold = '1TB'; SET max_temp_directory_size = '0B'")
+        if not self._merges:
+            database.execute("SET max_vacuum_tasks = 0")
         tables = {name for (name,) in database.execute("SHOW TABLES").fetchall()}
         if not tables:
             columns = ", ".join(f"{name} {kind}" for name, kind in columnar.COLUMNS.items())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from operator import attrgetter
 from typing import Any
@@ -12,7 +12,7 @@ import msgspec
 from google.protobuf.message import DecodeError
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from apis.envelope import EnvelopeError, read_varint
+from apis.envelope import EnvelopeError, read_varint, varint
 from apis.flow import v1alpha1_pb2 as pb
 from apis.flow.record import Flow
 from apis.flow.values import ADDRESSES, MalformedError, Memo, address_bytes
@@ -145,25 +145,59 @@ _STATES = Memo[str, str](lambda state: state[:32], 1 << 16)
 PIECE = 32 << 10  # bytes that are decoded in a few milliseconds
 
 
-def pieces(data: bytes) -> Iterator[bytes]:
-    """An ExportRequest as several, of about PIECE bytes. What cannot be cut is left to ``decode``."""
+# What a request of one record begins with, by its length. Upstream's agents send no others.
+_ONE_RECORD = Memo[int, bytes](lambda length: b"\x0a" + varint(max(0, length - 3)), 1 << 16)
+_FIXED = {1: 8, 5: 4}  # bytes of a value, by wire type
+
+
+def regrouped(requests: Sequence[bytes]) -> Iterator[bytes]:
+    """ExportRequests with the same records: long ones cut, those of one record joined for speed."""
+    if all(130 < len(each) < 1 << 14 and each.startswith(_ONE_RECORD[len(each)]) for each in requests):
+        yield b"".join(requests)
+    else:
+        for request in requests:
+            yield from pieces(request)
+
+
+def pieces(data: bytes, size: int = PIECE) -> Iterator[bytes]:
+    """An ExportRequest as several, cut between fields. What cannot be cut is left to ``decode``."""
     start = at = 0
     with suppress(EnvelopeError):
-        while len(data) - start > PIECE and at < len(data) and data[at] & 0x87 == 2:  # a field with a length
-            length, at = read_varint(data, at + 1)
-            at += length
-            if at - start >= PIECE:
+        while len(data) - start > size and at < len(data):
+            tag, at = read_varint(data, at)
+            if tag & 7 in (0, 2):
+                value, at = read_varint(data, at)
+                at += value if tag & 7 else 0
+            else:
+                at += _FIXED.get(tag & 7, 0)
+            if start + size <= at < len(data):
                 yield data[start:at]
                 start = at
     yield data[start:]
 
 
-def decode(data: bytes, exporter: str = "") -> list[Flow]:
-    """What an agent says in an ExportRequest. Raises MalformedError."""
+def decode(data: bytes, exporter: str = "", refuse: Callable[[str], None] | None = None) -> list[Flow]:
+    """What an agent says in an ExportRequest. ``refuse`` hears why a record is left out; without it, raises
+    MalformedError."""
+    refuse = refuse or _raise
+    flows: list[Flow] = []
     try:
-        return [_record(message, exporter) for message in pb.ShallowFlows.FromString(data).flows]
-    except (DecodeError, ValueError) as error:
-        raise MalformedError(f"a record cannot be read: {error}") from None
+        messages = pb.ShallowFlows.FromString(data).flows
+    except DecodeError as error:
+        if len(fields := list(pieces(data, 1))) == 1:
+            refuse(str(error))
+            return flows
+        return [flow for field in fields for flow in decode(field, exporter, refuse)]
+    for message in messages:
+        try:
+            flows.append(_record(message, exporter))
+        except (DecodeError, ValueError) as error:
+            refuse(str(error))
+    return flows
+
+
+def _raise(reason: str) -> None:
+    raise MalformedError(f"a record cannot be read: {reason}") from None
 
 
 def _record(message: pb.ShallowFlow, exporter: str) -> Flow:
@@ -196,6 +230,8 @@ def _record(message: pb.ShallowFlow, exporter: str) -> Flow:
         raise ValueError("a port, its protocol or its end reason is out of range")
     if message.app:
         app = pb.App.FromString(message.app)
+        if len(app.http_vals) > MAX_TEXT:
+            raise ValueError(f"its HTTP requests have more than {MAX_TEXT} bytes")
         flow.app_protocol_name = _STATES[app.protocol_name]
         flow.http_vals = app.http_vals.decode(errors="replace")
     return flow

@@ -176,10 +176,45 @@ def test_the_record_of_upstreams_agent_is_joined_as_upstream_joins_it() -> None:
     assert bench.at(0, *decoded(recorded("Agent")), from_destination()) == [theirs]
 
 
-@pytest.mark.parametrize("length", [1, 20, -1])
-async def test_a_request_that_is_cut_off_does_not_spoil_its_neighbours(length: int) -> None:
-    pipeline, taken = Pipeline(mock.Mock()), []
-    pipeline.take = taken.extend
-    request = protobuf.encode(SAMPLES[:1], 0, START)
-    await pipeline.feed(protobuf.decode, [request, request[:length], request], "", joinable=True)
-    assert taken == SAMPLES[:1] * 2
+def read(*requests: bytes) -> tuple[list[Flow], int]:
+    """The records, and how many were refused."""
+    refused: list[str] = []
+    parts = protobuf.regrouped(requests)
+    return [flow for part in parts for flow in protobuf.decode(part, refuse=refused.append)], len(refused)
+
+
+@pytest.mark.parametrize("records", [1, 3])
+def test_a_request_that_is_cut_off_anywhere_does_not_spoil_its_neighbours(records: int) -> None:
+    cut = protobuf.encode([whole(app_protocol_name="http", http_vals="x" * 900)], 0, START)
+    good = protobuf.encode(SAMPLES[:1] * records, 0, START)
+    for length in range(1, len(cut)):
+        assert read(good, cut[:length], good, good) == (SAMPLES[:1] * 3 * records, 1), length
+
+
+@pytest.mark.parametrize(
+    "bad",
+    [
+        protobuf.encode([whole(source_transport_port=70_000)], 0, START),
+        protobuf.encode([whole(app_protocol_name="http", http_vals="x" * 65_536)], 0, START),
+        b"\x0a\xc8\x01" + b"\xff" * 200,
+    ],
+    ids=["port", "long requests", "nonsense"],
+)
+def test_a_bad_record_costs_only_itself(bad: bytes) -> None:
+    good = protobuf.encode(SAMPLES[:1], 0, START)
+    assert read(good, bad, bad, good) == read(good + bad * 2 + good) == (SAMPLES[:1] * 2, 2)
+
+
+@pytest.mark.parametrize("field", [b"\x10\x01", b"\x19" + bytes(8), b"\x1d" + bytes(4), b"\x82\x01\x01x"])
+def test_other_fields_keep_no_request_from_being_cut(field: bytes) -> None:
+    request = field + protobuf.encode(SAMPLES * 500, 0, START)
+    assert max(map(len, protobuf.regrouped([request]))) < 2 * protobuf.PIECE
+    assert read(request) == (SAMPLES * 500, 0)
+
+
+@pytest.mark.parametrize("count", ["octet_total", "octet_delta", "packet_delta"])
+@pytest.mark.parametrize("way", ["", "reverse_"])
+def test_counts_that_would_overflow_are_dropped(way: str, count: str) -> None:
+    pipeline = Pipeline(mock.Mock())
+    pipeline.take([whole(**{f"{way}{count}_count": 2**64 - 100})])
+    assert (pipeline.dropped, pipeline.correlator.connections) == (1, {})

@@ -105,6 +105,7 @@ async def test_a_refused_call_leaves_the_connection_usable(
         (frame(0, 0, 1, MESSAGE[:-1]), 1),
         (frame(0, 0, 1, MESSAGE)[:-1], 1),
         (frame(0, 0, 1, MESSAGE[:-1]) + frame(3, 0, 1, bytes(4)), 1),
+        (frame(0, 0, 1, MESSAGE[:-1]) + frame(7, 0, 0, bytes(8)), 1),
         (frame(0, 1, 1, b"") + frame(3, 0, 1, bytes(4)) + frame(1, 4, 3, CALL[len(PREFACE) + 9 :]), 0),
     ],
     ids=[
@@ -117,12 +118,19 @@ async def test_a_refused_call_leaves_the_connection_usable(
         "closes in a message",
         "closes in a frame",
         "resets in a message",
+        "goes away in a message",
         "cancels and calls again",
     ],
 )
 async def test_what_came_before_the_end_counts(server, ending, refusals):
     assert await send(server, CALL + frame(0, 0, 1, MESSAGE) * 2 + ending) is None
     assert (server.taken, len(server.refused)) == ([b"hi", b"hi"], refusals)
+
+
+async def test_a_ninth_call_before_the_settings_are_read_is_refused_alone(server):
+    more = b"".join(frame(1, 4, number, CALL[len(PREFACE) + 9 :]) for number in range(3, 19, 2))
+    assert await send(server, CALL + more + frame(0, 1, 15, MESSAGE)) is None
+    assert (server.taken, [error.code for error in server.refused]) == ([b"hi"], [8])
 
 
 @pytest.mark.parametrize(

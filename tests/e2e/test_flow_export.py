@@ -355,6 +355,22 @@ def test_tshark_reads_every_record(world: World, collector: Collector) -> None:
         assert {number: theirs.get(number, b"").decode() for number in texts} == texts
 
 
+def test_what_waits_for_a_wrong_address_goes_to_the_corrected_one(
+    lab: Lab, world: World, collector: Collector
+) -> None:
+    def at(port: int) -> Manifest:
+        spec = {"address": f"{OUTSIDE[4]}:{port}", "protocol": {"ipfix": {"transport": "tcp"}}}
+        return manifest("FlowExporterDestination", "edited", spec)
+
+    log = lab.directory.node("node-1").log / "antrea-agent.log"
+    with collecting(lab) as right, applied(lab, at(1)):
+        until(lambda: "Flows for edited have to wait" in log.read_text())
+        port = ask(world.pods["a"], world.pods["b"].ips[0])
+        collector.expect("node-1", port, flow_end_reason=EndReason.END_OF_FLOW)
+        call(lab, lambda client: Applier(client).apply(at(right.server_address[1])))
+        right.expect("node-1", port)
+
+
 def test_metrics(lab: Lab, world: World, collector: Collector) -> None:
     collector.expect("node-1", ask(world.pods["a"], world.pods["b"].ips[0]))
     token = next(lab.directory.path.glob("**/node-1/**/loopback-client-token")).read_text().strip()

@@ -20,7 +20,7 @@ from aggregator.sinks.batching import Unavailable
 from aggregator.store.sink import FlowStore
 from apis.flow.query import KEPT, FlowQuery
 from apis.flow.record import Flow
-from tests.aggregator.store.shop import NASTY, NOW, flow, put
+from tests.aggregator.store.shop import HTTP, NASTY, NOW, flow, put
 from tests.support.smalldisk import small_disk
 
 
@@ -77,6 +77,16 @@ async def test_the_oldest_go_so_that_the_files_stay_within_their_size(tmp_path: 
     kept = sorted(await ports(store, top="bytes"))
     assert 0 < kept[0] < 19
     assert kept == list(range(kept[0], 20))
+
+
+@pytest.mark.soak
+async def test_more_http_requests_than_a_checkpoint_has_memory_for(tmp_path: Path, monkeypatch: Any) -> None:
+    monkeypatch.setattr(columnar, "MEMORY", "96MiB")
+    store = store_in(tmp_path)
+    for batch in range(16):
+        requests = (HTTP.replace('"/"', f'"/{batch}/{number}"') * 80 for number in range(480))
+        await put(store, *(flow(port=batch, http_vals=each) for each in requests))
+    assert set(await ports(store, top="bytes")) == set(range(16))
 
 
 @pytest.mark.parametrize("damage", ["not a database", "empty", "cut off", "overwritten", "later format"])
