@@ -52,7 +52,7 @@ class Reports(Collector):
         separator = b""
         for start in range(0, len(connections), STEP):
             if found := [
-                named(each.flow, Templates("Aggregate"))
+                named(each.current(), Templates("Aggregate"))
                 for each in connections[start : start + STEP]
                 if all(getattr(each.flow, field) == value for field, value in wanted.items())
             ]:

@@ -31,6 +31,14 @@ class Connection(msgspec.Struct, gc=False):
     destination_start: int
     requests_side: int  # both nodes may see the HTTP requests; the first to report some counts
     offset: int = 0  # what turns a time of the destination's node into one of the source's
+    told: bool = False  # the sinks have ``flow``, which must not change any more
+
+    def current(self) -> Flow:
+        """The record of what has not been told. Many connections never need another than their first."""
+        if self.told:
+            self.flow, self.told = self.flow.__copy__(), False  # type: ignore[attr-defined]
+            halves.begin_interval(self.flow)
+        return self.flow
 
 
 class Correlator:
@@ -82,25 +90,28 @@ class Correlator:
             )
             self._forget(next(iter(self.connections)))
         start = half.flow_start_seconds
-        self.connections[key] = Connection(half, side, now, start, start, side if half.http_vals else 0)
+        known = self.connections[key] = Connection(
+            half, side, now, start, start, side if half.http_vals else 0
+        )
         if side & SOURCE:
             halves.count_at_source(half, half)
         if side & DESTINATION:
             halves.count_at_destination(half, half)
         if side == BOTH:
-            self._tell(key, half)
+            self._tell(key, known)
         else:
             self._unpaired[key] = now
 
     def _update(self, key: Key, known: Connection, half: Flow, side: int, now: float) -> None:
-        flow = known.flow
+        flow = known.current() if known.told else known.flow
         known.heard = now
         self.connections.move_to_end(key)
         if urgent := not known.sides & side:
             self._join(key, known, half, side)
         if half.http_vals and known.requests_side in (0, side):
             if flow.http_vals:
-                self._tell(key, flow)
+                self._tell(key, known)
+                flow = known.current()
             flow.app_protocol_name, flow.http_vals = half.app_protocol_name, half.http_vals
             known.requests_side, urgent = side, True
         if flow.flow_end_reason != _ENDED:
@@ -117,7 +128,7 @@ class Correlator:
         if known.sides != BOTH and key in self._unpaired:
             return
         if urgent:
-            self._tell(key, flow)
+            self._tell(key, known)
         elif flow.packet_delta_count or flow.reverse_packet_delta_count or flow.flow_end_reason != _ENDED:
             self._untold.setdefault(key, now)
 
@@ -145,13 +156,13 @@ class Correlator:
         """Do what is due, for at most so many connections. Whether there may be more."""
         for _ in range(most):
             if key := _oldest(self._unpaired, now - self.patience):
+                self._tell(key, self.connections[key])
                 flow = self.connections[key].flow
-                self._tell(key, flow)
                 if flow.source_pod_name and flow.destination_pod_name:  # kubelet's probes have one half only
                     text = "Only one node has reported the flow from %s to %s, which goes out as it is"
                     self._incidents.note("unpaired", text, flow.source_ip, flow.destination_ip)
             elif key := _oldest(self._untold, now - self.active):
-                self._tell(key, self.connections[key].flow)
+                self._tell(key, self.connections[key])
             elif (key := next(iter(self.connections), None)) and self.connections[
                 key
             ].heard <= now - self.inactive:
@@ -169,17 +180,19 @@ class Correlator:
             self._forget(key)
         return True
 
-    def _tell(self, key: Key, flow: Flow) -> None:
+    def _tell(self, key: Key, known: Connection) -> None:
         if self._unpaired.pop(key, None) is None:
             self._untold.pop(key, None)
+        flow, known.told = known.flow, True
         self._enrich(flow)
-        self._emit(flow.__copy__())  # type: ignore[attr-defined]
-        halves.begin_interval(flow)
+        self._emit(flow)
+        if flow.http_vals:
+            known.current()  # the table keeps no requests
 
     def _forget(self, key: Key) -> None:
-        flow = self.connections.pop(key).flow
+        known = self.connections.pop(key)
         if key in self._unpaired or key in self._untold:
-            self._tell(key, flow)
+            self._tell(key, known)
 
 
 def _oldest(waiting: OrderedDict[Key, float], before: float) -> Key | None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from operator import attrgetter
+from functools import reduce
+from operator import attrgetter, itemgetter, or_
 from typing import Any
 
 import msgspec
@@ -106,22 +107,35 @@ def _fill_aggregation(message: pb.Aggregation, flow: Flow) -> None:
                 setattr(stats, count, getattr(flow, f"{way}{count}_{side}_node"))
 
 
-def _prototype(data: bytes) -> Flow:
-    """A record with what a message Kubernetes says, but for labels: those are the aggregator's to add."""
+def _run(first: str, last: str) -> slice:
+    """Neighbouring fields of a record. Records are made by position: to set a field takes longer."""
+    return slice(Flow.__struct_fields__.index(first), Flow.__struct_fields__.index(last) + 1)
+
+
+_NAMES = Flow.__struct_fields__[_run("source_pod_namespace", "egress_node_name")]
+_names = attrgetter(*_NAMES)
+_uids = attrgetter(*Flow.__struct_fields__[_run("source_pod_uid", "egress_node_uid")])
+_ADDRESSES_AT = [_NAMES.index(name) for name in _NAMES if name.endswith("_ip")]
+_TEXTS_AT = [_NAMES.index(name) for name in _NAMES if name.endswith(("_name", "_namespace"))]
+_numbers = itemgetter(*(_NAMES.index(name) for name in _NAMES if name.endswith(("_type", "_action"))))
+_ADDED_LATER = msgspec.structs.astuple(Flow())[
+    _run("source_pod_labels", "reverse_octet_delta_count_from_destination_node")
+]
+
+
+def _kubernetes(data: bytes) -> tuple[int, tuple[Any, ...], tuple[str, ...]]:
+    """Flow type, names and UIDs of a message Kubernetes. Labels are the aggregator's to add."""
     if len(data) > MAX_TEXT:
         raise ValueError(f"its names have more than {MAX_TEXT} bytes")
-    flow = Flow()
-    for field, value in pb.Kubernetes.FromString(data).ListFields():
-        kind = type(value)
-        if kind is str:
-            setattr(flow, _KUBERNETES[field.index], sys.intern(value))
-        elif kind is bytes:
-            setattr(flow, _KUBERNETES[field.index], ADDRESSES[value])
-        elif kind is int:
-            if value >> (8 if field.enum_type else 16):
-                raise ValueError(f"{field.name} cannot be {value}")
-            setattr(flow, _KUBERNETES[field.index], value)
-    return flow
+    message = pb.Kubernetes.FromString(data)
+    names, kind = list(_names(message)), message.flow_type
+    for at in _TEXTS_AT:
+        names[at] = sys.intern(names[at])
+    for at in _ADDRESSES_AT:
+        names[at] = ADDRESSES[names[at]]
+    if reduce(or_, _numbers(names), kind) >> 8 or message.destination_service_port >> 16:
+        raise ValueError("a type, an action or the Service's port is out of range")
+    return kind, tuple(names), tuple(map(sys.intern, _uids(message)))
 
 
 def _addresses(data: bytes) -> tuple[str, str]:
@@ -136,7 +150,7 @@ def _seconds(data: bytes) -> int:
     return 0 if seconds >> 32 else seconds  # Go's time that is not set lies before 1970
 
 
-_PROTOTYPES = Memo(_prototype, 8 << 20)
+_KUBERNETES_VALUES = Memo(_kubernetes, 16 << 20)
 _ADDRESS_PAIRS = Memo(_addresses)
 _SECONDS = Memo(_seconds, 1 << 20)
 _STATES = Memo[str, str](lambda state: state[:32], 1 << 16)
@@ -164,16 +178,22 @@ def pieces(data: bytes, size: int = PIECE) -> Iterator[bytes]:
     start = at = 0
     with suppress(EnvelopeError):
         while len(data) - start > size and at < len(data):
-            tag, at = read_varint(data, at)
-            if tag & 7 in (0, 2):
-                value, at = read_varint(data, at)
-                at += value if tag & 7 else 0
+            if at + 2 < len(data) and data[at] == 0x0A and data[at + 1] > 0x7F >= data[at + 2]:  # a record
+                at += 3 + (data[at + 1] & 0x7F | data[at + 2] << 7)
             else:
-                at += _FIXED.get(tag & 7, 0)
+                at = _behind_field(data, at)
             if start + size <= at < len(data):
                 yield data[start:at]
                 start = at
     yield data[start:]
+
+
+def _behind_field(data: bytes, at: int) -> int:
+    tag, at = read_varint(data, at)
+    if tag & 7 not in (0, 2):
+        return at + _FIXED.get(tag & 7, 0)
+    value, at = read_varint(data, at)
+    return at + value if tag & 7 else at
 
 
 def decode(data: bytes, exporter: str = "", refuse: Callable[[str], None] | None = None) -> list[Flow]:
@@ -201,37 +221,27 @@ def _raise(reason: str) -> None:
 
 
 def _record(message: pb.ShallowFlow, exporter: str) -> Flow:
-    flow: Flow = _PROTOTYPES[message.k8s].__copy__()  # type: ignore[attr-defined]
-    flow.original_exporter_ip = exporter
-    flow.original_observation_domain_id = message.ipfix.observation_domain_id
-    flow.flow_start_seconds = _SECONDS[message.start_ts]
-    flow.flow_end_seconds = _SECONDS[message.end_ts]
-    flow.flow_end_reason = reason = message.end_reason
-    flow.source_ip, flow.destination_ip = _ADDRESS_PAIRS[message.ip]
-    transport = message.transport
-    flow.protocol_identifier = protocol = transport.protocol_number
-    flow.source_transport_port = source = transport.source_port
-    flow.destination_transport_port = destination = transport.destination_port
-    flow.tcp_state = _STATES[transport.TCP.state_name]
-    stats = message.stats
-    flow.packet_total_count = stats.packet_total_count
-    flow.packet_delta_count = stats.packet_delta_count
-    flow.octet_total_count = stats.octet_total_count
-    flow.octet_delta_count = stats.octet_delta_count
-    stats = message.reverse_stats
-    flow.reverse_packet_total_count = stats.packet_total_count
-    flow.reverse_packet_delta_count = stats.packet_delta_count
-    flow.reverse_octet_total_count = stats.octet_total_count
-    flow.reverse_octet_delta_count = stats.octet_delta_count
+    kind, names, uids = _KUBERNETES_VALUES[message.k8s]
+    transport, stats, back = message.transport, message.stats, message.reverse_stats
+    source, destination = transport.source_port, transport.destination_port
+    protocol, reason = transport.protocol_number, message.end_reason
+    snat, snat_port, app, requests = "", 0, "", ""
     if message.proxy_snat_ip:
-        flow.proxy_snat_ip = ADDRESSES[message.proxy_snat_ip]
-        flow.proxy_snat_port = message.proxy_snat_port
-    if (source | destination | flow.proxy_snat_port) >> 16 or (protocol | reason) >> 8:
+        snat, snat_port = ADDRESSES[message.proxy_snat_ip], message.proxy_snat_port
+    if (source | destination | snat_port) >> 16 or (protocol | reason) >> 8:
         raise ValueError("a port, its protocol or its end reason is out of range")
     if message.app:
-        app = pb.App.FromString(message.app)
-        if len(app.http_vals) > MAX_TEXT:
+        told = pb.App.FromString(message.app)
+        if len(told.http_vals) > MAX_TEXT:
             raise ValueError(f"its HTTP requests have more than {MAX_TEXT} bytes")
-        flow.app_protocol_name = _STATES[app.protocol_name]
-        flow.http_vals = app.http_vals.decode(errors="replace")
-    return flow
+        app, requests = _STATES[told.protocol_name], told.http_vals.decode(errors="replace")
+    source_ip, destination_ip = _ADDRESS_PAIRS[message.ip]
+    values: tuple[Any, ...] = (
+        _SECONDS[message.start_ts], _SECONDS[message.end_ts], reason, kind,
+        source_ip, destination_ip, source, destination, protocol, _STATES[transport.TCP.state_name],
+        stats.packet_total_count, stats.octet_total_count, stats.packet_delta_count, stats.octet_delta_count,
+        back.packet_total_count, back.octet_total_count, back.packet_delta_count, back.octet_delta_count,
+        *names, snat, snat_port, app, requests, *_ADDED_LATER, *uids,
+        message.ipfix.observation_domain_id, exporter,
+    )  # fmt: skip
+    return Flow(*values)

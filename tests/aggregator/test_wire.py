@@ -11,6 +11,7 @@ from pathlib import Path
 from unittest import mock
 from xml.etree import ElementTree
 
+import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -82,6 +83,18 @@ def test_what_is_written_is_read() -> None:
     full = whole(source_pod_uid="11111111-2222-4333-8444-555555555555", throughput=5, source_pod_labels="{}")
     assert decoded(Encoder(0, Templates("Aggregate", uids=True)).encode([full], START)) == [full]
     assert observation_domain(b"foobar") == 0x31F0B262  # a test vector of FNV
+
+
+def test_each_field_of_an_agents_record_comes_back_in_its_place() -> None:
+    fields = msgspec.structs.fields(Flow)
+    ours = ("labels", "cluster_uuid", "throughput", "_from_", "flow_direction")
+    values = {
+        field.name: number if field.type is int else f"10.0.0.{number}"
+        for number, field in enumerate(fields, 1)
+        if not any(part in field.name for part in ours)
+    }
+    flow = Flow(**values)
+    assert protobuf.decode(protobuf.encode([flow], 0, START), flow.original_exporter_ip) == [flow]
 
 
 def test_the_whole_schema_reads_what_the_shallow_one_writes() -> None:
