@@ -55,6 +55,7 @@ class Isolation:
             note(f"{metadata['namespace']}/{self._name} is staged and stops nothing: see kubectl get staged")
             return
         selector = from_label_selector(msgspec.convert(spec.get("podSelector") or {}, LabelSelector))
+        assert selector is not None
         created = datetime.fromisoformat(metadata.get("creationTimestamp") or "1970-01-01T00:00:00Z")
         for direction in spec.get("policyTypes") or ():
             self.policies[metadata["namespace"], direction.lower()] = _Isolating(
