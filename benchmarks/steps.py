@@ -211,6 +211,7 @@ class Controller:
         """Events of a watch of the Kubernetes API, as many at a time as one read of a socket brings."""
         for start in range(0, len(frames), 64):
             await self.inputs[kind].events(frames[start : start + 64])
+            await asyncio.sleep(0)  # the next read is another turn of the loop
 
 
 def events(type_: str, documents: list[Document]) -> list[Any]:

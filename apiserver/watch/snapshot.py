@@ -30,5 +30,9 @@ class Snapshot:
             for stored in objects:
                 yield (name, stored) if wants is None or wants(stored.record) else None
 
+    def release(self) -> None:
+        """It has been sent. A watch lasts for hours, and would keep every version that it began with."""
+        self._parts = ()
+
     def __iter__(self) -> Iterator[tuple[str, Stored]]:
         return filter(None, self.steps())

@@ -88,6 +88,7 @@ class Sender:
                     self._size += len(frame)
                 else:
                     await self._add(frame, initial=True)
+        snapshot.release()
         for frame in first:
             await self._add(frame, initial=True)
         await self._flush()

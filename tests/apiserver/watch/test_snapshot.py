@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import time
+import weakref
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -15,6 +17,7 @@ from apiserver.responses.framecache import SharedFrames
 from apiserver.storage.selection import Selection
 from apiserver.stores import Stores
 from apiserver.watch.events import BodyEncoder
+from apiserver.watch.stream import Sender
 from apiserver.watch.watcher import Watcher
 from tests.apiserver.records import GroupDelta, GroupRecord, controlplane_info, pod
 
@@ -51,6 +54,21 @@ def test_a_snapshot_is_of_its_moment_whenever_it_is_read() -> None:
         [Change("addressgroups", first, None), Change("addressgroups", None, group("d", tier="web"))]
     )
     assert [stored.record for _, stored in snapshot] == [first]
+
+
+async def test_a_watch_does_not_keep_the_versions_that_it_began_with() -> None:
+    stores, selection, write = Stores(history_entries=1), Selection(), mock.AsyncMock()
+    publish(stores, first := group("a", "n1"))
+    watcher, old = Watcher(selection), weakref.ref(first)
+    snapshot = stores.watch(["addressgroups"], selection, None, watcher)
+    encoder = BodyEncoder(Media.JSON, {"addressgroups": controlplane_info("addressgroups")}, "")
+    await Sender(stores, watcher, encoder, write).send_initial(snapshot, [])
+    assert b'"a"' in write.call_args.args[0]
+    stores.unwatch(watcher)
+    del first
+    for _ in range(3):
+        publish(stores, group("a", "n1"))
+    assert old() is None
 
 
 def test_each_object_is_one_look_so_that_a_reader_can_pause() -> None:
