@@ -1,7 +1,7 @@
 """What a feature of the agent is, and the moments of an agent's life at which it has something to say.
 
     class Greeting(Feature):                      # in the file feature.py of the feature's folder
-        gates = ("Greeting",)
+        gates = ("Greeting",)                     # a row of runtime/features.py
 
         def __init__(self, agent: Agent) -> None:
             super().__init__(agent)

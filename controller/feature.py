@@ -1,7 +1,7 @@
 """What a feature of the controller is: the moments at which it has something to say.
 
     class Greeting(Feature):                      # in the file feature.py of the feature's folder
-        gates = ("Greeting",)
+        gates = ("Greeting",)                     # a row of runtime/features.py
         webhooks = ("/validate/greeting",)
 
         def follow(self, watches: Watches) -> None:

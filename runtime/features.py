@@ -140,6 +140,8 @@ class FeatureGates:
 
     def enabled(self, name: str) -> bool:
         """Whether the gate is on. Raises KeyError for a name that is no gate: a programming error."""
+        if name not in self._enabled:
+            raise KeyError(f"{name} is no feature gate: give it a row in GATES of runtime/features.py")
         return self._enabled[name]
 
     def without_effect(self, implemented: Iterable[str]) -> list[str]:

@@ -3,7 +3,7 @@
     antrea-egress0    DOWN, NOARP: its addresses belong to the host and nothing else follows from them, no
                       route and no packet. So the host accepts tunnel packets to them, and answers to what
                       left with them.
-    antrea-ext.VLAN   a sub-interface of the transport device, for addresses of another VLAN
+    antrea-ext.VLAN   a sub-interface of the transport device, for another VLAN (``egress_vlans``)
 
 Names and settings are upstream's. What has these names is the agent's, also when an earlier agent made it;
 all other links are left alone. Everything here blocks: it is for the netlink thread.
@@ -12,8 +12,6 @@ all other links are left alone. Everything here blocks: it is for the netlink th
 from __future__ import annotations
 
 import errno
-import re
-import secrets
 import socket
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -24,15 +22,13 @@ import msgspec
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from agent.egress.model import Subnet
 from agent.hostips.dump import HostAddress
 from agent.model import NodeConfig
 from agent.nodes.hostwatch import is_set
 
 EGRESS_LINK = "antrea-egress0"
-VLAN_LINK = re.compile(r"antrea-ext\.[0-9]+")
 
-_UP: int = 0x1
+UP: int = 0x1
 _NOARP: int = 0x80
 _SETTINGS = (
     ("ipv4", "promote_secondaries", "1"),  # one address goes without the others of its subnet
@@ -52,11 +48,6 @@ class Device(msgspec.Struct, frozen=True):
     mac: bytes  # empty where the device has none, like a tunnel's: it has no neighbours either
 
 
-def link_of(subnet: Subnet | None) -> str:
-    """The link that has the addresses of a subnet."""
-    return f"antrea-ext.{subnet.vlan}" if subnet is not None and subnet.vlan else EGRESS_LINK
-
-
 def transport_of(ipr: IPRoute, node: NodeConfig, addresses: Iterable[HostAddress]) -> dict[int, Device]:
     """The devices that have the node's transport addresses now, by IP version; never antrea-gw0."""
     with suppress(OSError):
@@ -68,7 +59,7 @@ def transport_of(ipr: IPRoute, node: NodeConfig, addresses: Iterable[HostAddress
 
 def _device(ipr: IPRoute, index: int) -> Device:
     (link,) = ipr.link("get", index=index)
-    return Device(index, str(link.get("ifname")), _bytes(link.get("address")))
+    return Device(index, str(link.get("ifname")), mac_of(link.get("address")))
 
 
 def egress_link(ipr: IPRoute, node: NodeConfig, transport: Mapping[int, Device]) -> Device:
@@ -81,7 +72,7 @@ def egress_link(ipr: IPRoute, node: NodeConfig, transport: Mapping[int, Device])
     mac = None
     if node.userspace_datapath:
         mac = next((device.mac for device in transport.values()), None)
-    found = _find(ipr, EGRESS_LINK)
+    found = find_link(ipr, EGRESS_LINK)
     if found is None:
         try:
             ipr.link("add", ifname=EGRESS_LINK, kind="dummy", flags=_NOARP, change=_NOARP)
@@ -90,50 +81,19 @@ def egress_link(ipr: IPRoute, node: NodeConfig, transport: Mapping[int, Device])
                 raise
             # A kernel without dummy devices: a bridge without members does the same.
             ipr.link("add", ifname=EGRESS_LINK, kind="bridge", flags=_NOARP, change=_NOARP)
-        found = _find(ipr, EGRESS_LINK)
+        found = find_link(ipr, EGRESS_LINK)
         assert found is not None
-    _set(settings_of(EGRESS_LINK))
-    index, present = found["index"], _bytes(found.get("address"))
-    if found["flags"] & _UP or not found["flags"] & _NOARP:
-        ipr.link("set", index=index, flags=_NOARP, change=_UP | _NOARP)
+    write_settings(settings_of(EGRESS_LINK))
+    index, present = found["index"], mac_of(found.get("address"))
+    if found["flags"] & UP or not found["flags"] & _NOARP:
+        ipr.link("set", index=index, flags=_NOARP, change=UP | _NOARP)
     if mac and mac != present:
-        ipr.link("set", index=index, address=_text(mac))
+        ipr.link("set", index=index, address=mac.hex(":"))
         present = mac
     return Device(index, EGRESS_LINK, present)
 
 
-def vlan_link(ipr: IPRoute, name: str, transport: Mapping[int, Device], unique_mac: bool) -> Device:
-    """Made where it is missing, or of another transport device. Raises LookupError without one, and where the
-    kernel has no such links."""
-    parent = transport.get(4) or transport.get(6)
-    if parent is None:
-        raise LookupError("no device has the node's transport address")
-    found = _find(ipr, name)
-    if found is not None and found.get("link") != parent.index:
-        ipr.link("del", index=found["index"])
-        found = None
-    mac = bytes((0x02, *secrets.token_bytes(5))) if unique_mac else parent.mac
-    if found is None:
-        vlan = int(name.rpartition(".")[2])
-        try:
-            ipr.link("add", ifname=name, kind="vlan", link=parent.index, vlan_id=vlan, address=_text(mac))
-        except NetlinkError as error:
-            if error.code != errno.EOPNOTSUPP:
-                raise
-            raise LookupError("the kernel knows no VLANs, load its module 8021q") from error
-        found = _find(ipr, name)
-        assert found is not None
-    index, present = found["index"], _bytes(found.get("address"))
-    if unique_mac == (present == parent.mac):  # an earlier agent was configured otherwise
-        ipr.link("set", index=index, address=_text(mac))
-        present = mac
-    _set(settings_of(name))
-    if not found["flags"] & _UP:
-        ipr.link("set", index=index, state="up")
-    return Device(index, name, present)
-
-
-def _find(ipr: IPRoute, name: str) -> Any:
+def find_link(ipr: IPRoute, name: str) -> Any:
     try:
         (found,) = ipr.link("get", ifname=name)
     except NetlinkError as error:
@@ -149,7 +109,7 @@ def settings_of(link: str) -> dict[str, str]:
     return {f"net/{family}/conf/{link}/{key}": value for family, key, value in wanted}
 
 
-def _set(settings: Mapping[str, str]) -> None:
+def write_settings(settings: Mapping[str, str]) -> None:
     """A container may have /proc/sys read-only, and a host no IPv6: what the settings are for is rare."""
     for key, value in settings.items():
         if not is_set(key, value):
@@ -157,9 +117,5 @@ def _set(settings: Mapping[str, str]) -> None:
                 Path("/proc/sys", key).write_text(value)
 
 
-def _bytes(mac: str | None) -> bytes:
+def mac_of(mac: str | None) -> bytes:
     return bytes.fromhex((mac or "").replace(":", ""))
-
-
-def _text(mac: bytes) -> str:
-    return mac.hex(":")

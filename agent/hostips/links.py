@@ -15,17 +15,9 @@ from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.egress.model import Subnet
-from agent.hostips.devices import (
-    EGRESS_LINK,
-    VLAN_LINK,
-    Device,
-    egress_link,
-    link_of,
-    settings_of,
-    transport_of,
-    vlan_link,
-)
+from agent.hostips.devices import EGRESS_LINK, Device, egress_link, settings_of, transport_of
 from agent.hostips.dump import FOREVER, MAIN, HostAddress, read_addresses, read_table
+from agent.hostips.egress_vlans import VLAN_LINK, link_of, vlan_link
 from agent.model import IPAddress, NodeConfig
 from agent.nodes.gateway import Interface
 from agent.nodes.hostwatch import is_set

@@ -20,8 +20,9 @@ from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.egress.model import LocalIP, Subnet
-from agent.hostips.devices import link_of, transport_of
+from agent.hostips.devices import transport_of
 from agent.hostips.dump import TableRoute, read_addresses, read_table
+from agent.hostips.egress_vlans import link_of
 from agent.model import NodeConfig
 from agent.nodes.gateway import FAMILY
 from agent.nodes.hostwatch import Concern

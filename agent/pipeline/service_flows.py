@@ -16,6 +16,7 @@ from agent.pipeline import tables as t
 from agent.pipeline.balancing import PROTOCOLS, Balancing, parts_for
 from agent.pipeline.cookies import Category
 from agent.pipeline.ids import GroupNumbers
+from agent.pipeline.nodeport_flows import node_port_flows
 from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.service_nat import ServiceNAT
 from agent.pipeline.service_sources import only_from_sources
@@ -62,7 +63,7 @@ class ServiceFlows:
         """From now on pods of this node reach NodePorts at these addresses of the node without a way round
         through its network."""
         if t.NODE_PORT_MARK in self._programmer.layout:
-            self._programmer.want(NODE_PORTS, list(self._nat.node_ports(addresses)))
+            self._programmer.want(NODE_PORTS, list(node_port_flows(self._build, addresses)))
 
     def apply(self, changes: Changes) -> None:
         """These ports are as given from now on; all others stay as they are."""

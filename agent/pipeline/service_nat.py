@@ -17,7 +17,7 @@ An endpoint's answers must come back through this bridge, which knows that a Ser
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 
 from agent.model import IPAddress, NodeConfig
 from agent.openflow.codec import actions as a
@@ -32,14 +32,10 @@ from agent.pipeline.building import HIGH, LOW, MISS, NORMAL, Builder
 from agent.pipeline.entry import families
 from agent.pipeline.tables import Stage
 
-# What leaves through the gateway and has to come back, and where the host sends packets for NodePorts.
+# What leaves through the gateway and has to come back.
 VIRTUAL_SOURCE = {
     4: ipaddress.ip_address("169.254.0.253"),
     6: ipaddress.ip_address("fc01::aabb:ccdd:eeff"),
-}
-VIRTUAL_NODE_PORT = {
-    4: ipaddress.ip_address("169.254.0.252"),
-    6: ipaddress.ip_address("fc01::aabb:ccdd:eefe"),
 }
 
 # To the agent, which tells the client (see agent.packets.services).
@@ -75,14 +71,6 @@ class ServiceNAT:
         yield from self._hairpin()
         if self._node.dsr:
             yield from self._direct_return()
-
-    def node_ports(self, addresses: Collection[IPAddress]) -> Iterator[Flow]:
-        """NodePorts are reached at these addresses of the node, and where the host sends what comes there."""
-        found = [VIRTUAL_NODE_PORT[version] for version in self._families]
-        found += [ip for ip in addresses if ip.version in self._families and not ip.is_loopback]
-        for address in found:
-            mark = r.TO_NODE_PORT.load(1)
-            yield self._build.flow(t.NODE_PORT_MARK, NORMAL, m.nw_dst(address), do=(mark,))
 
     def _recognize(self) -> Iterator[Flow]:
         flow = self._build.flow

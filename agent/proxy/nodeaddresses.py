@@ -7,8 +7,9 @@ import ipaddress
 import socket
 from collections.abc import Collection
 
-from agent.hostips.devices import EGRESS_LINK, VLAN_LINK
+from agent.hostips.devices import EGRESS_LINK
 from agent.hostips.dump import read_addresses
+from agent.hostips.egress_vlans import VLAN_LINK
 from agent.hostips.links import FOREIGN
 from agent.model import IPAddress, IPNetwork
 
