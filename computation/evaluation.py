@@ -93,15 +93,15 @@ def _verdicts(policy: NetworkPolicy, direction: str, pod: Standing, other: Stand
     tier, priority = (policy.tierPriority, policy.priority) if native else (None, 0)
     found = [] if native else [Verdict(source, direction, ISOLATION)]
     for position, rule in rules:
-        if _applies(rule, pod) and _fits(peer_of(rule), other):
+        if _applies(policy, rule, pod) and _fits(peer_of(rule), other):
             found.append(Verdict(source, direction, position, rule.name, rule.action, tier, priority))
             break
     return found
 
 
-def _applies(rule: NetworkPolicyRule, pod: Standing) -> bool:
-    """Whether a rule of a policy that applies to the pod does so as well."""
-    return not rule.appliedToGroups or not pod.targets.isdisjoint(rule.appliedToGroups)
+def _applies(policy: NetworkPolicy, rule: NetworkPolicyRule, pod: Standing) -> bool:
+    """A rule whose own groups do not exist names none, nor does its policy: it applies to nobody."""
+    return not pod.targets.isdisjoint(rule.appliedToGroups or policy.appliedToGroups)
 
 
 def _fits(peer: NetworkPolicyPeer, pod: Standing) -> bool:

@@ -18,6 +18,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from runtime.timeouts import wait_for
+
 # A process that lived at least this long has not died in a loop: it is started again at once.
 STABLE_AFTER = 2.0
 BACKOFF_FIRST = 0.2
@@ -91,7 +93,7 @@ class Child:
             return
         self.signal(signal.SIGTERM)
         try:
-            await asyncio.wait_for(self._gone.wait(), grace)
+            await wait_for(self._gone.wait(), grace)
         except TimeoutError:
             _say(f"{self.spec.name} did not end within {grace:g} s of SIGTERM and is killed")
             self.signal(signal.SIGKILL)

@@ -19,6 +19,7 @@ from typing import Any
 
 from runtime import log, metrics
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
 
 logger = log.get("runtime.tasks")
 
@@ -122,7 +123,7 @@ class Supervisor:
                 logger.warning("The task %s does not end on request", task.get_name())
         for name, closer in reversed(self._closers):
             try:
-                await asyncio.wait_for(closer(), max(0.1, deadline - loop.time()))
+                await wait_for(closer(), max(0.1, deadline - loop.time()))
             except TimeoutError:
                 logger.warning("Closing %s took too long and was given up", name)
             except Exception as error:

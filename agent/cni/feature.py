@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from pathlib import Path
 
 from agent.cni.attach import PodAttacher
@@ -18,6 +17,7 @@ from agent.policies.readiness import Readiness
 from agent.shared import Agent
 from runtime import log
 from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
 
 logger = log.get("agent")
 
@@ -68,7 +68,7 @@ class Pods(Feature):
     async def _list(self) -> list[LocalPod] | None:
         """This node's pods; None where the API does not say, or not soon: a restart does not wait for it."""
         try:
-            return await asyncio.wait_for(list_local_pods(self.agent.kube, self.agent.node.name), PATIENCE)
+            return await wait_for(list_local_pods(self.agent.kube, self.agent.node.name), PATIENCE)
         except TimeoutError:
             logger.warning("The Kubernetes API does not answer: all pods that are attached stay")
             return None

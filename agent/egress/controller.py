@@ -41,6 +41,7 @@ from agent.model import IPAddress, IPNetwork
 from client.table import Table
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
@@ -168,7 +169,7 @@ class EgressController:
         while self._answered < asked and (self._expected or self.synced.is_set()):
             progress = self._progress
             try:
-                await asyncio.wait_for(progress.wait(), deadline - time.monotonic())
+                await wait_for(progress.wait(), deadline - time.monotonic())
             except TimeoutError:
                 self._expected = False
                 return False

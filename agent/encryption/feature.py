@@ -17,6 +17,7 @@ from agent.shared import Agent
 from runtime import log
 from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
@@ -63,7 +64,7 @@ class Encryption(Feature):
     async def before_traffic(self, pod_uid: str) -> bool:
         """What is for a node that is not known yet would be dropped."""
         try:
-            await asyncio.wait_for(self.agent.nodes.synced.wait(), PATIENCE)
+            await wait_for(self.agent.nodes.synced.wait(), PATIENCE)
         except TimeoutError:
             return False
         return True

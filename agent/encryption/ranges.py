@@ -22,6 +22,7 @@ from client.resources import CONFIG_MAPS, PODS
 from client.rest import RestClient
 from runtime import log, userfiles
 from runtime.errors import ConfigurationError
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
@@ -114,7 +115,7 @@ class PodRanges:
             if not (sought := outside(self._sought, found)):
                 break
             try:
-                text = read(json.loads(await asyncio.wait_for(kube.get(path, query), PATIENCE)))
+                text = read(json.loads(await wait_for(kube.get(path, query), PATIENCE)))
                 found += self._believed(map(str.strip, text.split(",")), sought)
                 reasons.append(f"{name}: {text[:200]} lacks this Node's pods or contains its address")
             except ApiError as error:

@@ -16,6 +16,7 @@ from agent.memberlist.sealing import Seal
 from agent.memberlist.session import Session
 from agent.model import IPAddress
 from runtime import log
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
@@ -96,7 +97,7 @@ class Memberlist:
         while True:
             while not self._keyed.is_set():
                 try:
-                    await asyncio.wait_for(self._keyed.wait(), _REMIND)
+                    await wait_for(self._keyed.wait(), _REMIND)
                 except TimeoutError:
                     logger.warning(
                         "There is no key for the gossip between nodes, so none is known to be alive and this "

@@ -15,6 +15,7 @@ from agent.memberlist.losses import Losses
 from agent.memberlist.messages import Ack, Endpoint, Kind, Malformed, Ping, decode, encode
 from agent.memberlist.packets import expand
 from agent.memberlist.sealing import OVERHEAD, Seal, Unreadable
+from runtime.timeouts import wait_for
 
 PATIENCE = 2.0  # seconds for all that happens on one connection
 MOST = 16  # connections from outside at once
@@ -198,7 +199,7 @@ async def _connect(peer: Endpoint) -> tuple[asyncio.StreamReader, asyncio.Stream
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         for option in (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT):
             sock.setsockopt(socket.IPPROTO_TCP, option, 1)
-        await asyncio.wait_for(asyncio.get_running_loop().sock_connect(sock, peer), timing.DEAD)
+        await wait_for(asyncio.get_running_loop().sock_connect(sock, peer), timing.DEAD)
         return await asyncio.open_connection(sock=sock, limit=_PIECE)
     except BaseException:
         sock.close()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from agent.feature import Feature
 from agent.nodes.underlay import remove_underlay
 from agent.pipeline.client import Moment
@@ -12,6 +10,7 @@ from client.reflector import Reflector
 from client.resources import NODES
 from runtime import log
 from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
 
 logger = log.get("agent")
 
@@ -40,7 +39,7 @@ class Peers(Feature):
         """Without the Kubernetes API the peers stay unknown, and their flows stay: fail static."""
         synced = self.agent.nodes.synced
         try:
-            await asyncio.wait_for(synced.wait(), PATIENCE)
+            await wait_for(synced.wait(), PATIENCE)
         except TimeoutError:
             logger.warning(
                 "The peers are not known yet: what earlier agents left in the switch stays until they are"

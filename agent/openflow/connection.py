@@ -26,6 +26,7 @@ from agent.openflow.codec.events import (
 )
 from agent.openflow.codec.messages import Multipart
 from agent.openflow.codec.stream import Stream
+from runtime.timeouts import wait_for
 
 log = logging.getLogger(__name__)
 
@@ -97,13 +98,13 @@ class Connection(asyncio.Protocol):
         """Connects, says hello and asks for packet-ins: those of ``controller(id=N)`` with this number.
         Raises OSError or ConnectionLost."""
         loop = asyncio.get_running_loop()
-        _, connection = await asyncio.wait_for(
+        _, connection = await wait_for(
             loop.create_unix_connection(lambda: cls(str(path)), str(path)), timeout
         )
         try:
             connection.send(m.hello(connection.next_xid()))
             try:
-                await asyncio.wait_for(asyncio.shield(connection._hello), timeout)
+                await wait_for(asyncio.shield(connection._hello), timeout)
             except TimeoutError:
                 raise ConnectionLost(
                     f"{path} accepted a connection but said no hello in {timeout} s"
@@ -177,7 +178,7 @@ class Connection(asyncio.Protocol):
         """Waits until the switch has taken enough of what was sent."""
         if not self._writable.is_set():
             try:
-                await asyncio.wait_for(self._writable.wait(), ANSWER_TIMEOUT)
+                await wait_for(self._writable.wait(), ANSWER_TIMEOUT)
             except TimeoutError:
                 self._end(f"{self.path} has read nothing for {ANSWER_TIMEOUT} s")
         if self._lost.done():

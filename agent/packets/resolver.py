@@ -21,6 +21,7 @@ from agent.packets import dns
 from agent.policies.names import NameCache
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
@@ -149,7 +150,7 @@ async def _by_udp(address: Server, question: bytes) -> bytes:
         while True:
             transport.sendto(question)
             try:
-                return await asyncio.wait_for(asyncio.shield(exchange.answer), REPEAT)
+                return await wait_for(asyncio.shield(exchange.answer), REPEAT)
             except TimeoutError:
                 continue
     finally:

@@ -42,6 +42,7 @@ from agent.pipeline.numbered import Numbered
 from agent.pipeline.restoration import Restoration
 from agent.pipeline.results import CommitResult, FlowFailure, ProgrammerError
 from agent.pipeline.tables import DECLARED, Layout, Table
+from runtime.timeouts import wait_for
 
 log = logging.getLogger(__name__)
 
@@ -180,7 +181,7 @@ class FlowProgrammer:
         connected = asyncio.get_running_loop().create_future()
         self._keeper = asyncio.create_task(self._keep(connected), name="flow-programmer")
         try:
-            await asyncio.wait_for(asyncio.shield(connected), timeout)
+            await wait_for(asyncio.shield(connected), timeout)
         except TimeoutError:
             await self.stop()
             raise ProgrammerError(

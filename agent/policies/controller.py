@@ -34,6 +34,7 @@ from client.rest import RestClient
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
@@ -140,7 +141,7 @@ class PolicyController:
         if self.disk.has_state:
             return True
         try:
-            await asyncio.wait_for(self.synced.wait(), timeout)
+            await wait_for(self.synced.wait(), timeout)
         except TimeoutError:
             logger.warning("No controller has answered and nothing is on the disk: going on without policies")
             return False

@@ -17,6 +17,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 
 from runtime import log
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
@@ -102,7 +103,7 @@ class PolicyReadiness:
                 break
             changed = self._changed
             try:
-                await asyncio.wait_for(changed.wait(), deadline - now)
+                await wait_for(changed.wait(), deadline - now)
             except TimeoutError:
                 continue
         if not self._is_connected() and self._realized >= floor:
@@ -115,7 +116,7 @@ class PolicyReadiness:
         while self._realized < floor:
             changed = self._changed
             try:
-                await asyncio.wait_for(changed.wait(), deadline - time.monotonic())
+                await wait_for(changed.wait(), deadline - time.monotonic())
             except TimeoutError:
                 return False
         return True

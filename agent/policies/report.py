@@ -23,6 +23,7 @@ from apis.controlplane import v1beta2_pb2 as pb
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
@@ -101,7 +102,7 @@ class Reporter:
                     error,
                 )
                 with suppress(TimeoutError):  # another controller is worth trying at once
-                    await asyncio.wait_for(self._anew.wait(), delay)
+                    await wait_for(self._anew.wait(), delay)
 
     async def _drain(self, sink: Sink) -> None:
         """Send until nothing is left. The first failure ends it; what was not sent stays pending."""

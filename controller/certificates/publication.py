@@ -34,6 +34,7 @@ from controller.certificates.wake import Wake
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
 
 logger = log.get("controller.publication")
 
@@ -154,7 +155,7 @@ class Publisher:
             if complete:
                 backoff.reset()
             try:
-                await asyncio.wait_for(self._wake.wait(), PERIOD if complete else backoff.next())
+                await wait_for(self._wake.wait(), PERIOD if complete else backoff.next())
                 await asyncio.sleep(calm.next() if self._writes != before else CALM)
             except TimeoutError:
                 pass

@@ -35,6 +35,7 @@ from runtime import log
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
 
 logger = log.get("controller.certificates")
 
@@ -154,7 +155,7 @@ class Certificates:
                     logger.warning("The serving certificate cannot be looked after: %s", error)
                 wait = backoff.next()
             try:
-                await asyncio.wait_for(self._wake.wait(), wait)
+                await wait_for(self._wake.wait(), wait)
             except TimeoutError:
                 pass
 

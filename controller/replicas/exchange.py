@@ -26,6 +26,7 @@ from aiohttp import web
 from apiserver.errors import method_not_allowed
 from apiserver.request import Context
 from runtime import log
+from runtime.timeouts import wait_for
 
 logger = log.get("controller.replicas")
 
@@ -178,7 +179,7 @@ class Exchange:
                 news = self._news
                 if position == self._told:
                     try:
-                        await asyncio.wait_for(news.wait(), BEAT)
+                        await wait_for(news.wait(), BEAT)
                         await asyncio.sleep(GATHER)
                     except TimeoutError:
                         await write([])

@@ -23,6 +23,7 @@ from client.watch import WatchFrame
 from controller.replicas.election import Claim, Election
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
 
 logger = log.get("controller.replicas")
 
@@ -114,7 +115,7 @@ class Leadership:
             self._tell()
             wait = self.election.wait(clock())
             try:
-                await asyncio.wait_for(self._wake.wait(), min(wait, 60.0))
+                await wait_for(self._wake.wait(), min(wait, 60.0))
             except TimeoutError:
                 pass
 

@@ -19,6 +19,7 @@ from client.watch import WatchFrame
 from controller.replicas.exchange import BEAT, PATH, Exchange, Word
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
 
 logger = log.get("controller.replicas")
 
@@ -54,7 +55,7 @@ class Peers:
                 with suppress(ConnectionFailed):
                     self._follow(await self._locator.everywhere(), group)
                 with suppress(TimeoutError):
-                    await asyncio.wait_for(self._look.wait(), LOOK_AGAIN)
+                    await wait_for(self._look.wait(), LOOK_AGAIN)
                 await asyncio.sleep(BEAT / 10)  # news come in groups
 
     def _follow(self, endpoints: dict[str, Endpoint], group: asyncio.TaskGroup) -> None:

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.errors import LabError
+from runtime.timeouts import wait_for
 
 Progress = Callable[[str], None]
 Handler = Callable[[dict[str, Any], Progress], Awaitable[Any]]
@@ -86,7 +87,7 @@ class ControlServer:
 
     async def _answer(self, reader: asyncio.StreamReader, progress: Progress) -> dict[str, Any]:
         try:
-            line = await asyncio.wait_for(reader.readline(), REQUEST_TIMEOUT)
+            line = await wait_for(reader.readline(), REQUEST_TIMEOUT)
             request = json.loads(line)
             handler = self._handlers[request["op"]]
         except (TimeoutError, ValueError, KeyError, TypeError, RecursionError):

@@ -239,6 +239,18 @@ def test_questions_pause(monkeypatch: pytest.MonkeyPatch) -> None:
         assert sum(1 for _ in question) >= len(many)
 
 
+def test_a_rule_that_is_applied_to_a_missing_group_applies_to_nobody() -> None:
+    spec = {
+        "priority": 1,
+        "ingress": [{"action": "Allow", "appliedTo": [pods(app="client")]}],
+        "egress": [{"action": "Drop", "appliedTo": [{"group": "missing"}]}],
+    }
+    written = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "ClusterNetworkPolicy", "spec": spec}
+    graph = computed(*CLUSTER, {**written, "metadata": {"name": "p", "uid": "u"}})
+    assert decides(graph, CLIENT, WEB) is None
+    assert decides(graph, WEB, CLIENT).action == "Allow"
+
+
 # --- random clusters beside the oracle ----------------------------------------------------------------------
 
 

@@ -20,6 +20,7 @@ from apiserver.resources import Object
 from lab.api.aggregation.backends import BackendError, Backends, complaint
 from lab.api.reactor import Reactor
 from runtime.tasks import OnCrash, Supervisor
+from runtime.timeouts import wait_for
 
 OWN_GROUP = "apiregistration.k8s.io"  # of the aggregator, which has no APIService for itself
 RESOURCE = f"apiservices.{OWN_GROUP}"
@@ -118,7 +119,7 @@ class Availability:
                 delay = _FIRST if probe.available or delay == _STEADY else min(_SLOWEST, delay * _GROWTH)
             probe.available = available
             try:
-                await asyncio.wait_for(probe.wake.wait(), delay)
+                await wait_for(probe.wake.wait(), delay)
             except TimeoutError:
                 pass
 

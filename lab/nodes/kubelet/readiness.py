@@ -7,6 +7,7 @@ import contextlib
 from typing import Any
 
 from lab.nodes.kubelet.pod_facts import probe_port
+from runtime.timeouts import wait_for
 
 
 def unsupported(probe: dict[str, Any]) -> str:
@@ -23,14 +24,12 @@ async def check(container: dict[str, Any], probe: dict[str, Any], address: str) 
     try:
         if action := probe.get("httpGet"):
             port = probe_port(container, action.get("port", 80))
-            return port is not None and await asyncio.wait_for(
+            return port is not None and await wait_for(
                 _http(action.get("host") or address, port, action.get("path") or "/"), timeout
             )
         if action := probe.get("tcpSocket"):
             port = probe_port(container, action.get("port", 80))
-            return port is not None and await asyncio.wait_for(
-                _connect(action.get("host") or address, port), timeout
-            )
+            return port is not None and await wait_for(_connect(action.get("host") or address, port), timeout)
     except (OSError, TimeoutError, ValueError):
         return False
     return True

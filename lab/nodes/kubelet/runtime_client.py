@@ -11,6 +11,7 @@ from typing import Any
 from lab.errors import LabError
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
 
 logger = log.get("lab.kubelet.runtime")
 ANSWER_TIMEOUT = 10.0
@@ -107,7 +108,7 @@ class RuntimeClient:
                     "command": list(command),
                 }
             )
-            answer = await asyncio.wait_for(self._answers[identifier], ANSWER_TIMEOUT)
+            answer = await wait_for(self._answers[identifier], ANSWER_TIMEOUT)
         except TimeoutError:
             raise LabError("the runtime did not answer") from None
         finally:

@@ -18,6 +18,7 @@ from lab.nodes.kubelet.pod_facts import Pod
 from lab.nodes.kubelet.sandbox import CniError, Sandbox
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
 
 if TYPE_CHECKING:
     from lab.nodes.kubelet.kubelet import Kubelet
@@ -78,7 +79,7 @@ class PodWorker:
                 break
             delay = self._attempt_at - time.monotonic()
             try:
-                await asyncio.wait_for(self._wake.wait(), delay if delay > 0 else None)
+                await wait_for(self._wake.wait(), delay if delay > 0 else None)
             except TimeoutError:
                 self._attempt_at = 0.0
         self._stop_probes()
