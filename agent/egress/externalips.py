@@ -41,6 +41,8 @@ PATIENCE = 1.0  # seconds that a pod waits for its Egress; where that fails it s
 class Gossip(Memberlist, Protocol):
     """``agent.memberlist.Memberlist`` is one."""
 
+    def set_urgent(self, urgent: bool) -> None: ...
+
     async def run(self) -> None: ...
 
     async def leave(self) -> None: ...
@@ -82,6 +84,7 @@ class ExternalIPs:
         self._keys: Table[bytes] = Table("Secret", read_key)
         self._keys.on_change(self._tell_key)
         self._pools: Table[Pool] = Table("ExternalIPPool", read_pool)
+        self._pools.on_change(lambda: gossip.set_urgent(bool(self._pools.objects)))
         pools = Pools(node, self._pools, nodes, gossip)
         self.answers: dict[str, Answer] = {"/memberlist": views.memberlist(nodes, gossip)}
         self.cluster_ips = watches.cluster_ips

@@ -56,6 +56,7 @@ class Memberlist:
         self._peers: dict[str, IPAddress] | None = None
         self._session: Session | None = None
         self._incarnation = 0
+        self._urgent = True
         self._callbacks: list[Callable[[], None]] = []
         self._keyed, self._unkeyed = asyncio.Event(), asyncio.Event()
 
@@ -76,6 +77,12 @@ class Memberlist:
 
     def _endpoints(self, peers: Mapping[str, IPAddress]) -> dict[str, Endpoint]:
         return {name: (str(ip), self._port) for name, ip in peers.items()}
+
+    def set_urgent(self, urgent: bool) -> None:
+        """Whether anything depends on who is alive. If not, a death takes seconds to be noticed."""
+        self._urgent = urgent
+        if self._session is not None:
+            self._session.set_urgent(urgent)
 
     def set_key(self, key: bytes | None) -> None:
         """What the gossip is encrypted with: 16, 24 or 32 octets. Without one nobody is known to be alive."""
@@ -118,6 +125,7 @@ class Memberlist:
             self._changed,
             self._known.load(),
         )
+        session.set_urgent(self._urgent)
         if self._peers is not None:
             session.set_peers(self._endpoints(self._peers))
         running, unkeyed = asyncio.create_task(session.run()), asyncio.create_task(self._unkeyed.wait())

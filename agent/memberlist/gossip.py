@@ -73,7 +73,8 @@ class Gossip:
         self._fresh = False  # whether there are news that nobody was told yet
         self._told_at = self._gossip_at = self._knock_at = self._forget_at = now
         self._sync_at = now + timing.SYNC * self._random.random()
-        self._tick_at = now
+        self._tick_at = self._wake_at = now
+        self.urgent = True  # whether anything depends on who is alive
         self._announce()
 
     @property
@@ -135,10 +136,8 @@ class Gossip:
         self._watch.reached(ping.node, now)
 
     def tick(self, now: float) -> None:
-        held_up = now - self._tick_at
-        if held_up < _LATE:
-            held_up = 0.0
-        self._errands.tick(now, held_up)
+        self._errands.tick(now, _late(now - self._wake_at))
+        held_up = _late(now - self._tick_at)  # a long rest says as little about the others
         self._questions.forget(now)
         if self._me.state is State.ALIVE:
             for member, confirmed in self._watch.tick(now, held_up):
@@ -153,6 +152,12 @@ class Gossip:
             self._gossip_at = now + timing.GOSSIP
             self._tell(timing.FANOUT - 1, now)
         self._tick_at = now + (timing.PING if self.calm else timing.TICK)
+        self._wake_at = now + (self.rest if self.calm else timing.TICK)
+
+    @property
+    def rest(self) -> float:
+        """Seconds from a tick to the next, while it is calm."""
+        return timing.PING if self.urgent else timing.LEISURE
 
     @property
     def calm(self) -> bool:
@@ -295,3 +300,7 @@ class Gossip:
             if not messages:
                 break
             self.packets.append((member.endpoint, pack(messages)))
+
+
+def _late(seconds: float) -> float:
+    return seconds if seconds >= _LATE else 0.0

@@ -49,6 +49,11 @@ class Session:
         self._gossip.set_peers(peers, time.monotonic())
         self._flush()
 
+    def set_urgent(self, urgent: bool) -> None:
+        if urgent != self._gossip.urgent:
+            self._gossip.urgent = urgent
+            self._stirred.set()
+
     async def run(self) -> None:
         """Never returns. Raises OSError where the port cannot be had."""
         async with self._streams.serving(self._local):
@@ -84,7 +89,7 @@ class Session:
 
     async def _rest(self) -> None:
         self._stirred.clear()
-        timer = asyncio.get_running_loop().call_later(timing.PING, self._stirred.set)
+        timer = asyncio.get_running_loop().call_later(self._gossip.rest, self._stirred.set)
         try:
             await self._stirred.wait()
         finally:

@@ -22,6 +22,7 @@ at the same price: one death in a hundred would wait more than 0.15 s for the fi
 
 TICK = 0.025
 PING = 0.1
+LEISURE = 1.0  # in place of PING while there is no ExternalIPPool, and so no address to take over
 WATCHERS = 3
 SUSPECT = 0.2
 DEAD = 0.4

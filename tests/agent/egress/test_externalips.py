@@ -90,6 +90,10 @@ class JoinedGossip(Gossip):
         self.alive = frozenset()
         self.key: bytes | None = None
         self.left = False
+        self.urgent = True
+
+    def set_urgent(self, urgent: bool) -> None:
+        self.urgent = urgent
 
     def set_key(self, key: bytes | None) -> None:
         self.key = key
@@ -202,6 +206,14 @@ async def test_only_the_agent_of_a_drained_node_says_goodbye(agent: Agent, cordo
     await agent.until(lambda: [node.cordoned for node in known() if node.name == "node1"] == [cordoned])
     await agent.supervisor.close()
     assert agent.gossip.left is cordoned
+
+
+async def test_gossip_is_urgent_while_there_is_a_pool(agent: Agent) -> None:
+    pool = agent.api.get(EXTERNAL_IP_POOLS.path("pool")).json
+    agent.api.delete(EXTERNAL_IP_POOLS.path("pool"))
+    await agent.until(lambda: not agent.gossip.urgent)
+    agent.api.create(EXTERNAL_IP_POOLS.path(), manifest("ExternalIPPool", "pool", pool["spec"]))
+    await agent.until(lambda: agent.gossip.urgent)
 
 
 async def test_an_egress_gets_its_status_and_an_event(agent: Agent) -> None:

@@ -75,7 +75,7 @@ class Network:
             node.gossip.tick(self.now)
             ticks = node.ticks = node.ticks + 1
             node.resting = node.gossip.calm
-            pause = timing.PING if node.resting else timing.TICK
+            pause = node.gossip.rest if node.resting else timing.TICK
             self.at(self.now + pause, lambda: self._tick(node) if node.ticks == ticks else None)
 
         self._do(node, step)

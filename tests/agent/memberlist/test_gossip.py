@@ -42,6 +42,38 @@ def test_while_all_answer_a_node_wakes_for_its_pings_only(count: int) -> None:
     assert network.nodes["node-0"].ticks - before == pytest.approx(2 / timing.PING, abs=4)
 
 
+def at_leisure(count: int, seed: int = 0, loss: float = 0.0) -> Network:
+    network = started(count, seed, loss)
+    for node in network.nodes.values():
+        node.gossip.urgent = False
+    network.run(2 + network.random.random())
+    return network
+
+
+@pytest.mark.parametrize("count", [2, 3, 10])
+def test_without_urgency_a_node_wakes_once_a_second_and_deaths_are_known_within_three(count: int) -> None:
+    for seed in range(10):
+        network = at_leisure(count, seed)
+        before = network.nodes["node-0"].ticks
+        network.run(10)
+        assert network.nodes["node-0"].ticks - before == pytest.approx(10 / timing.LEISURE, abs=4)
+        assert deaths(network) == []
+        network.kill(network.random.choice(list(network.nodes)))
+        assert network.run(3, network.agree) > timing.DEAD - timing.PING - timing.TICK
+
+
+@given(seed=st.integers(0, 1 << 32), count=st.integers(2, 8), loss=st.sampled_from([0.0, 0.02, 0.1]))
+@settings(max_examples=20)
+def test_nobody_dies_of_a_long_rest_or_of_its_end(seed: int, count: int, loss: float) -> None:
+    network = at_leisure(count, seed, loss)
+    network.run(10)
+    for node in network.nodes.values():
+        node.gossip.urgent = True
+        network.run(network.random.random())
+    network.run(1)
+    assert deaths(network) == []
+
+
 def test_a_node_of_one_is_alive_at_once_and_one_whom_nobody_answers_after_a_moment() -> None:
     network = Network()
     network.start("node-0")
