@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import socket
-from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +11,7 @@ from lab import agentsettings, apply, bootstrap
 from lab.addressing import CONTROL_ADDRESS
 from lab.api import credentials
 from lab.directory import LabDirectory, LabFacts, write_atomically
+from lab.ports import reserve
 from lab.supervisor import plan
 from runtime import userfiles, yamlwriting
 from runtime.child import ProcessSpec
@@ -59,7 +58,8 @@ def configuration_file(directory: LabDirectory) -> Path:
 
 
 async def prepare(client: RestClient, directory: LabDirectory, facts: LabFacts) -> ProcessSpec:
-    api, ipfix, grpc, stream = (10348, 4739, 14739, 14740) if facts.with_nodes else _free_ports(4)
+    usual = (10348, 4739, 14739, 14740)
+    api, ipfix, grpc, stream = usual if facts.with_nodes else [reserve() for _ in usual]
     await apply.apply_all(client, _objects(facts, api))
     kubeconfig = bootstrap.component_kubeconfig(directory, NAME)
     uid = (await client.request("GET", SERVICE_ACCOUNTS.path(NAME, NAME))).json()["metadata"]["uid"]
@@ -115,10 +115,3 @@ def _objects(facts: LabFacts, api_port: int) -> list[apply.Document]:
         for each in service["spec"]["ports"]
     ]
     return documents + bootstrap.endpoints(service["metadata"], [CONTROL_ADDRESS], ports)
-
-
-def _free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        return [
-            stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)
-        ]

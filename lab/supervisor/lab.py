@@ -19,7 +19,7 @@ from client import kubeconfig as kubeconfigs
 from client.errors import ApiError, ConnectionFailed
 from client.resources import AGENT_INFOS, LEASES, NODES, PODS, TIERS
 from client.rest import RestClient
-from lab import bootstrap
+from lab import bootstrap, ports
 from lab.addressing import MAX_NODES, NodeAddresses, node_addresses
 from lab.directory import LabDirectory
 from lab.errors import LabError
@@ -192,7 +192,7 @@ class RunningLab:
         listener.listen(256)
         self.facts.api_port = listener.getsockname()[1]
         if not self.facts.with_nodes:
-            self.facts.controller_port = _free_port()
+            self.facts.controller_port = ports.reserve()
         self.directory.write_facts(self.facts)
         return listener
 
@@ -495,9 +495,3 @@ class RunningLab:
         self._listeners.append(progress)
         await self.stop()
         self.stopping.set()
-
-
-def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])

@@ -27,11 +27,11 @@ from apis.flow.ipfix.encoder import Encoder
 from apiserver.certificates import KeyPair, ServingTLS
 from apiserver.issuing import create_authority, issue
 from client.flowsenders import ClientTLS, CollectorError, Format, connect
+from lab.ports import reserve
 from runtime.errors import ConfigurationError
 from tests.aggregator.collector import collecting, until
 from tests.aggregator.records import START, record, whole
 from tests.aggregator.test_wire import decoded, template
-from tests.kubernetes.cluster import free_ports
 
 HOST = "127.0.0.1"
 CA = create_authority("ca")
@@ -43,7 +43,7 @@ all_protocols = pytest.mark.parametrize("protocol", ["tcp", "udp", "tls", "grpc"
 
 @pytest.fixture
 def port() -> int:
-    return free_ports(1)[0]
+    return reserve()
 
 
 @asynccontextmanager

@@ -19,12 +19,12 @@ import pytest
 from antctl import main
 from runtime.version import FULL
 from tests.antctl.server import Answer, FixedServer, status, write_kubeconfig
-from tests.kubernetes.antctl_cases import ELSEWHERE
+from tests.kubernetes.antctl_cases import ELSEWHERE, with_a_closed_port
 
 DATA = Path(__file__).parents[1] / "data" / "antctl"
 CASES: list[dict[str, Any]] = [
     case
-    for case in json.loads((DATA / "commands.json").read_text())["cases"]
+    for case in json.loads(with_a_closed_port((DATA / "commands.json").read_text()))["cases"]
     if not ("featuregates" in case["argv"] and case["exitCode"] == 0)  # tests/controller/test_feature_gates
     and not case["name"].endswith("-fg-output-flag")  # refused by upstream; test_agent_mode has ours
 ]

@@ -27,6 +27,7 @@ from hypothesis import strategies as st
 
 from apiserver.connections.limits import Connection, Connections, source
 from apiserver.listener import Limits
+from tests.support.patience import stretched
 
 PROJECT = Path(__file__).parents[2]
 WATCH = "/api/v1/configmaps?watch=1"
@@ -214,7 +215,7 @@ async def test_slow_heads_bodies_and_silence_after_the_handshake() -> None:
             writer.close()
 
         async def attack() -> None:
-            await asyncio.wait_for(asyncio.gather(*map(drip, range(200))), 60)
+            await asyncio.wait_for(asyncio.gather(*map(drip, range(200))), stretched(60))
 
         unharmed(await meanwhile(server, "200 slow clients", attack))
         assert (await server.counters())["open"] <= 2

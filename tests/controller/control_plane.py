@@ -29,11 +29,14 @@ from client.rest import RestClient
 from client.watch import WatchFrame, watch
 from lab import apply
 from lab.bootstrap import MANIFESTS, direct_to
-from tests.kubernetes.cluster import Cluster, free_ports
+from lab.ports import reserve
+from tests.kubernetes.cluster import Cluster
 from tests.support.forked import LAB_API, Forked
 from tests.support.lab import command
+from tests.support.patience import stretched
 
 PROJECT = Path(__file__).parents[2]
+DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 PATIENCE = 60.0  # seconds that a state may take to come about, on a machine that is busy
 
 
@@ -46,7 +49,7 @@ class ControlPlane:
     def __init__(self, directory: Path, cluster: Cluster | None = None) -> None:
         self.directory = directory
         self.cluster = cluster
-        self.api_port, self.controller_port = free_ports(2)
+        self.api_port, self.controller_port = reserve(), reserve()
         self.run_dir = directory / "controller"
         self.processes: dict[str, subprocess.Popen[bytes] | Forked] = {}
         self.kube: RestClient = None  # type: ignore[assignment]  # the administrator's
@@ -151,6 +154,12 @@ class ControlPlane:
             await client.request("GET", "/readyz", accept="*/*", timeout=2)
         return True
 
+    async def discovered(self) -> bool:
+        """Whether kubectl finds the controller's resources: that is a moment after they are Available."""
+        groups = msgspec.json.decode(await self.kube.get("/apis", accept=DISCOVERY))["items"]
+        versions = [version for group in groups for version in group["versions"]]
+        return all(version["freshness"] == "Current" and version.get("resources") for version in versions)
+
     def signal(self, name: str, number: int) -> subprocess.Popen[bytes]:
         process = self.processes[name]
         process.send_signal(number)
@@ -192,9 +201,9 @@ class ControlPlane:
 
 async def eventually(check: Callable[[], Any], what: str, patience: float = PATIENCE) -> Any:
     """The first true answer of ``check``; failures to connect and 404, 503 count as not yet."""
-    deadline = time.monotonic() + patience
+    began = time.monotonic()
     last: object = None
-    while time.monotonic() < deadline:
+    while time.monotonic() - began < stretched(patience):
         try:
             answer = check()
             if asyncio.iscoroutine(answer):
@@ -218,7 +227,7 @@ class Events:
 
     async def next(self, patience: float = PATIENCE) -> tuple[str, Any]:
         while not self._waiting:
-            self._waiting = await asyncio.wait_for(anext(self._batches), patience)
+            self._waiting = await asyncio.wait_for(anext(self._batches), stretched(patience))
         frame = self._waiting.pop(0)
         event = (frame.type, msgspec.json.decode(frame.object))
         self.seen.append(event)
@@ -246,6 +255,8 @@ async def running(directory: Path, cluster: Cluster | None = None) -> AsyncItera
         await plane.start_api()
         await plane.bootstrap()
         await plane.start_controller()
+        if cluster is not None:
+            await eventually(plane.discovered, "kube-apiserver lists the controller's resources")
         yield plane
     finally:
         await plane.end()

@@ -14,6 +14,7 @@ from typing import Any
 
 import yaml
 
+from lab.ports import reserve
 from tests.computation.test_golden import in_order as multiplied_in_order
 
 DATA = Path(__file__).parents[1] / "data" / "antctl"
@@ -26,9 +27,14 @@ ELSEWHERE = re.compile(r"^(Only in .*: kubectl exec .*|No \w+ found\.)\n", re.MU
 Case = dict[str, Any]
 
 
+def with_a_closed_port(recordings: str) -> str:
+    """Where nobody listened then, somebody may listen now."""
+    return recordings.replace("127.0.0.1:42099", f"127.0.0.1:{reserve()}")
+
+
 def load() -> list[Case]:
     """Every recorded case but those of `get featuregates`; of those that are equal in both modes one text."""
-    first: list[Case] = json.loads((DATA / "commands.json").read_text())["cases"]
+    first: list[Case] = json.loads(with_a_closed_port((DATA / "commands.json").read_text()))["cases"]
     others: list[Case] = json.loads((DATA / "others.json").read_text())["cases"]
     by_name = {case["name"]: case for case in first + others}
     for case in others:

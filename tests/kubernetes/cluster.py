@@ -14,10 +14,8 @@ Endpoints may not be loopback addresses. State is lost with the directory.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import json
 import os
-import socket
 import subprocess
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
@@ -32,6 +30,7 @@ from client import kubeconfig
 from client.errors import ApiError, ConnectionFailed
 from client.resources import SERVICE_ACCOUNTS
 from client.rest import RestClient
+from lab.ports import reserve
 from tests.kubernetes import binaries
 from tests.kubernetes.keys import Keys
 
@@ -57,14 +56,6 @@ rules:
 """
 
 
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as held:
-        sockets = [held.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [int(one.getsockname()[1]) for one in sockets]
-
-
 class Cluster:
     """The control plane's processes and files. ``directory`` is its own; everything stays below it."""
 
@@ -87,7 +78,7 @@ class Cluster:
         self._controllers = tuple(controllers)
         self._arguments = tuple(arguments)
         self._audit = audit
-        self.port, self._etcd_port, self._peer_port = free_ports(3)
+        self.port, self._etcd_port, self._peer_port = reserve(), reserve(), reserve()
         self.authority: KeyPair  # of clients and of the server
         self.front_proxy_authority: KeyPair
 
@@ -181,7 +172,7 @@ class Cluster:
         )
 
     def _start_controller_manager(self) -> None:
-        (port,) = free_ports(1)
+        port = reserve()
         self._spawn(
             "controller-manager", self._paths["kube-controller-manager"], f"--kubeconfig={self.kubeconfig}",
             f"--controllers={','.join(self._controllers)}", "--leader-elect=false",

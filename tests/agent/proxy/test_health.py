@@ -15,15 +15,11 @@ import pytest
 from agent.proxy.config import bind_address
 from agent.proxy.health import PATIENCE, HealthServers, Progress
 from agent.proxy.model import BalancedPort, Endpoint, PortKey
+from lab.ports import reserve
 from tests.support.patience import stretched
 
 WEB = PortKey("shop", "web", "http", 4)
 HERE = [Endpoint(ipaddress.ip_address(f"10.77.1.{number}"), 80, local=True) for number in (3, 4, 5)]
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as sock:
-        return int(sock.getsockname()[1])
 
 
 def checked(port: int, *local: Endpoint) -> BalancedPort:
@@ -54,8 +50,8 @@ async def ask(session: aiohttp.ClientSession, port: int, path: str = "/") -> tup
 
 
 async def test_a_service_is_healthy_where_it_has_endpoints() -> None:
-    port = free_port()
-    servers = HealthServers(("127.0.0.1", free_port()))
+    port = reserve()
+    servers = HealthServers(("127.0.0.1", reserve()))
     servers.put(WEB, checked(port, *HERE))
     servers.put(WEB._replace(port="https"), checked(port, *(replace(each, port=443) for each in HERE[:2])))
     async with running(servers) as session:
@@ -72,8 +68,8 @@ async def test_a_service_is_healthy_where_it_has_endpoints() -> None:
 
 
 async def test_a_pod_with_two_addresses_is_one_endpoint() -> None:
-    port = free_port()
-    servers = HealthServers(("127.0.0.1", free_port()))
+    port = reserve()
+    servers = HealthServers(("127.0.0.1", reserve()))
     servers.put(WEB, checked(port, HERE[0]))
     second = replace(HERE[0], ip=ipaddress.ip_address("fd00:77:1::3"))
     servers.put(WEB._replace(version=6), checked(port, second))
@@ -82,8 +78,8 @@ async def test_a_pod_with_two_addresses_is_one_endpoint() -> None:
 
 
 async def test_ports_open_and_close_with_their_services() -> None:
-    first, second = free_port(), free_port()
-    servers = HealthServers(("127.0.0.1", free_port()))
+    first, second = reserve(), reserve()
+    servers = HealthServers(("127.0.0.1", reserve()))
     servers.put(WEB, checked(first, *HERE))
     async with running(servers) as session:
         assert (await ask(session, first))[0] == 200
@@ -112,7 +108,7 @@ async def test_a_port_that_kube_proxy_has_is_taken_over(caplog: pytest.LogCaptur
 async def test_the_proxy_is_healthy_as_long_as_changes_arrive() -> None:
     now = 1000.0
     stays = True
-    servers = HealthServers(("127.0.0.1", free_port()), eligible=lambda: stays)
+    servers = HealthServers(("127.0.0.1", reserve()), eligible=lambda: stays)
     servers.progress = Progress(lambda: now)
     port = servers._address[1]
     async with running(servers) as session:

@@ -13,7 +13,7 @@ import pytest
 from agent.supportbundles import sftp
 from agent.supportbundles.sftp import FileServer, Refused, Unreachable, address, upload
 from apiserver.diagnostics.archive import Archive
-from tests.kubernetes.cluster import free_ports
+from lab.ports import reserve
 from tests.support.fileserver import PASSWORD, USER, file_server
 
 
@@ -61,7 +61,7 @@ async def test_what_would_fail_again_says_why(tmp_path: Path, archive: Archive) 
 
 async def test_a_server_that_is_away_may_come_back(archive: Archive) -> None:
     with pytest.raises(Unreachable, match="127"):
-        await upload(FileServer(f"127.0.0.1:{free_ports(1)[0]}", b"", USER, PASSWORD), "a", archive)
+        await upload(FileServer(f"127.0.0.1:{reserve()}", b"", USER, PASSWORD), "a", archive)
 
 
 def test_addresses() -> None:

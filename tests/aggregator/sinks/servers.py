@@ -6,12 +6,11 @@ import gzip
 import importlib.util
 import os
 import shutil
-import socket
 import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -24,6 +23,7 @@ import pytest
 
 from aggregator import config, outputs
 from apiserver.issuing import create_authority, issue
+from lab.ports import reserve
 
 SERVER = shutil.which("clickhouse-server", path=os.environ["PATH"] + ":/usr/sbin")
 INSTALLED = bool(SERVER) and all(map(importlib.util.find_spec, ("chdb", "moto", "clickhouse_driver")))
@@ -107,11 +107,7 @@ class ClickHouse:
 
 @contextmanager
 def debians_clickhouse(folder: Path) -> Iterator[ClickHouse]:
-    with ExitStack() as held:
-        ports = {
-            scheme: held.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
-            for scheme in ("tcp", "tls", "http", "https")
-        }
+    ports = {scheme: reserve() for scheme in ("tcp", "tls", "http", "https")}
     authority = create_authority("clickhouse-ca")
     pair = issue(authority, "clickhouse", names=["127.0.0.1"])
     (folder / "clickhouse").mkdir()
