@@ -41,9 +41,10 @@ lint: setup
 types: setup
 	.venv/bin/mypy apis computation apiserver runtime client controller agent aggregator antctl lab openapi
 
-# On all processors: a file's tests stay together, because they share what they start.
+# On all processors: a file's tests stay together, because they share what they start. In the order of
+# their names, or the files with few and long tests would be left to one processor at the end.
 unit: setup
-	$(PYTEST) -n auto --dist loadfile -m "$(UNIT)" $(PYTEST_ARGS)
+	$(PYTEST) -n auto --dist loadfile --no-loadscope-reorder -m "$(UNIT)" $(PYTEST_ARGS)
 
 # Real Open vSwitch and real packets between network namespaces. Labs mostly wait, so several stand beside each other.
 lab: test-tools

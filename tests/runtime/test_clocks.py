@@ -7,6 +7,7 @@ reason, and any other fails this test.
 from __future__ import annotations
 
 import ast
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -87,16 +88,21 @@ TOLD = {
 }
 
 
-def wall_clock_calls() -> Iterator[tuple[str, int]]:
+def nodes_of_files_with(pattern: str) -> Iterator[tuple[str, ast.AST]]:
     for package in PACKAGES:
         for path in sorted((ROOT / package).rglob("*.py")):
-            for node in ast.walk(ast.parse(path.read_text())):
-                if not isinstance(node, ast.Attribute):
-                    continue
-                owner = node.value
-                name = owner.id if isinstance(owner, ast.Name) else getattr(owner, "attr", "")
-                if (name, node.attr) in WALL:
-                    yield path.relative_to(ROOT).as_posix(), node.lineno
+            if re.search(pattern, text := path.read_text()):
+                name = path.relative_to(ROOT).as_posix()
+                yield from ((name, node) for node in ast.walk(ast.parse(text)))
+
+
+def wall_clock_calls() -> Iterator[tuple[str, int]]:
+    for path, node in nodes_of_files_with("|".join(rf"\.{attribute}\b" for _, attribute in WALL)):
+        if isinstance(node, ast.Attribute):
+            owner = node.value
+            name = owner.id if isinstance(owner, ast.Name) else getattr(owner, "attr", "")
+            if (name, node.attr) in WALL:
+                yield path, node.lineno
 
 
 def test_the_wall_clock_is_asked_only_to_tell_a_moment() -> None:
@@ -107,11 +113,9 @@ def test_the_wall_clock_is_asked_only_to_tell_a_moment() -> None:
 def test_nothing_imports_a_clock_under_another_name() -> None:
     """``from time import time`` would hide from the test above."""
     found = []
-    for package in PACKAGES:
-        for path in sorted((ROOT / package).rglob("*.py")):
-            for node in ast.walk(ast.parse(path.read_text())):
-                if isinstance(node, ast.ImportFrom) and node.module == "time":
-                    found += [f"{path}: {alias.name}" for alias in node.names if alias.name != "monotonic"]
+    for path, node in nodes_of_files_with("from time import"):
+        if isinstance(node, ast.ImportFrom) and node.module == "time":
+            found += [f"{path}: {alias.name}" for alias in node.names if alias.name != "monotonic"]
     assert found == []
 
 
