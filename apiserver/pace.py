@@ -8,6 +8,8 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable
 from typing import TypeVar
 
+from runtime import garbage
+
 T = TypeVar("T")
 
 SLICE_SECONDS = 0.005
@@ -27,6 +29,7 @@ class Pace:
         return time.monotonic() >= self._until
 
     async def rest(self) -> None:
+        garbage.between_slices()
         await asyncio.sleep(0)
         self._until = time.monotonic() + SLICE_SECONDS
 

@@ -35,3 +35,11 @@ def keep_collections_short() -> None:
     gc.set_threshold(*THRESHOLDS)
     gc.callbacks.append(collected)
     gc.enable()
+
+
+def between_slices() -> None:
+    """For long work. Python counts objects made less objects freed: where new ones replace old ones no
+    collection comes, and the next would find them all."""
+    ours = gc.isenabled() and gc.get_threshold() == THRESHOLDS
+    if ours and len(gc.get_objects(0)) > 2 * THRESHOLDS[0]:
+        gc.collect()

@@ -148,7 +148,7 @@ class Installer:
             await self.complete()
         # With a group or a meter OVS deletes every flow that uses it.
         may_end = not self._desired.has_unclaimed
-        keys = self._desired.take()
+        keys, pace = self._desired.take(), Pace()
         groups, meters = self._groups.take(may_end=may_end), self._meters.take(may_end=may_end)
         try:
             for hook in self.before_sending:
@@ -157,7 +157,7 @@ class Installer:
             left_out: dict[bytes, str] = {}
             while True:
                 try:
-                    result = await self._send_bundle(connection, keys, groups, left_out)
+                    result = await self._send_bundle(connection, keys, groups, left_out, pace)
                     break
                 except _Refused as refused:
                     left_out.update(refused.faults)
@@ -178,11 +178,14 @@ class Installer:
         keys: set[bytes],
         difference: Difference[Group],
         left_out: dict[bytes, str],
+        pace: Pace,
     ) -> CommitResult:
         """One bundle: groups, adds, modifies, deletes, groups that end. Raises _Refused naming faulty
         keys."""
-        groups = [group for group in difference.changed if _group_key(group.number) not in left_out]
-        ended = [number for number in difference.ended if _group_key(number) not in left_out]
+        groups, ended = difference.changed, difference.ended
+        if left_out:
+            groups = [group for group in groups if _group_key(group.number) not in left_out]
+            ended = [number for number in ended if _group_key(number) not in left_out]
         if not keys and not groups and not ended:
             return CommitResult()
         desired, installed = self._desired, self.installed
@@ -190,7 +193,7 @@ class Installer:
         deletes: list[Flow] = []
         sent: list[bytes] = []  # the key of each message, by its position
         present: list[Flow] = []  # what is in the switch afterwards
-        added, pace = 0, Pace()
+        added = 0
         try:
             async with Bundle(connection) as bundle:
                 for group in groups:
@@ -262,11 +265,14 @@ class Installer:
             raise _Refused(faults) from None
         self._groups.sent(Difference(groups, ended))
         result = CommitResult(added, len(present) - added, len(deletes), len(groups) + len(ended))
-        for flow in present:
+        # The lists are emptied here: to free them all at once would be a long step.
+        while present:
+            flow = present.pop()
             installed[flow.key] = flow
+            sent.pop()
             if pace.due():
                 await pace.rest()
-        while deletes:  # each is freed here: all at once would be a long step
+        while deletes:
             installed.pop(deletes.pop().key, None)
             if pace.due():
                 await pace.rest()

@@ -12,7 +12,6 @@ that lead packets to the Service, and no packet comes between.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import replace
@@ -32,9 +31,9 @@ from agent.pipeline.staged_flows import StagedFlows
 from agent.pipeline.telling import DNS_METER, POLICY_METER, TRACEFLOW_METER, meter
 from agent.pipeline.told import ToldRule, ToldRules
 from agent.proxy.parts import Flows as ServiceFlows
+from apiserver.pace import Pace
 
 MOVES = 500  # rules whose new priorities are written down at once
-SLICE = 0.005  # seconds of work between two looks at what else the event loop has to do
 
 
 class PolicyFlows:
@@ -137,18 +136,18 @@ class PolicyFlows:
 
     async def complete(self) -> None:
         """Declare what has become another. Between the last of it and the return nothing else runs."""
-        pause = time.monotonic() + SLICE
+        pace = Pace()
         while True:
-            self._outdated |= self._priorities.settle(MOVES)
-            if self.whole is not None and not self.whole.is_set():
-                await self.whole.wait()
-            elif self._outdated:
-                self._declare(self._native[self._outdated.pop()])
-            elif not (self.staged.step() or self._parts.step()):
-                return
-            if time.monotonic() > pause:
-                await asyncio.sleep(0)
-                pause = time.monotonic() + SLICE
+            if not self._priorities.make_room(MOVES):
+                self._outdated |= self._priorities.settle(MOVES)
+                if self.whole is not None and not self.whole.is_set():
+                    await self.whole.wait()
+                elif self._outdated:
+                    self._declare(self._native[self._outdated.pop()])
+                elif not (self.staged.step() or self._parts.step()):
+                    return
+            if pace.due():
+                await pace.rest()
 
     def _release(self, rule_id: str) -> None:
         if rule_id in self._ids:

@@ -109,15 +109,18 @@ class Order:
         self._places, self._priorities = places, priorities
         return True
 
-    def make_room(self) -> dict[Precedence, int]:
-        """Seats those that wait. Returns their priorities, and those of others that have changed."""
-        waiting, self._queue = self._queue, []
-        self.waiting.clear()
-        before: dict[Precedence, int | None] = dict.fromkeys(waiting)
+    def make_room(self, most: float = math.inf) -> dict[Precedence, int]:
+        """Seats those that wait, until about ``most`` places were looked at. Returns their priorities, and
+        those of others that have changed."""
+        waiting = self._queue
+        before: dict[Precedence, int | None] = {}
         after: dict[Precedence, int] = {}
         seated = 0
-        while seated < len(waiting):
+        while seated < len(waiting) and most > 0:
             first, last, end = self._surroundings(waiting, seated)
+            most -= last - first + end - seated
+            for place in waiting[seated:end]:
+                before[place] = self.waiting.pop(place)
             for place, priority in zip(self._places[first:last], self._priorities[first:last], strict=True):
                 before.setdefault(place, priority)
             above, below = self._limits(first, last)
@@ -127,6 +130,7 @@ class Order:
             self._places[first:last], self._priorities[first:last] = together, spread
             after.update(zip(together, spread, strict=True))
             seated = end
+        del waiting[:seated]
         return {place: priority for place, priority in after.items() if before[place] != priority}
 
     def _surroundings(self, waiting: list[Precedence], seated: int) -> tuple[int, int, int]:
@@ -216,12 +220,22 @@ class RulePriorities:
         self._held[rule_id] = held
         self._rules[held].add(rule_id)
 
+    def make_room(self, most: float = math.inf) -> bool:
+        """A step of what `settle` begins with, for about ``most`` places. Says whether there was one."""
+        if not self._crowded:
+            return False
+        table = self._crowded.pop()
+        order = self._orders[table]
+        self._moved.setdefault(table, {}).update(order.make_room(most))
+        if order.waiting:
+            self._crowded.add(table)
+        return True
+
     def settle(self, most: float = math.inf) -> Set[str]:
         """Makes room where places wait for it. Returns the rules whose priority has changed, about ``most``
         at a time. Call it until it has returned all before flows with new priorities are sent."""
-        while self._crowded:
-            table = self._crowded.pop()
-            self._moved.setdefault(table, {}).update(self._orders[table].make_room())
+        while self.make_room():
+            pass
         rules: set[str] = set()
         for table, moved in self._moved.items():
             while moved and len(rules) < most:

@@ -11,7 +11,6 @@ Fail static: whatever happens to the controller or to the disk, the rules in the
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
@@ -30,6 +29,7 @@ from agent.policies.report import Reporter
 from agent.policies.resolve import Families
 from agent.policies.stream import Deleted, Item, Marker, Patched, Put, Snapshot
 from agent.policies.watch import LARGE, Watcher
+from apiserver.pace import Pace
 from client.rest import RestClient
 from runtime import log
 from runtime.backoff import Backoff
@@ -40,7 +40,6 @@ logger = log.get(__name__)
 
 FLUSH_DELAY = 1.0  # seconds that changes may stay in the journal only
 FIRST_SYNC_TIMEOUT = 5.0  # seconds to wait for a controller when nothing is on the disk
-SLICE = 0.005  # seconds of work between two looks at what else the event loop has to do
 
 
 class PolicyController:
@@ -109,19 +108,17 @@ class PolicyController:
     async def restore(self) -> int:
         """Make rules of what is on the disk, without a commit; how many policies there are."""
         events = await asyncio.to_thread(lambda: list(self.disk.load()))
-        pause = time.monotonic() + SLICE
+        pace = Pace()
         for event in events:
-            if time.monotonic() > pause:
-                await asyncio.sleep(0)
-                pause = time.monotonic() + SLICE
+            if pace.due():
+                await pace.rest()
             try:
                 self._change(event)
             except UnknownGroup as error:
                 logger.log(log.V(2), "A record of the journal is left out: %s", error)
         for name, addresses in await asyncio.to_thread(lambda: list(self._name_file.load())):
-            if time.monotonic() > pause:
-                await asyncio.sleep(0)
-                pause = time.monotonic() + SLICE
+            if pace.due():
+                await pace.rest()
             self.names.learn(name, addresses)
         self.disk.settle(lambda kind, name: self.cache.objects(kind).get(name))
         if self.disk.has_unflushed:
@@ -230,7 +227,7 @@ class PolicyController:
 
     async def _replace(self, snapshot: Snapshot, events: list[tuple[Item, Object | None]]) -> None:
         """Make the cache equal to the snapshot, by differences, in an order that is safe at every point."""
-        pause = time.monotonic() + SLICE
+        pace = Pace()
         wanted = {kind: {name for held, name in snapshot.puts if held is kind} for kind in snapshot.kinds}
         todo: list[Put | Deleted] = [
             put for kind in ORDER for (held, _), put in snapshot.puts.items() if held is kind
@@ -242,10 +239,9 @@ class PolicyController:
             for name in self.cache.objects(kind).keys() - wanted[kind]
         ]
         for event in todo:
-            if time.monotonic() > pause:
+            if pace.due():
                 self._write_ahead(events)
-                await asyncio.sleep(0)
-                pause = time.monotonic() + SLICE
+                await pace.rest()
             self._take(event, events)
         self._write_ahead(events)
         self._synced_kinds |= snapshot.kinds

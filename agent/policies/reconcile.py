@@ -12,7 +12,6 @@ pod is isolated by the first rule of a policy before the second allows something
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -31,8 +30,6 @@ from apiserver.pace import Pace
 from runtime import log
 
 logger = log.get(__name__)
-
-SLICE = 0.005  # seconds of work between two looks at what else the event loop has to do
 
 
 class PolicyFlows(Protocol):
@@ -124,12 +121,11 @@ class Reconciler:
     async def _declare(self, rules: dict[str, str], policies: set[str]) -> Round:
         outcome = Round()
         gone: list[str] = []
-        pause, last = time.monotonic() + SLICE, ""
+        pace, last = Pace(), ""
         for rule_id, policy in rules.items():
-            if time.monotonic() > pause or (policy != last and not self.whole.is_set()):
+            if pace.due() or (policy != last and not self.whole.is_set()):
                 self.whole.clear() if policy == last else self.whole.set()
-                await asyncio.sleep(0)
-                pause = time.monotonic() + SLICE
+                await pace.rest()
             last = policy
             rule = self._cache.rule(rule_id)
             if rule is None:
@@ -140,8 +136,8 @@ class Reconciler:
             elif self._cache.is_realizable(rule):
                 self._set(rule, outcome)
         self.whole.clear()
-        if time.monotonic() > pause:
-            await asyncio.sleep(0)
+        if pace.due():
+            await pace.rest()
         await self._delete(gone, policies.union(rules.values()), outcome)
         return outcome
 

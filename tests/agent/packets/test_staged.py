@@ -13,7 +13,7 @@ from agent.pipeline import counters
 from agent.pipeline.cookies import Category
 from agent.pipeline.policy_tables import STAGED_TABLES
 from agent.pipeline.telling import STAGED_METER, meter
-from agent.policies import reconcile, wire
+from agent.policies import wire
 from agent.policies.objects import Kind
 from tests.agent.packets.conftest import HandlingAgent
 from tests.agent.pipeline.enforcing import Agent, check, every_probe, members, port_of
@@ -109,7 +109,7 @@ async def test_nobody_commits_a_part_of_a_policy(
     agent: HandlingAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its first rule would isolate the pod from those whom the others allow."""
-    monkeypatch.setattr(reconcile, "SLICE", -1)  # a round rests after each rule
+    monkeypatch.setattr("apiserver.pace.SLICE_SECONDS", -1)  # a round rests after each rule
     cache, reconciler, kind = agent.controller.cache, agent.controller.reconciler, Kind.APPLIED_TO_GROUP
     agent.policies.whole = reconciler.whole
     rules = [{"direction": "In", "blocks": [(f"10.9.{number}.0/24", ())]} for number in range(20)]

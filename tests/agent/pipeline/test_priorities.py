@@ -105,6 +105,23 @@ def test_thousands_of_policies_squeeze_between_two(kind: str, together: int, mov
     assert moves < moves_each * 3000
 
 
+@pytest.mark.parametrize("most", [1, 50])
+def test_room_that_is_made_in_steps_is_the_same(most: int) -> None:
+    chance = random.Random(1)
+    at_once, in_steps = Order(RULES), Order(RULES)
+    for number in chance.sample(range(3000), 3000):
+        for order in (at_once, in_steps):
+            order.insert(Precedence(250, number // 100 + number % 100 / 1000, 0))
+    moved, steps = {}, 0
+    while in_steps.waiting:
+        moved |= in_steps.make_room(most)
+        steps += 1
+        assert len(in_steps) == 3000
+    assert steps > 3
+    assert moved.items() >= at_once.make_room().items()
+    assert list(in_steps.items()) == list(at_once.items())
+
+
 def test_what_many_policies_cost_grows_with_their_number() -> None:
     def prepare(size: int) -> Callable[[], object]:
         priorities = RulePriorities()

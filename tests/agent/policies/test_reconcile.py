@@ -32,7 +32,7 @@ async def test_a_policy_edited_during_its_round_keeps_rules_and_is_reported_when
 
     edit(1)
     assert await after_a_round() == ([1], ["10.1.0.0/16"])
-    monkeypatch.setattr(reconcile, "SLICE", -1.0)
+    monkeypatch.setattr("apiserver.pace.SLICE_SECONDS", -1.0)
     edit(2)
     asyncio.get_running_loop().call_soon(edit, 3)
     assert await after_a_round() == ([], ["10.1.0.0/16"])
