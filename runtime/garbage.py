@@ -42,4 +42,7 @@ def between_slices() -> None:
     collection comes, and the next would find them all."""
     ours = gc.isenabled() and gc.get_threshold() == THRESHOLDS
     if ours and len(gc.get_objects(0)) > 2 * THRESHOLDS[0]:
-        gc.collect()
+        gc.collect(_OLDEST - 1)
+        # Only if it ends in a freeze: a few long lists would else be walked through again and again.
+        if len(gc.get_objects(_OLDEST)) >= MANY:
+            gc.collect()

@@ -21,8 +21,28 @@ async def main():
 
 asyncio.run(main())
 """
+PASSING = """
+import gc
+from runtime import garbage
+
+garbage.keep_collections_short()
+counts = [(number, number) for number in range(100_000)]
+gc.collect()
+gc.callbacks.append(lambda phase, info: phase == "stop" and print(info["generation"]))
+for number in range(len(counts)):
+    counts[number] = (number, 1)
+    if number % 5_000 == 4_999:
+        garbage.between_slices()
+gc.callbacks.clear()
+"""
 
 
 def test_objects_that_replace_old_ones_do_not_pile_up_for_one_collection() -> None:
     most = int(subprocess.run([sys.executable, "-c", REPLACING], capture_output=True, check=True).stdout)
     assert most < 20_000
+
+
+def test_objects_that_come_and_go_cause_no_walk_through_the_long_lists_that_stay() -> None:
+    said = subprocess.run([sys.executable, "-c", PASSING], capture_output=True, check=True, text=True).stdout
+    assert said.split().count("1") >= 20
+    assert "2" not in said.split()
