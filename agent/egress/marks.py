@@ -14,6 +14,7 @@ class Marks(ConjunctionIds):
 
     subject = "marks of Egress IPs"
     numbers = MARKS
+    resting = 0
 
     def others(self, ips: Collection[LocalIP]) -> list[LocalIP]:
         """All that have a mark but these: flows may still use it."""

@@ -23,6 +23,7 @@ class VlanIds(ConjunctionIds):
 
     subject = "VLAN ids of layer 7 rules"
     numbers = range(1, NO_RULE)
+    resting = 0
 
     def __init__(self, path: Path | None) -> None:
         super().__init__(path)

@@ -21,6 +21,9 @@ class ConjunctionIds:
 
     subject = "conjunction ids"
     numbers = range(FIRST, LAST + 1)
+    # So many stay free before one is used again: statistics remember what an id has counted, and connections
+    # that outlive their rule still carry its id.
+    resting = 10_000
 
     def __init__(self, path: Path | None) -> None:
         self._ids: dict[str, int] = {}
@@ -44,10 +47,10 @@ class ConjunctionIds:
         """The rule's id; a new one if it has none."""
         number = self._ids.get(rule_id)
         if number is None:
-            if self._free:
-                number = self._free.popleft()
-            elif self._next in self.numbers:
+            if len(self._free) <= self.resting and self._next in self.numbers:
                 number, self._next = self._next, self._next + 1
+            elif self._free:
+                number = self._free.popleft()
             else:
                 raise OverflowError(f"all {self.numbers.stop - 1} {self.subject} are in use")
             self._ids[rule_id] = number
@@ -63,7 +66,7 @@ class ConjunctionIds:
         return next((rule_id for rule_id, used in self._ids.items() if used == number), None)
 
     def release(self, rule_id: str) -> None:
-        """The rule is gone; its id may stand for another rule from now on."""
+        """The rule is gone; its id may stand for another rule when it has rested."""
         number = self._ids.pop(rule_id, None)
         if number is not None:
             self._free.append(number)
@@ -108,6 +111,7 @@ class GroupNumbers(ConjunctionIds):
 
     subject = "group numbers"
     numbers = range(5, 0xFFFFFF01)  # the first ones copy packets for the agent (see telling)
+    resting = 0
 
 
 def _replay(change: str, rules: dict[int, str], numbers: range) -> None:

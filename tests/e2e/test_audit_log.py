@@ -184,16 +184,17 @@ async def until_counted(arena: Arena, sessions: int) -> dict[str, int]:
     return traffic
 
 
+COUNTED = policy(
+    "y",
+    "counted",
+    podSelector={"matchLabels": {"pod": "a"}},
+    policyTypes=["Ingress"],
+    ingress=[{"ports": [{"protocol": "TCP", "port": 80}]}],
+)
+
+
 async def test_traffic_is_counted_whoever_is_restarted(lab: Lab, arena: Arena) -> None:
-    await arena.operate(
-        policy(
-            "y",
-            "counted",
-            podSelector={"matchLabels": {"pod": "a"}},
-            policyTypes=["Ingress"],
-            ingress=[{"ports": [{"protocol": "TCP", "port": 80}]}],
-        )
-    )
+    await arena.operate(COUNTED)
     await expect(arena, [("z/b", "y/a", 81, "TCP", False)])
     await expect(arena, [("z/b", "y/a", 80, "TCP", True)])
     before = await until_counted(arena, 1)
@@ -210,6 +211,14 @@ async def test_traffic_is_counted_whoever_is_restarted(lab: Lab, arena: Arena) -
     shown = lab.run_on_node(node, [command("antctl"), "get", "networkpolicystats"]).stdout
     (line,) = [line.split() for line in shown.splitlines() if " counted " in line]
     assert [int(word) for word in line[-3:]] == [after[word] for word in ("sessions", "packets", "bytes")]
+
+    # Between two counts a policy takes this one's place, and has as much traffic.
+    await arena.clear()
+    await expect(arena, [("z/b", "y/a", 81, "TCP", True)])
+    await arena.operate(COUNTED)
+    await expect(arena, [("z/b", "y/a", 81, "TCP", False)])
+    await expect(arena, [(source, "y/a", 80, "TCP", True) for source in ("z/b", "z/c")])
+    assert (await until_counted(arena, 2))["sessions"] == 2
 
 
 FLOOD = """

@@ -20,7 +20,15 @@ def test_ids_survive_a_restart(tmp_path: Path) -> None:
     ids.release("b with spaces")
     ids.close()
     again = ConjunctionIds(path)
-    assert [again.get(rule) for rule in ("c", "a", "new", "newer")] == [4, 2, 3, 5]
+    assert [again.get(rule) for rule in ("c", "a", "new", "newer")] == [4, 2, 5, 6]
+
+
+def test_the_id_of_a_deleted_rule_rests_before_another_rule_gets_it() -> None:
+    ids, given = ConjunctionIds(None), []
+    for rule in map(str, range(3 * ids.resting)):
+        given.append(ids.get(rule))
+        ids.release(rule)
+    assert given == ([*range(FIRST, FIRST + ids.resting + 1)] * 3)[: len(given)]
 
 
 def test_what_was_not_saved_is_forgotten(tmp_path: Path) -> None:
