@@ -32,7 +32,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
 
 ECHO = str(Path(__file__).with_name("echo.py"))
 PORT = 9000
-MODS = re.compile(r"received: OFPT_(FLOW_MOD|GROUP_MOD|METER_MOD|BUNDLE_ADD_MESSAGE)")
+MODS = re.compile(r"received: OFPT_(?:FLOW_MOD|GROUP_MOD|METER_MOD|BUNDLE_ADD_MESSAGE.*\n).*")
 SERVER, NEIGHBOUR, STRANGER = "x/a", "x/c", "y/c"  # on node 1, node 1 and node 2
 
 
@@ -119,10 +119,10 @@ def conversations(made: Arena) -> Iterator[list[Conversation]]:
         echo.wait()
 
 
-def received_mods(lab: Lab, node: str) -> int:
-    """How many modifications vswitchd has received since its log was asked to list messages."""
+def received_mods(lab: Lab, node: str) -> list[str]:
+    """The modifications that vswitchd has received since its log was asked to list messages."""
     log = lab.directory.node(node).log / "ovs-vswitchd.log"
-    return len(MODS.findall(log.read_text(errors="replace")))
+    return MODS.findall(log.read_text(errors="replace"))
 
 
 def list_messages(lab: Lab, node: str) -> None:
@@ -169,7 +169,7 @@ async def test_killed_agents_and_controllers_cost_no_packet_and_send_nothing(lab
         # The count can fail: a policy that is new does send something.
         await made.operate(policy("x", "another", podSelector={}, policyTypes=["Egress"]))
         assert await made.disagreements([("TCP", 80)]) == []
-        assert received_mods(lab, node) > before
+        assert len(received_mods(lab, node)) > len(before)
 
 
 async def test_a_killed_vswitchd_ends_no_allowed_connection(lab: Lab) -> None:

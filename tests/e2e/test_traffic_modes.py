@@ -155,8 +155,8 @@ async def test_pods_see_each_other_by_their_own_addresses_and_packets_take_the_m
         with Wiretap(arena.lab) as wire:
             assert seen_by(str(destination.netns), ips[1], source) == ips[0]
             packets = wire.packets()
-        plain = [packet for packet in packets if {packet.source, packet.destination} == set(ips)]
-        tunnels = [packet for packet in packets if packet.tunnelled]
+        plain = [packet for packet in packets if packet.ends == set(ips)]
+        tunnels = [packet for packet in packets if packet.inner == set(ips)]  # the last pair's may come late
         assert (bool(plain), bool(tunnels)) == (
             (False, True) if tunnelled(mode, here, there) else (True, False)
         )

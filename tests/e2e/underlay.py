@@ -20,7 +20,15 @@ UDP, GENEVE_PORT = 17, 6081
 class Packet:
     source: str
     destination: str
-    tunnelled: bool
+    inner: frozenset[str] | None  # in a tunnel: the addresses of the packet that it carries
+
+    @property
+    def ends(self) -> frozenset[str]:
+        return frozenset((self.source, self.destination))
+
+    @property
+    def tunnelled(self) -> bool:
+        return self.inner is not None
 
 
 class Wiretap:
@@ -62,8 +70,10 @@ def _packet(data: bytes, version: int) -> Packet:
         else (data[6], data[8:40], data[40:])
     )
     half = len(addresses) // 2
-    return Packet(
-        str(ipaddress.ip_address(addresses[:half])),
-        str(ipaddress.ip_address(addresses[half:])),
-        protocol == UDP and int.from_bytes(payload[2:4], "big") == GENEVE_PORT,
-    )
+    inner = None
+    if protocol == UDP and int.from_bytes(payload[2:4], "big") == GENEVE_PORT:
+        frame = payload[16 + (payload[8] & 63) * 4 :]
+        version = ETHERTYPES.get(int.from_bytes(frame[12:14], "big"), 0)
+        inner = _packet(frame[14:], version).ends if version else frozenset()
+    source, destination = map(ipaddress.ip_address, (addresses[:half], addresses[half:]))
+    return Packet(str(source), str(destination), inner)

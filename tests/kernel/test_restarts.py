@@ -93,5 +93,6 @@ async def test_a_killed_agent_costs_no_packet_and_sends_nothing(arena: Arena) ->
     before = received_mods(lab, node)
     for name, counted in await asyncio.to_thread(kill_agents):
         assert counted["echoed"] == counted["sent"], f"{name} lost messages: {counted}"
-    assert received_mods(lab, node) == before, "a restart with nothing changed sent modifications to OVS"
+    sent = received_mods(lab, node)[len(before) :]
+    assert not sent, "a restart with nothing changed sent to OVS:\n" + "\n".join(sent)
     await arena.operate(POLICIES[0])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import yaml
@@ -103,4 +104,4 @@ async def test_manifests_of_both_versions(tmp_path: Path) -> None:
 
         path = SECRETS.path("antrea-memberlist-keys", "kube-system")
         await eventually(lambda: plane.json(path), "agents have a key")
-        assert "Cannot write" not in plane.log("controller")
+        assert not re.search("Cannot write (?!the Lease)", plane.log("controller"))  # that one has no time
