@@ -2,8 +2,9 @@
 
 The userspace datapath keeps conntrack in vswitchd's memory. Without it a packet of an established
 connection is new and goes through policy; if it comes from the side that may not open connections, it is
-dropped for ever. So a snapshot is taken now and then, and after a restart one made-up packet per
-connection, sent through ``ct(commit)`` and nowhere else, makes each of them known again.
+dropped for ever, and one of a Service has lost its endpoint. So a snapshot is taken now and then, and after a
+restart one made-up packet per connection, sent through ``ct(commit)`` and nowhere else, makes each of them
+known again.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from agent.openflow.codec import fields as f
 from agent.openflow.codec import match as m
 from agent.openflow.codec import messages
 from agent.packets.frame import frame
-from agent.pipeline.registers import ZONE
+from agent.pipeline.registers import SNAT_ZONE, ZONE
 
 _LINE = re.compile(
     r"^(?P<protocol>tcp|udp),"
@@ -44,10 +45,12 @@ class Connection:
     zone: int
     mark: int
     label: int
+    nat: bytes = b""  # the action that translates it as before
 
 
 def parse(dump: str, known: Iterable[Connection] = ()) -> list[Connection]:
-    """The connections of ``dpctl/dump-conntrack`` that may be restored: TCP and UDP, not translated.
+    """The connections of ``dpctl/dump-conntrack`` that may be restored: TCP, and UDP that is not translated.
+    Datagrams to a Service choose anew: restored, they would stay with an endpoint that has gone meanwhile.
 
     A TCP connection counts once it is established. A SYN that one policy let pass and another one stopped has
     an entry too, and restoring that would open a way. Entries that were restored look unfinished until real
@@ -55,24 +58,29 @@ def parse(dump: str, known: Iterable[Connection] = ()) -> list[Connection]:
     restored entry stays new until a reply passes. Lines of another form are passed over: they belong to other
     protocols or other versions of OVS.
     """
-    before = {(e.protocol, str(e.src), str(e.dst), str(e.sport), str(e.dport)) for e in known}
-    zones = {str(zone) for zone in ZONE.values()}
+    before = {(e.protocol, str(e.src), str(e.dst), str(e.sport), str(e.dport), str(e.zone)) for e in known}
+    zones = {str(zone) for zone in (*ZONE.values(), *SNAT_ZONE.values())}
     found = []
     for line in dump.splitlines():
         parts = _LINE.match(line)
         if parts is None or parts["zone"] not in zones:
             continue
-        if (parts["src"], parts["dst"]) != (parts["rdst"], parts["rsrc"]):
-            continue
-        if (parts["sport"], parts["dport"]) != (parts["rdport"], parts["rsport"]):
+        masked = parts.group("src", "sport") != parts.group("rdst", "rdport")
+        balanced = parts.group("dst", "dport") != parts.group("rsrc", "rsport")
+        if masked + balanced > (parts["protocol"] == "tcp"):  # one action translates one end
             continue
         state = _STATE.search(parts["rest"])
         if parts["protocol"] == "tcp" and (state is None or state[1] != "ESTABLISHED"):
-            key = (parts["protocol"], parts["src"], parts["dst"], parts["sport"], parts["dport"])
+            key = parts.group("protocol", "src", "dst", "sport", "dport", "zone")
             if key not in before or (state is not None and state[1] in _OVER):
                 continue
         extra = {key: int(value, 0) for key, value in _EXTRA.findall(parts["rest"])}
         try:
+            nat = b""
+            if masked:
+                nat = a.nat(source=parts["rdst"], port=int(parts["rdport"]))
+            elif balanced:
+                nat = a.nat(target=parts["rsrc"], port=int(parts["rsport"]))
             found.append(
                 Connection(
                     parts["protocol"],
@@ -83,6 +91,7 @@ def parse(dump: str, known: Iterable[Connection] = ()) -> list[Connection]:
                     int(parts["zone"]),
                     extra.get("mark", 0),
                     extra.get("labels", 0),
+                    nat,
                 )
             )
         except ValueError:
@@ -113,5 +122,5 @@ def restoring_message(xid: int, connection: Connection) -> bytes:
         execute += a.set_field(f.CT_MARK, connection.mark)
     if connection.label:
         execute += a.set_field(f.CT_LABEL, connection.label)
-    action = a.ct(connection.zone, commit=True, execute=execute)
+    action = a.ct(connection.zone, commit=True, nat=connection.nat, execute=execute)
     return messages.packet_out(xid, packet(connection), action, m.in_port(a.CONTROLLER))

@@ -5,12 +5,15 @@ One lab for all: two nodes, IPv4 and IPv6, with proxyAll."""
 from __future__ import annotations
 
 import asyncio
+import itertools
 import socket
 import subprocess
 from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import ExitStack
 
 import pytest
 
+from agent.pipeline.restoration import SNAPSHOT_PERIOD
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.pods import pod
@@ -49,8 +52,6 @@ async def world(lab: Lab) -> AsyncIterator[ServiceLab]:
 
 
 async def test_a_restart_of_the_agent_costs_no_packet(world: ServiceLab) -> None:
-    """The first test: of ranges of ClusterIPs agents know the widest that they have seen, so that Services
-    which are gone would make a difference."""
     lab = world.lab
     ports = [{"name": each, "protocol": each.upper(), "port": PORT} for each in ("tcp", "udp")]
     async with world.service("echo", app="stranger", ports=ports) as echo, world.service("web") as web:
@@ -348,3 +349,40 @@ async def test_load_balancers_let_in_whom_the_service_names(world: ServiceLab) -
                 wanted = "client" if who in chosen or not chosen else LOST
                 await world.expect(who, [address], {wanted}, times=4)
             await world.expect("outside", NODE_IPS["node-1"], {"client"}, port=service.node_ports["TCP"])
+
+
+async def test_tcp_connections_keep_their_translation_when_vswitchd_is_killed(world: ServiceLab) -> None:
+    """Whoever speaks first afterwards: to a ClusterIP, from the endpoint itself, and to a NodePort."""
+    lab, patience = world.lab, stretched(10)
+    ports = [{"name": "tcp", "port": 80}, {"name": "talk", "port": 81, "targetPort": PORT}]
+    async with world.service("talk", app="stranger", type="NodePort", ports=ports) as service:
+        probed, port = (each["nodePort"] for each in service.document["spec"]["ports"])
+        ways = [(who, (ip, 81)) for who in ("client", "stranger") for ip in service.ips]
+        ways += [("outside", (ip, port)) for ip in NODE_IPS["node-1"]]
+        for who in ("client", "stranger"):
+            await world.expect(who, service.ips, {"stranger"}, times=1)
+        await world.expect("outside", NODE_IPS["node-1"], {"stranger"}, port=probed, times=1)
+        with ExitStack() as stack:
+            with inside(world.namespace("stranger")):
+                server = socket.create_server(("", PORT), family=socket.AF_INET6, dualstack_ipv6=True)
+            stack.enter_context(server).settimeout(patience)
+            pairs = {}
+            for (who, address), first in itertools.product(ways, ("client", "server")):
+                with inside(world.namespace(who)):
+                    client = stack.enter_context(socket.create_connection(address, patience))
+                served = stack.enter_context(server.accept()[0])
+                served.settimeout(patience)
+                pairs[who, address, first] = (client, served) if first == "client" else (served, client)
+            await asyncio.sleep(stretched(3 * SNAPSHOT_PERIOD))
+            for node in NODE_IPS:
+                await asyncio.to_thread(kill_and_wait, lab, f"{node}/ovs-vswitchd")
+            await world.expect("client", service.ips, {"stranger"}, times=1)
+            broken = {}
+            for way, (one, other) in pairs.items():
+                try:
+                    for speaker, listener in ((one, other), (other, one)):
+                        speaker.send(b"?")
+                        assert listener.recv(1) == b"?"
+                except OSError as error:
+                    broken[way] = error
+            assert broken == {}

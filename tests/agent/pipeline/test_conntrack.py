@@ -41,7 +41,8 @@ def test_what_is_read() -> None:
         TCP.replace("ESTABLISHED", "SYN_SENT"),  # one policy let it pass, another one may have stopped it
         TCP.replace("ESTABLISHED", "TIME_WAIT"),
         TCP.replace("zone=65520", "zone=7"),  # somebody else's
-        TCP.replace("reply=(src=10.77.1.4", "reply=(src=10.96.0.1"),  # translated
+        UDP6.replace("reply=(src=fd00::4", "reply=(src=fd00::9"),  # its endpoint may go meanwhile
+        TCP.replace("sport=80,dport=40000", "sport=8080,dport=40001"),  # translated at both ends
         TCP.replace("tcp", "sctp"),
         "icmp,orig=(src=10.0.0.1,dst=10.0.0.2,id=1,type=8,code=0),reply=(src=10.0.0.2,dst=10.0.0.1,id=1,type=0,code=0)",
         TCP.replace("10.77.1.3", "10.77.1.300"),
@@ -90,14 +91,25 @@ def test_packets_have_right_checksums(line: str) -> None:
     assert struct.unpack_from("!HH", segment) == (connection.sport, connection.dport)
 
 
-def test_the_message_commits_and_goes_nowhere() -> None:
-    (connection,) = parse(TCP)
+@pytest.mark.parametrize(
+    ("line", "begin"),
+    [
+        (TCP, "zone=65520"),
+        (TCP.replace("reply=(src=10.77.1.4", "reply=(src=10.77.2.9"), "zone=65520,nat(dst=10.77.2.9:80)"),
+        (
+            TCP.replace("dst=10.77.1.3", "dst=10.77.1.1").replace("65520", "65521"),
+            "zone=65521,nat(src=10.77.1.1:40000)",
+        ),
+    ],
+)
+def test_the_message_commits_and_goes_nowhere(line: str, begin: str) -> None:
+    (connection,) = parse(line)
     message = restoring_message(1, connection)
     (length,) = struct.unpack_from("!H", message, 12)
     (match_length,) = struct.unpack_from("!H", message, 18)
     start = 16 + match_length + -match_length % 8
     assert text.format_actions(message[start : start + length]) == (
-        "ct(commit,zone=65520,exec(set_field:0x3->ct_mark,set_field:0x200000000->ct_label))"
+        f"ct(commit,{begin},exec(set_field:0x3->ct_mark,set_field:0x200000000->ct_label))"
     )
 
 
