@@ -31,13 +31,13 @@ _VALUES: dict[_Path, str] = {
 }  # fmt: skip
 _IPV6: dict[_Path, _Path] = {(1, 1, 3): (1, 1, 1), (1, 1, 4): (1, 1, 2), (2, 1, 3): (2, 1, 1)}
 LENGTHS = struct.Struct("=I16xH").unpack_from  # of a message, and of its first attribute
-LACKING = (0,)  # stands for the values that a message does not have
+_FAMILY, _VERSION = 16, 17  # places in the header. The version is 0, and stands for values that are lacking.
 
 
 class Shape:
-    """``order(unpack(data, offset) + LACKING)`` is a message's news: from the counts to the mark."""
+    """``order(unpack(data, offset))`` is a message's news: from the counts to the mark."""
 
-    def __init__(self, message: bytes) -> None:
+    def __init__(self, message: bytes, key: bytes) -> None:
         places = {
             _IPV6.get(path, path): span for path, span in _walk(message, conntrack.HEADERS, len(message))
         }
@@ -46,22 +46,22 @@ class Shape:
         self._unpack_all, self._order_all = _picker(places, list(_VALUES))
         self.unpack, self.order = _picker(places, list(_VALUES)[7:15])
         self.length = len(message)
+        self.marking_head = conntrack.marking_head(message[_FAMILY], key)
 
     def fits(self, message: bytes) -> bool:
         """For a message of the same length."""
         return self._headers(message) == self._expected
 
     def read(self, message: bytes) -> tuple[Any, ...]:
-        return self._order_all(self._unpack_all(message) + LACKING)
+        return self._order_all(self._unpack_all(message))
 
 
 def _picker(places: dict[_Path, range], wanted: list[_Path]) -> tuple[_Pick, _Pick]:
     """What reads those of these values that a message has, and what puts them in order."""
     present = [path for path in places if path in wanted]
-    unpack = _reader(
-        [(places[path].start, _VALUES[path].replace("s", f"{len(places[path])}s")) for path in present]
-    )
-    return unpack, operator.itemgetter(*(present.index(path) if path in places else -1 for path in wanted))
+    fields = [(places[path].start, _VALUES[path].replace("s", f"{len(places[path])}s")) for path in present]
+    order = (present.index(path) + 1 if path in places else 0 for path in wanted)
+    return _reader([(_VERSION, "B"), *fields]), operator.itemgetter(*order)
 
 
 def _walk(data: bytes, offset: int, end: int, path: _Path = ()) -> Iterator[tuple[_Path, range]]:

@@ -22,7 +22,7 @@ from typing import Any
 from agent.flowexport import clock, entries, figures
 from agent.flowexport.config import PROTOCOLS
 from agent.flowexport.connection import Connection, Way
-from agent.flowexport.entries import ASSURED, LACKING, LENGTHS, TCP_STATES, Shape
+from agent.flowexport.entries import ASSURED, LENGTHS, TCP_STATES, Shape
 from agent.flowexport.shards import SHARDS, Sharded
 from agent.flowexport.tracker import Tracker
 from agent.nodes import conntrack
@@ -36,12 +36,12 @@ logger = log.get(__name__)
 SETTINGS = {"net/netfilter/nf_conntrack_acct": "1", "net/netfilter/nf_conntrack_timestamp": "1"}
 DATAGRAMS = 32  # that a thread fetches
 MANY = 2_000  # connections, below which none is put to sleep
-TURNS = tuple(1 << bit for bit in range(TURN_MARK.first, TURN_MARK.last + 1))
+TURNS = tuple(1 << bit for bit in range(TURN_MARK.last + 1 - TURN_MARK.first))  # values of TURN_MARK
 _BATCH = 256
 _MAXIMUM = Path("/proc/sys/net/netfilter/nf_conntrack_max")
 _OURS = tuple(conntrack.attribute(conntrack.ZONE, zone.to_bytes(2)) for zone in ZONE.values())
 _COUNT = _MAXIMUM.with_name("nf_conntrack_count")
-_TURN_MASK = TURN_MARK.mask
+_TURN_MASK, _FIRST_TURN = TURN_MARK.mask, TURN_MARK.first  # the highest bits of the mark
 _AWAKE = 0
 # A connection's key is the first three attributes of its message: both ways, and the zone.
 _KEY_START, _KEY_END = conntrack.HEADERS, conntrack.HEADERS + len(_OURS[0])
@@ -96,7 +96,8 @@ class KernelConntrack:
         self._epoch = 0.0
         self._complete = False  # whether the last poll came to its end
         self._by_turn: defaultdict[int, list[_Entry]] = defaultdict(list)  # also some that have another now
-        self._calm: list[_Entry] = []  # awake, and not active in both of the last two polls
+        # For ``set_marks``: those that are awake, and not active in both of the last two polls.
+        self._calm: list[bytes] = []
 
     async def poll(self) -> None:
         """Raises OSError."""
@@ -109,8 +110,8 @@ class KernelConntrack:
         if complete and len(self.known) >= MANY:
             turn = TURNS[self._poll % len(TURNS)]
             expected = chain(self._by_turn.pop(_AWAKE, ()), self._by_turn.pop(turn, ()))
-            await self._put_to_sleep(calm, turn, pace)
-            await self._list(_TURN_MASK & ~turn, pace)
+            await self._put_to_sleep(calm, turn << _FIRST_TURN, pace)
+            await self._list(_TURN_MASK & ~(turn << _FIRST_TURN), pace)
             await self._end_missing(expected, turn, pace)
         else:
             self._by_turn.clear()
@@ -130,10 +131,10 @@ class KernelConntrack:
         figures.MAXIMUM.set(int(_MAXIMUM.read_text()))
         figures.TOTAL.set(int(_COUNT.read_text()))
 
-    async def _put_to_sleep(self, calm: list[_Entry], turn: int, pace: Pace) -> None:
-        chosen = islice(calm, len(self.known) // 6 + 1)  # so that turns are of about one size
+    async def _put_to_sleep(self, calm: list[bytes], turn: int, pace: Pace) -> None:
+        chosen = iter(calm)
         with conntrack.connect() as sock:
-            while named := [(entries.version_of(one.asked), one.key) for one in islice(chosen, _BATCH)]:
+            while named := list(islice(chosen, _BATCH)):
                 conntrack.set_marks(sock, named, ASLEEP_MARK.mask | turn, ASLEEP_MARK.mask | _TURN_MASK)
                 if pace.due():
                     await pace.rest()
@@ -158,7 +159,9 @@ class KernelConntrack:
 
     def _read(self, data: bytes) -> None:
         """Half of a poll's time, and so written out."""
-        poll, shards, by_turn = self._poll, self.known.shards, self._by_turn
+        poll, shards, by_turn, calm = self._poll, self.known.shards, self._by_turn, self._calm
+        update, state_name = self._tracker.update, TCP_STATES.get
+        most = len(self.known) // 6 + 1  # to sleep at once, so that turns are of about one size
         end, size = 0, len(data)
         while (offset := end) < size:
             length, of_way = LENGTHS(data, offset)
@@ -169,7 +172,7 @@ class KernelConntrack:
                 entry is not None
                 and entry.allowed
                 and (shape := entry.shape).length == length
-                and (news := shape.order(shape.unpack(data, offset) + LACKING))[4] == entry.stamp != 0
+                and (news := shape.order(shape.unpack(data, offset)))[4] == entry.stamp != 0
             ):  # the stamp in its place proves the shape
                 if not key.endswith(_OURS):
                     continue
@@ -177,12 +180,12 @@ class KernelConntrack:
             busy = False
             if (progress := _progress(news)) != entry.progress:
                 busy, entry.progress, entry.active = entry.active == poll - 1, progress, poll
-                self._tracker.update(entry, news[:4], TCP_STATES.get(news[5], ""))
+                update(entry, news[:4], state_name(news[5], ""))
             entry.poll = poll
-            entry.turn = turn = news[7] & _TURN_MASK
+            entry.turn = turn = news[7] >> _FIRST_TURN  # a small number, which needs no object of its own
             by_turn[turn].append(entry)
-            if turn == _AWAKE and not busy:
-                self._calm.append(entry)
+            if turn == _AWAKE and not busy and len(calm) < most:
+                calm.append(entry.shape.marking_head + key)
 
     def _take(self, entry: _Entry | None, key: bytes, message: bytes) -> tuple[_Entry, tuple[Any, ...]]:
         """Reads all of a message: its connection, and its news."""
@@ -190,7 +193,7 @@ class KernelConntrack:
             if shape.fits(message):
                 break
         else:
-            self._shapes[len(message)].append(shape := Shape(message))
+            self._shapes[len(message)].append(shape := Shape(message, key))
         values = shape.read(message)
         news = values[7:15]
         stamp, _, status, mark, label = values[11:]

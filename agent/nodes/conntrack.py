@@ -62,11 +62,16 @@ def find(sock: socket.socket, version: int, way: bytes, zone: int) -> Attributes
     return None if _HEAD.unpack_from(data)[1] == _ERROR else attributes(data[HEADERS:])
 
 
-def set_marks(sock: socket.socket, named: Iterable[tuple[int, bytes]], mark: int, mask: int) -> None:
-    """Of up to 500 connections: IP version, and the attributes of tuple and zone. Does not wait. The kernel
+def marking_head(family: int, named: bytes) -> bytes:
+    """What stands before the attributes of a connection's tuples and zone for ``set_marks``. It is the same
+    for all of that family and length."""
+    return _message(_CHANGE, _REQUEST, family, named + _mark(0, 0))[:HEADERS]
+
+
+def set_marks(sock: socket.socket, requests: Iterable[bytes], mark: int, mask: int) -> None:
+    """Of up to 500 connections, each a ``marking_head`` with its attributes. Does not wait. The kernel
     answers for those that are gone, so the socket is good for nothing else. Raises OSError."""
-    change = _mark(mark, mask)
-    sock.send(b"".join([_message(_CHANGE, _REQUEST, _FAMILIES[v], name + change) for v, name in named]))
+    sock.send(_mark(mark, mask).join([*requests, b""]))
 
 
 def _mark(mark: int, mask: int) -> bytes:
