@@ -41,9 +41,9 @@ class Kubectl:
         self._base = ["kubectl", f"--server={url}", f"--cache-dir={home / 'cache'}"]
         self._env = {**os.environ, "HOME": str(home), "KUBECONFIG": str(home / "none"), "KUBE_EDITOR": "true"}
 
-    async def __call__(self, *words: str, stdin: str = "", fails: bool = False, editor: str = "") -> str:
+    async def start(self, *words: str, editor: str = "") -> asyncio.subprocess.Process:
         env = self._env | ({"KUBE_EDITOR": editor} if editor else {})
-        process = await asyncio.create_subprocess_exec(
+        return await asyncio.create_subprocess_exec(
             *self._base,
             *words,
             env=env,
@@ -51,6 +51,9 @@ class Kubectl:
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
         )
+
+    async def __call__(self, *words: str, stdin: str = "", fails: bool = False, editor: str = "") -> str:
+        process = await self.start(*words, editor=editor)
         out, err = await asyncio.wait_for(process.communicate(stdin.encode()), 60)
         assert (process.returncode != 0) is fails, (words, out.decode(), err.decode())
         return (err if fails else out).decode()
@@ -174,19 +177,24 @@ async def test_explain_and_api_resources(kubectl: Kubectl) -> None:
 
 async def test_get_watch(kubectl: Kubectl) -> None:
     await kubectl("create", "ns", "shop")
+    await kubectl("create", "cm", "first", "-n", "shop")
+    watching = await kubectl.start("get", "cm", "-A", "--watch", "--output-watch-events", "--no-headers")
 
-    async def actions() -> None:
-        await asyncio.sleep(1.0)
+    async def row() -> list[str]:
+        assert watching.stdout is not None
+        return (await watching.stdout.readline()).decode().split()[:3]
+
+    try:
+        assert await row() == ["ADDED", "shop", "first"]  # it has listed: the rest comes from its watch
         await kubectl("create", "cm", "c", "-n", "shop")
         await kubectl("label", "cm", "c", "-n", "shop", "a=b")
         await kubectl("delete", "cm", "c", "-n", "shop")
-
-    task = asyncio.create_task(actions())
-    seen = await kubectl("get", "cm", "-A", "--watch", "--output-watch-events", "--request-timeout=4s")
-    await task
-    rows = [line.split()[:3] for line in seen.splitlines() if line.split()[:1] != ["EVENT"]]
-    assert rows == [[event, "shop", "c"] for event in ("ADDED", "MODIFIED", "DELETED")]
-    waiting = asyncio.create_task(kubectl("wait", "--for=create", "cm/late", "-n", "shop", "--timeout=20s"))
+        for event in ("ADDED", "MODIFIED", "DELETED"):
+            assert await row() == [event, "shop", "c"]
+    finally:
+        watching.kill()
+        await watching.wait()
+    waiting = asyncio.create_task(kubectl("wait", "--for=create", "cm/late", "-n", "shop", "--timeout=60s"))
     await asyncio.sleep(0.5)
     await kubectl("create", "cm", "late", "-n", "shop")
     assert "condition met" in await waiting

@@ -8,7 +8,6 @@ import pathlib
 import re
 import shutil
 import subprocess
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -184,10 +183,11 @@ def test_watching(kubectl: Kubectl, api: LabApi) -> None:
     namespace = kubectl.namespace  # type: ignore[attr-defined]
     environment = {**os.environ, "KUBECONFIG": str(api.state / "kubeconfig")}
     command = ["kubectl", "-n", namespace, "get", "netpol", "-w", "--no-headers"]
+    kubectl("create", "-f", "-", stdin=POLICY.replace("name: web", "name: first"))
     watching = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True)
     try:
         assert watching.stdout is not None
-        time.sleep(0.5)
+        assert watching.stdout.readline().split()[0] == "first"  # the rest comes from its watch
         kubectl("create", "-f", "-", stdin=POLICY)
         kubectl("patch", "netpol", "web", "--type=merge", "-p", '{"spec":{"podSelector":null}}')
         assert [watching.stdout.readline().split()[:2] for _ in range(2)] == [
