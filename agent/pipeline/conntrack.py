@@ -67,7 +67,9 @@ def parse(dump: str, known: Iterable[Connection] = ()) -> list[Connection]:
             continue
         masked = parts.group("src", "sport") != parts.group("rdst", "rdport")
         balanced = parts.group("dst", "dport") != parts.group("rsrc", "rsport")
-        if masked + balanced > (parts["protocol"] == "tcp"):  # one action translates one end
+        if masked and balanced:  # one action translates one end
+            continue
+        if (masked or balanced) and parts["protocol"] != "tcp":
             continue
         state = _STATE.search(parts["rest"])
         if parts["protocol"] == "tcp" and (state is None or state[1] != "ESTABLISHED"):

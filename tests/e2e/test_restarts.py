@@ -33,8 +33,6 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
 ECHO = str(Path(__file__).with_name("echo.py"))
 PORT = 9000
 MODS = re.compile(r"received: OFPT_(?:FLOW_MOD|GROUP_MOD|METER_MOD|BUNDLE_ADD_MESSAGE.*\n.*\n).*")
-# The lab's API has no ServiceCIDR. A new agent guesses the range from the Services that are left.
-GUESSED_RANGE = re.compile(r",(ip,nw_dst=10\.96\.[\d./]+|ipv6,ipv6_dst=fd00:96:[\w:/]+) ")
 SERVER, NEIGHBOUR, STRANGER = "x/a", "x/c", "y/c"  # on node 1, node 1 and node 2
 
 
@@ -124,7 +122,7 @@ def conversations(made: Arena) -> Iterator[list[Conversation]]:
 def received_mods(lab: Lab, node: str) -> list[str]:
     """The modifications that vswitchd has received since its log was asked to list messages."""
     log = lab.directory.node(node).log / "ovs-vswitchd.log"
-    return [mod for mod in MODS.findall(log.read_text(errors="replace")) if not GUESSED_RANGE.search(mod)]
+    return MODS.findall(log.read_text(errors="replace"))
 
 
 def list_messages(lab: Lab, node: str) -> None:

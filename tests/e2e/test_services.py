@@ -52,6 +52,8 @@ async def world(lab: Lab) -> AsyncIterator[ServiceLab]:
 
 
 async def test_a_restart_of_the_agent_costs_no_packet(world: ServiceLab) -> None:
+    """The first test: of ranges of ClusterIPs agents know the widest that they have seen, so that Services
+    which are gone would make a difference."""
     lab = world.lab
     ports = [{"name": each, "protocol": each.upper(), "port": PORT} for each in ("tcp", "udp")]
     async with world.service("echo", app="stranger", ports=ports) as echo, world.service("web") as web:

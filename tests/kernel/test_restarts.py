@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 
 import pytest
@@ -17,6 +18,8 @@ pytestmark = pytest.mark.kernel
 
 DEAD = 4.0  # seconds without ovs-vswitchd
 DENIED = 16  # pairs that are probed meanwhile
+# The lab's API has no ServiceCIDR. A new agent guesses the range without the Services of earlier tests.
+GUESSED_RANGE = re.compile(r",(ip,nw_dst=10\.96\.[\d./]+|ipv6,ipv6_dst=fd00:96:[\w:/]+) ")
 Found = list[tuple[str, dict[str, float]]]  # conversations, with what each has counted
 
 
@@ -93,6 +96,6 @@ async def test_a_killed_agent_costs_no_packet_and_sends_nothing(arena: Arena) ->
     before = received_mods(lab, node)
     for name, counted in await asyncio.to_thread(kill_agents):
         assert counted["echoed"] == counted["sent"], f"{name} lost messages: {counted}"
-    sent = received_mods(lab, node)[len(before) :]
+    sent = [mod for mod in received_mods(lab, node)[len(before) :] if not GUESSED_RANGE.search(mod)]
     assert not sent, "a restart with nothing changed sent to OVS:\n" + "\n".join(sent)
     await arena.operate(POLICIES[0])

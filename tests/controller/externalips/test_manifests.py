@@ -104,4 +104,4 @@ async def test_manifests_of_both_versions(tmp_path: Path) -> None:
 
         path = SECRETS.path("antrea-memberlist-keys", "kube-system")
         await eventually(lambda: plane.json(path), "agents have a key")
-        assert not re.search("Cannot write (?!the Lease)", plane.log("controller"))  # that one has no time
+        assert not re.search("Cannot write (?!the Lease .*no answer in time)", plane.log("controller"))
