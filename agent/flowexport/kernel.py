@@ -2,8 +2,8 @@
 
 Most connections are silent from one poll to the next, and the kernel takes longer to list one than the agent
 to read it. But it can leave out connections by their mark. So in a large table those that are not busy are
-put to sleep: each gets one bit of TURN_MARK, and only every eighth poll asks for that bit, to see who has
-expired. A packet clears the bit (``flows.waking``). Bits are set just before the poll that asks for them, so
+put to sleep: each gets two bits of TURN_MARK, and only every 16th poll asks for that pair, to see who has
+expired. A packet clears the bits (``flows.waking``). They are set just before the poll that asks for them, so
 every packet is either counted by that poll or wakes its connection for the next.
 """
 
@@ -15,7 +15,7 @@ import sys
 import time
 from collections import defaultdict
 from collections.abc import Iterator
-from itertools import chain, islice
+from itertools import chain, combinations, islice
 from pathlib import Path
 from typing import Any
 
@@ -36,7 +36,8 @@ logger = log.get(__name__)
 SETTINGS = {"net/netfilter/nf_conntrack_acct": "1", "net/netfilter/nf_conntrack_timestamp": "1"}
 DATAGRAMS = 32  # that a thread fetches
 MANY = 2_000  # connections, below which none is put to sleep
-TURNS = tuple(1 << bit for bit in range(TURN_MARK.last + 1 - TURN_MARK.first))  # values of TURN_MARK
+_BITS = [1 << bit for bit in range(TURN_MARK.last + 1 - TURN_MARK.first)]
+TURNS = tuple(map(sum, combinations(_BITS, 2)))[:16]  # values of TURN_MARK; none has all bits of another
 _BATCH = 256
 _MAXIMUM = Path("/proc/sys/net/netfilter/nf_conntrack_max")
 _OURS = tuple(conntrack.attribute(conntrack.ZONE, zone.to_bytes(2)) for zone in ZONE.values())
@@ -109,10 +110,10 @@ class KernelConntrack:
         pace = Pace()
         if complete and len(self.known) >= MANY:
             turn = TURNS[self._poll % len(TURNS)]
-            expected = chain(self._by_turn.pop(_AWAKE, ()), self._by_turn.pop(turn, ()))
+            listed = [self._by_turn.pop(each) for each in list(self._by_turn) if not each & ~turn]
             await self._put_to_sleep(calm, turn << _FIRST_TURN, pace)
             await self._list(_TURN_MASK & ~(turn << _FIRST_TURN), pace)
-            await self._end_missing(expected, turn, pace)
+            await self._end_missing(chain(*listed), turn, pace)
         else:
             self._by_turn.clear()
             await self._list(0, pace)
@@ -152,7 +153,7 @@ class KernelConntrack:
     async def _end_missing(self, expected: Iterator[_Entry], turn: int, pace: Pace) -> None:
         while batch := list(islice(expected, _BATCH)):
             for entry in batch:
-                if entry.poll != self._poll and entry.turn in (_AWAKE, turn) and not entry.gone:
+                if entry.poll != self._poll and not entry.turn & ~turn and not entry.gone:
                     self._tracker.end(self.known.of(entry.key).pop(entry.key))
             if pace.due():
                 await pace.rest()
