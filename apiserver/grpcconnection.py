@@ -29,7 +29,8 @@ RESOURCE_EXHAUSTED, UNIMPLEMENTED, INTERNAL = 8, 12, 13
 
 _PREFACE = 24  # bytes
 _WINDOW = 1 << 18  # that a peer may send ahead
-_MAX_FRAME = 1 << 14
+_MAX_FRAME = 1 << 16  # that is taken
+_SENT_FRAME = 1 << 14  # what every peer takes
 _FRAME = struct.Struct("!IBI")  # length << 8 | type, flags, stream
 _PREFIX = struct.Struct("!BI")  # of a message: compressed, length
 _CUT = "the call has ended in the middle of a message"
@@ -85,7 +86,10 @@ class GRPCConnection:
         self._methods = methods
         self._refused = refused
         self._http = H2Connection(H2Configuration(client_side=False, header_encoding="latin-1"))
-        self._http.local_settings = Settings(False, {SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW})
+        self._http.local_settings = Settings(
+            False, {SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW, SettingCodes.MAX_FRAME_SIZE: _MAX_FRAME}
+        )
+        self._http.max_inbound_frame_size = _MAX_FRAME
         self._streams: dict[int, _Stream] = {}
         self._unsent: dict[int, bytes] = {}  # of answers that wait for the peer's window
 
@@ -172,7 +176,7 @@ class GRPCConnection:
 
     def _send(self, number: int) -> None:
         data = self._unsent.pop(number)
-        while data and (size := min(self._http.local_flow_control_window(number), _MAX_FRAME)) > 0:
+        while data and (size := min(self._http.local_flow_control_window(number), _SENT_FRAME)) > 0:
             self._http.send_data(number, data[:size])
             data = data[size:]
         if data:

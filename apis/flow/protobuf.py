@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import reduce
+from itertools import repeat
 from operator import attrgetter, itemgetter, or_
 from typing import Any
 
@@ -14,6 +15,7 @@ from google.protobuf.message import DecodeError
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from apis.envelope import EnvelopeError, read_varint, varint
+from apis.flow import columns
 from apis.flow import v1alpha1_pb2 as pb
 from apis.flow.record import Flow
 from apis.flow.values import ADDRESSES, MalformedError, Memo, address_bytes
@@ -118,12 +120,12 @@ _uids = attrgetter(*Flow.__struct_fields__[_run("source_pod_uid", "egress_node_u
 _ADDRESSES_AT = [_NAMES.index(name) for name in _NAMES if name.endswith("_ip")]
 _TEXTS_AT = [_NAMES.index(name) for name in _NAMES if name.endswith(("_name", "_namespace"))]
 _numbers = itemgetter(*(_NAMES.index(name) for name in _NAMES if name.endswith(("_type", "_action"))))
-_ADDED_LATER = msgspec.structs.astuple(Flow())[
-    _run("source_pod_labels", "reverse_octet_delta_count_from_destination_node")
-]
+_LATER = _run("source_pod_labels", "reverse_octet_delta_count_from_destination_node")
+_ADDED_LATER = tuple(map(repeat, msgspec.structs.astuple(Flow())[_LATER]))
+_NO_TEXT = repeat("")
 
 
-def _kubernetes(data: bytes) -> tuple[int, tuple[Any, ...], tuple[str, ...]]:
+def _kubernetes(data: bytes) -> tuple[Any, ...]:
     """Flow type, names and UIDs of a message Kubernetes. Labels are the aggregator's to add."""
     if len(data) > MAX_TEXT:
         raise ValueError(f"its names have more than {MAX_TEXT} bytes")
@@ -135,7 +137,7 @@ def _kubernetes(data: bytes) -> tuple[int, tuple[Any, ...], tuple[str, ...]]:
         names[at] = ADDRESSES[names[at]]
     if reduce(or_, _numbers(names), kind) >> 8 or message.destination_service_port >> 16:
         raise ValueError("a type, an action or the Service's port is out of range")
-    return kind, tuple(names), tuple(map(sys.intern, _uids(message)))
+    return kind, *names, *map(sys.intern, _uids(message))
 
 
 def _addresses(data: bytes) -> tuple[str, str]:
@@ -166,7 +168,9 @@ _FIXED = {1: 8, 5: 4}  # bytes of a value, by wire type
 
 def regrouped(requests: Sequence[bytes]) -> Iterator[bytes]:
     """ExportRequests with the same records: long ones cut, those of one record joined for speed."""
-    if all(130 < len(each) < 1 << 14 and each.startswith(_ONE_RECORD[len(each)]) for each in requests):
+    lengths = list(map(len, requests))
+    usual = min(lengths, default=0) > 130 and max(lengths) < 1 << 14
+    if usual and all(map(bytes.startswith, requests, map(_ONE_RECORD.__getitem__, lengths))):
         yield b"".join(requests)
     else:
         for request in requests:
@@ -200,48 +204,64 @@ def decode(data: bytes, exporter: str = "", refuse: Callable[[str], None] | None
     """What an agent says in an ExportRequest. ``refuse`` hears why a record is left out; without it, raises
     MalformedError."""
     refuse = refuse or _raise
-    flows: list[Flow] = []
     try:
-        messages = pb.ShallowFlows.FromString(data).flows
-    except DecodeError as error:
-        if len(fields := list(pieces(data, 1))) == 1:
-            refuse(str(error))
-            return flows
-        return [flow for field in fields for flow in decode(field, exporter, refuse)]
-    for message in messages:
+        table = columns.read(data)
+    except DecodeError:
+        table = columns.read(b"".join(_readable(data, refuse)))
+    with suppress(DecodeError, ValueError):
+        return _records(table, exporter) if table[0] else []
+    flows: list[Flow] = []
+    for row in zip(*table, strict=True):
         try:
-            flows.append(_record(message, exporter))
+            flows += _records(list(zip(row)), exporter)
         except (DecodeError, ValueError) as error:
             refuse(str(error))
     return flows
+
+
+def _readable(data: bytes, refuse: Callable[[str], None]) -> Iterator[bytes]:
+    for field in pieces(data, 1):
+        try:
+            columns.check(field)
+        except DecodeError as error:
+            refuse(str(error))
+        else:
+            yield field
 
 
 def _raise(reason: str) -> None:
     raise MalformedError(f"a record cannot be read: {reason}") from None
 
 
-def _record(message: pb.ShallowFlow, exporter: str) -> Flow:
-    kind, names, uids = _KUBERNETES_VALUES[message.k8s]
-    transport, stats, back = message.transport, message.stats, message.reverse_stats
-    source, destination = transport.source_port, transport.destination_port
-    protocol, reason = transport.protocol_number, message.end_reason
-    snat, snat_port, app, requests = "", 0, "", ""
-    if message.proxy_snat_ip:
-        snat, snat_port = ADDRESSES[message.proxy_snat_ip], message.proxy_snat_port
-    if (source | destination | snat_port) >> 16 or (protocol | reason) >> 8:
+def _layer7(data: bytes) -> tuple[str, str]:
+    if not data:
+        return "", ""
+    told = pb.App.FromString(data)
+    if len(told.http_vals) > MAX_TEXT:
+        raise ValueError(f"its HTTP requests have more than {MAX_TEXT} bytes")
+    return _STATES[told.protocol_name], told.http_vals.decode(errors="replace")
+
+
+def _records(table: Sequence[Sequence[Any]], exporter: str) -> list[Flow]:
+    """``table``: by ``columns.FIELDS``, not empty."""
+    start, end, reason, ip, k8s, app, snat, snat_port, domain, source, port, protocol, state, *counts = table
+    addresses = _transposed(map(_ADDRESS_PAIRS.__getitem__, ip))
+    kind, *described = _transposed(map(_KUBERNETES_VALUES.__getitem__, k8s))
+    masked: tuple[Iterable[str], Iterable[int]] = _NO_TEXT, repeat(0)
+    if any(snat):
+        ports = [number if address else 0 for address, number in zip(snat, snat_port, strict=True)]
+        masked = map(ADDRESSES.__getitem__, snat), ports
+    if max(map(max, (source, port, snat_port))) >> 16 or max(map(max, (protocol, reason))) >> 8:
         raise ValueError("a port, its protocol or its end reason is out of range")
-    if message.app:
-        told = pb.App.FromString(message.app)
-        if len(told.http_vals) > MAX_TEXT:
-            raise ValueError(f"its HTTP requests have more than {MAX_TEXT} bytes")
-        app, requests = _STATES[told.protocol_name], told.http_vals.decode(errors="replace")
-    source_ip, destination_ip = _ADDRESS_PAIRS[message.ip]
-    values: tuple[Any, ...] = (
-        _SECONDS[message.start_ts], _SECONDS[message.end_ts], reason, kind,
-        source_ip, destination_ip, source, destination, protocol, _STATES[transport.TCP.state_name],
-        stats.packet_total_count, stats.octet_total_count, stats.packet_delta_count, stats.octet_delta_count,
-        back.packet_total_count, back.octet_total_count, back.packet_delta_count, back.octet_delta_count,
-        *names, snat, snat_port, app, requests, *_ADDED_LATER, *uids,
-        message.ipfix.observation_domain_id, exporter,
+    layer7 = _transposed(map(_layer7, app)) if any(app) else (_NO_TEXT, _NO_TEXT)
+    values: tuple[Iterable[Any], ...] = (
+        map(_SECONDS.__getitem__, start), map(_SECONDS.__getitem__, end), reason, kind,
+        *addresses, source, port, protocol, map(_STATES.__getitem__, state), *counts,
+        *described[: len(_NAMES)], *masked, *layer7, *_ADDED_LATER, *described[len(_NAMES) :],
+        domain, repeat(exporter),
     )  # fmt: skip
-    return Flow(*values)
+    return list(map(Flow, *values))
+
+
+def _transposed(rows: Iterable[tuple[Any, ...]]) -> Iterator[tuple[Any, ...]]:
+    return zip(*rows, strict=True)

@@ -20,7 +20,7 @@ class MalformedError(ValueError):
 class Memo(dict[Key, Value]):
     """``memo[key]`` is ``convert(key)``. It starts over when its keys weigh about ``budget`` bytes."""
 
-    def __init__(self, convert: Callable[[Key], Value], budget: int = 4 << 20) -> None:
+    def __init__(self, convert: Callable[[Key], Value], budget: int = 8 << 20) -> None:
         self._convert = convert
         self._left = self._budget = budget
 

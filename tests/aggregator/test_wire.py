@@ -17,6 +17,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from aggregator.pipeline import Pipeline
+from apis.envelope import varint
 from apis.flow import protobuf
 from apis.flow import v1alpha1_pb2 as pb
 from apis.flow.ipfix.decoder import Decoder, TemplateError
@@ -216,6 +217,41 @@ def test_a_request_that_is_cut_off_anywhere_does_not_spoil_its_neighbours(record
 def test_a_bad_record_costs_only_itself(bad: bytes) -> None:
     good = protobuf.encode(SAMPLES[:1], 0, START)
     assert read(good, bad, bad, good) == read(good + bad * 2 + good) == (SAMPLES[:1] * 2, 2)
+
+
+ODD_FIELDS = [
+    b"\x28\x03",  # the end reason once more
+    b"\x4a\x02\x10\x07",  # more stats
+    b"\x2a\x02\x01\x02",  # two bytes in the place of the end reason
+    b"\x2a\x01\xff",  # and one that is no number
+    b"\x78\x09",  # a port of source NAT, perhaps without its address
+    b"\xf8\x01\x01",  # of a later version
+]
+RECORDS = st.builds(
+    record,
+    st.integers(0, 2),
+    st.integers(0, 2),
+    tcp_state=st.sampled_from(["", "CLOSE"]),
+    source_transport_port=st.sampled_from([0, 7, 70_000]),
+    proxy_snat_ip=st.sampled_from(["", "10.0.0.1"]),
+    app_protocol_name=st.sampled_from(["", "http"]),
+)
+
+
+@settings(deadline=None)
+@given(st.lists(st.tuples(RECORDS, st.lists(st.sampled_from(ODD_FIELDS), max_size=2))))
+def test_no_record_gets_a_value_of_its_neighbour(records: list[tuple[Flow, list[bytes]]]) -> None:
+    request, expected = b"", []
+    for flow, odd in records:
+        [plain] = pb.ExportRequest.FromString(protobuf.encode([flow], 0, START)).flows
+        data = plain.SerializeToString() + b"".join(odd)
+        request += b"\x0a" + varint(len(data)) + data
+        alone = pb.Flow.FromString(data)
+        if flow.source_transport_port < 1 << 16:
+            flow.flow_end_reason, flow.packet_delta_count = alone.end_reason, alone.stats.packet_delta_count
+            flow.proxy_snat_port = alone.proxy_snat_port if alone.proxy_snat_ip else 0
+            expected.append(flow)
+    assert read(request) == (expected, len(records) - len(expected))
 
 
 @pytest.mark.parametrize("field", [b"\x10\x01", b"\x19" + bytes(8), b"\x1d" + bytes(4), b"\x82\x01\x01x"])

@@ -156,7 +156,7 @@ def meaning(data):
     found = []
     while data:
         head, length = Frame.parse_frame_header(memoryview(data[:9]))
-        assert length <= 1 << 14
+        assert length <= 1 << 16
         kind, body, data = (
             (head.type, set(head.flags), head.stream_id),
             data[9 : 9 + length],
@@ -171,7 +171,7 @@ def meaning(data):
 DATA = st.builds(
     DataFrame,
     st.sampled_from([1, 3]),
-    st.binary(max_size=5) | st.just(b"x" * 8191),
+    st.binary(max_size=5) | st.just(b"x" * 32767),
     flags=st.sampled_from([(), (), (), ("END_STREAM",), ("PADDED",)]),
 )
 

@@ -1,0 +1,57 @@
+"""The records of an ExportRequest as a list for each field.
+
+To ask a message for a field takes three times as long as to take a value from a list, and a record has 21.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from operator import attrgetter
+from typing import Any
+
+from google.protobuf.message import DecodeError
+
+from apis.flow import columns_pb2 as pb
+
+FIELDS = (
+    "start_ts", "end_ts", "end_reason", "ip", "k8s", "app", "proxy_snat_ip", "proxy_snat_port",
+    "ipfix.observation_domain_id", "transport.source_port", "transport.destination_port",
+    "transport.protocol_number", "transport.tcp.state_name",
+    *(
+        f"{way}stats.{count}_count"
+        for way in ("", "reverse_")
+        for count in ("packet_total", "octet_total", "packet_delta", "octet_delta")
+    ),
+)  # fmt: skip
+_lists = attrgetter(*FIELDS)
+
+
+def _zeros() -> bytes:
+    row = pb.Row()
+    for field in FIELDS:
+        path, _, name = field.rpartition(".")
+        setattr(attrgetter(path)(row) if path else row, name, attrgetter(field)(row))
+    return row.SerializeToString()
+
+
+_ZEROS = _zeros()  # senders leave these out; of a field that comes twice the last counts
+
+
+def read(request: bytes) -> list[list[Any]]:
+    """In the order of FIELDS, all of one length. Raises DecodeError."""
+    records = pb.Encoded.FromString(request).flows[:]
+    rows = pb.Rows.FromString(pb.Encoded(flows=[_ZEROS + record for record in records]).SerializeToString())
+    with suppress(DecodeError):
+        if set(map(len, table := _table(rows))) == {len(records)}:
+            return table
+    rows.DiscardUnknownFields()  # bytes in the place of a number are one, and have been read as several
+    return _table(rows)
+
+
+def _table(rows: pb.Rows) -> list[list[Any]]:
+    return [column[:] for column in _lists(pb.Table.FromString(rows.SerializeToString()).flows)]
+
+
+def check(request: bytes) -> None:
+    """Raises DecodeError where ``read`` would, in less time."""
+    pb.Rows.FromString(request)
