@@ -15,6 +15,7 @@ import msgspec
 from aggregator import halves
 from aggregator.incidents import Incidents
 from apis.flow.record import EndReason, Flow, FlowType, RuleAction
+from apis.structs import plain_stores
 
 Key = tuple[str, str, int, int, int]
 SOURCE, DESTINATION, BOTH = 1, 2, 3
@@ -23,6 +24,7 @@ _INTER_NODE, _FROM_EXTERNAL = FlowType.INTER_NODE.value, FlowType.FROM_EXTERNAL.
 _ENDED, _ALLOW = EndReason.END_OF_FLOW.value, RuleAction.ALLOW.value
 
 
+@plain_stores
 class Connection(msgspec.Struct, gc=False):
     flow: Flow
     sides: int  # who has reported it

@@ -1,6 +1,6 @@
 """What one node's record (a half) adds to the joined record of a connection.
 
-Fields are spelled out: this runs for every record, and loops over names take five times as long.
+Fields are spelled out: this runs for every record, and loops over names take several times as long.
 """
 
 from __future__ import annotations

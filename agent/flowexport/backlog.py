@@ -17,6 +17,7 @@ from agent.flowexport.connection import CLOSED, Connection, Counts
 from agent.flowexport.figures import Loss, Losses
 from agent.flowexport.shards import Sharded
 from apis.flow.record import EndReason, Flow
+from apis.structs import plain_stores
 
 SPARE = 100_000  # connections that may wait, beyond as many as conntrack has
 HTTP_BYTES = 16 << 20  # of all requests that wait
@@ -27,6 +28,7 @@ _IDLE, _ACTIVE, _END = map(int, EndReason)
 _ICMP = (1, 58)  # Open vSwitch has type and code in the place of ports
 
 
+@plain_stores
 class _Waiting(msgspec.Struct, gc=False):
     sent: Counts
     since: float  # of its oldest change that has not been sent; 0: there is none

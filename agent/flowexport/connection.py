@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from apis.flow.record import Flow
+from apis.structs import plain_stores
 
 # One direction: protocol, source, its port, destination, its port. Addresses are 4 or 16 bytes.
 Way = tuple[int, bytes, int, bytes, int]
@@ -19,6 +20,7 @@ def reverse(way: Way) -> Way:
     return way[0], way[3], way[4], way[1], way[2]
 
 
+@plain_stores
 class Connection(msgspec.Struct, eq=False, gc=False):
     asked: Way  # as its first packet came to the bridge
     endpoint: bytes  # where that went, which differs for a Service

@@ -28,6 +28,7 @@ from agent.flowexport.tracker import Tracker
 from agent.nodes import conntrack
 from agent.nodes.gateway import write_settings
 from agent.pipeline.registers import ASLEEP_MARK, SNAT_ZONE, TURN_MARK, ZONE
+from apis.structs import plain_stores
 from apiserver.pace import Pace
 from runtime import log
 
@@ -77,6 +78,7 @@ class Lookups:
             self._socket = None
 
 
+@plain_stores
 class _Entry(Connection, kw_only=True):
     key: bytes
     shape: Shape

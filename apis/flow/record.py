@@ -6,6 +6,8 @@ from enum import IntEnum
 
 import msgspec
 
+from apis.structs import plain_stores
+
 
 class FlowType(IntEnum):
     INTRA_NODE = 1
@@ -39,6 +41,7 @@ def column_name(field: str) -> str:
     return first + "".join(word.upper() if word in ("ip", "uid", "uuid") else word.title() for word in others)
 
 
+@plain_stores
 class Flow(msgspec.Struct, rename=column_name, omit_defaults=True, gc=False):
     """Times are seconds since 1970, addresses are text; what is not known is 0 or empty.
 
