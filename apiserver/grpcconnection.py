@@ -30,6 +30,8 @@ RESOURCE_EXHAUSTED, UNIMPLEMENTED, INTERNAL = 8, 12, 13
 _PREFACE = 24  # bytes
 _WINDOW = 1 << 18  # that a peer may send ahead
 _MAX_FRAME = 1 << 16  # that is taken
+_MAX_HEADERS = 1 << 14  # and other frames than DATA: h2 reads them in one step, at up to 2 µs a byte
+_DATA, _CONTINUATION = 0, 9  # types of frames
 _SENT_FRAME = 1 << 14  # what every peer takes
 _FRAME = struct.Struct("!IBI")  # length << 8 | type, flags, stream
 _PREFIX = struct.Struct("!BI")  # of a message: compressed, length
@@ -109,7 +111,7 @@ class GRPCConnection:
             raise ConnectionError(f"this is not gRPC: {error}") from None
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        received = bytearray()
+        received, block = bytearray(), 0
         while True:
             if (data := self._http.data_to_send()) and not writer.is_closing():
                 writer.write(data)
@@ -126,6 +128,9 @@ class GRPCConnection:
             pace = Pace()
             # One by one: h2 forgets a stream at its reset, and gives no events where a later frame is wrong.
             for frame in frames(received):
+                block = len(frame) - _FRAME.size + (block if frame[3] == _CONTINUATION else 0)
+                if block > _MAX_HEADERS and frame[3] != _DATA:
+                    raise ProtocolError(f"headers or settings have more than {_MAX_HEADERS} bytes")
                 for event in self._http.receive_data(frame):
                     if isinstance(event, events.ConnectionTerminated):
                         if any(stream.received for stream in self._streams.values()):

@@ -45,6 +45,7 @@ _OURS = tuple(conntrack.attribute(conntrack.ZONE, zone.to_bytes(2)) for zone in 
 _COUNT = _MAXIMUM.with_name("nf_conntrack_count")
 _TURN_MASK, _FIRST_TURN = TURN_MARK.mask, TURN_MARK.first  # the highest bits of the mark
 _AWAKE = 0
+_KNOWN_TURNS = frozenset((_AWAKE, *TURNS))
 # A connection's key is the first three attributes of its message: both ways, and the zone.
 _KEY_START, _KEY_END = conntrack.HEADERS, conntrack.HEADERS + len(_OURS[0])
 
@@ -112,10 +113,10 @@ class KernelConntrack:
         pace = Pace()
         if complete and len(self.known) >= MANY:
             turn = TURNS[self._poll % len(TURNS)]
-            listed = [self._by_turn.pop(each) for each in list(self._by_turn) if not each & ~turn]
+            expected = chain(self._by_turn.pop(_AWAKE, ()), self._by_turn.pop(turn, ()))
             await self._put_to_sleep(calm, turn << _FIRST_TURN, pace)
             await self._list(_TURN_MASK & ~(turn << _FIRST_TURN), pace)
-            await self._end_missing(chain(*listed), turn, pace)
+            await self._end_missing(expected, turn, pace)
         else:
             self._by_turn.clear()
             await self._list(0, pace)
@@ -155,7 +156,7 @@ class KernelConntrack:
     async def _end_missing(self, expected: Iterator[_Entry], turn: int, pace: Pace) -> None:
         while batch := list(islice(expected, _BATCH)):
             for entry in batch:
-                if entry.poll != self._poll and not entry.turn & ~turn and not entry.gone:
+                if entry.poll != self._poll and entry.turn in (_AWAKE, turn) and not entry.gone:
                     self._tracker.end(self.known.of(entry.key).pop(entry.key))
             if pace.due():
                 await pace.rest()
@@ -185,9 +186,12 @@ class KernelConntrack:
                 busy, entry.progress, entry.active = entry.active == poll - 1, progress, poll
                 update(entry, news[:4], state_name(news[5], ""))
             entry.poll = poll
-            entry.turn = turn = news[7] >> _FIRST_TURN  # a small number, which needs no object of its own
+            turn = news[7] >> _FIRST_TURN  # a small number, which needs no object of its own
+            if strange := turn not in _KNOWN_TURNS:  # somebody else's bits, for which no poll would ask
+                turn = _AWAKE
+            entry.turn = turn
             by_turn[turn].append(entry)
-            if turn == _AWAKE and not busy and len(calm) < most:
+            if strange or (turn == _AWAKE and not busy and len(calm) < most):
                 calm.append(entry.shape.marking_head + key)
 
     def _take(self, entry: _Entry | None, key: bytes, message: bytes) -> tuple[_Entry, tuple[Any, ...]]:

@@ -23,6 +23,7 @@ FIELDS = (
         for count in ("packet_total", "octet_total", "packet_delta", "octet_delta")
     ),
 )  # fmt: skip
+_SHORT = 1 << 17  # bytes
 _lists = attrgetter(*FIELDS)
 
 
@@ -41,10 +42,12 @@ def read(request: bytes) -> list[list[Any]]:
     """In the order of FIELDS, all of one length. Raises DecodeError."""
     records = pb.Encoded.FromString(request).flows[:]
     rows = pb.Rows.FromString(pb.Encoded(flows=[_ZEROS + record for record in records]).SerializeToString())
+    # Bytes in the place of a number are an unknown field, which would be read as many numbers. To look for
+    # those takes a quarter of the time, so a short request is tried without.
     with suppress(DecodeError):
-        if set(map(len, table := _table(rows))) == {len(records)}:
+        if len(request) <= _SHORT and set(map(len, table := _table(rows))) == {len(records)}:
             return table
-    rows.DiscardUnknownFields()  # bytes in the place of a number are one, and have been read as several
+    rows.DiscardUnknownFields()
     return _table(rows)
 
 

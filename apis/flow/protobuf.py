@@ -159,7 +159,7 @@ _STATES = Memo[str, str](lambda state: state[:32], 1 << 16)
 
 
 PIECE = 32 << 10  # bytes that are decoded in a few milliseconds
-
+PIECE_FIELDS = 256  # however short they are
 
 # What a request of one record begins with, by its length. Upstream's agents send no others.
 _ONE_RECORD = Memo[int, bytes](lambda length: b"\x0a" + varint(max(0, length - 3)), 1 << 16)
@@ -179,16 +179,17 @@ def regrouped(requests: Sequence[bytes]) -> Iterator[bytes]:
 
 def pieces(data: bytes, size: int = PIECE) -> Iterator[bytes]:
     """An ExportRequest as several, cut between fields. What cannot be cut is left to ``decode``."""
-    start = at = 0
+    start = at = fields = 0
     with suppress(EnvelopeError):
-        while len(data) - start > size and at < len(data):
+        while at < len(data):
             if at + 2 < len(data) and data[at] == 0x0A and data[at + 1] > 0x7F >= data[at + 2]:  # a record
                 at += 3 + (data[at + 1] & 0x7F | data[at + 2] << 7)
             else:
                 at = _behind_field(data, at)
-            if start + size <= at < len(data):
+            fields += 1
+            if (start + size <= at or fields == PIECE_FIELDS) and at < len(data):
                 yield data[start:at]
-                start = at
+                start, fields = at, 0
     yield data[start:]
 
 

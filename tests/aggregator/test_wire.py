@@ -6,6 +6,7 @@ import json
 import shutil
 import struct
 import subprocess
+import tracemalloc
 from contextlib import suppress
 from pathlib import Path
 from unittest import mock
@@ -162,6 +163,22 @@ def test_a_long_request_is_read_in_pieces() -> None:
     pieces = list(protobuf.pieces(protobuf.encode(SAMPLES * 500, 0, START)))
     assert max(map(len, pieces)) < 2 * protobuf.PIECE < sum(map(len, pieces))
     assert [flow for piece in pieces for flow in protobuf.decode(piece)] == SAMPLES * 500
+
+
+def test_tiny_records_are_read_in_pieces_too() -> None:
+    assert max(map(len, protobuf.regrouped([b"\x0a\x00" * 1000]))) == 2 * protobuf.PIECE_FIELDS
+    assert read(b"\x0a\x00" * 1000) == ([], 1000)
+
+
+def test_bytes_in_the_place_of_a_number_take_no_more_memory_than_they_have() -> None:
+    [plain] = pb.ExportRequest.FromString(protobuf.encode(SAMPLES[:1], 0, START)).flows
+    data = plain.SerializeToString() + b"\x2a" + varint(1 << 20) + b"\xff\x7f" * (1 << 19)
+    tracemalloc.start()
+    try:
+        assert read(b"\x0a" + varint(len(data)) + data) == (SAMPLES[:1], 0)
+        assert tracemalloc.get_traced_memory()[1] < 6 * len(data)
+    finally:
+        tracemalloc.stop()
 
 
 def test_remembered_values_are_bounded() -> None:

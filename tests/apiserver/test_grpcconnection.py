@@ -146,6 +146,15 @@ async def test_a_peer_that_stalls_is_dropped(server, data, monkeypatch):
     assert isinstance(await send(server, data, ends=False), TimeoutError)
 
 
+@pytest.mark.parametrize(
+    "data",
+    [frame(1, 0, 1, b" " * 9000) + frame(9, 0, 1, b" " * 9000), frame(4, 0, 0, b"\0\x63\0\0\0\0" * 3000)],
+    ids=["headers in parts", "settings"],
+)
+async def test_only_data_may_be_long(server, data):
+    assert "more than 16384 bytes" in str(await send(server, PREFACE + data))
+
+
 async def test_what_came_before_nonsense_counts(server):
     assert "this is not gRPC" in str(await send(server, CALL + frame(0, 0, 1, MESSAGE) + b"\xff" * 9))
     assert server.taken == [b"hi"]

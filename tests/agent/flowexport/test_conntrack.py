@@ -9,7 +9,7 @@ from pathlib import Path
 from unittest import mock
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from agent.flowexport import flows, kernel
@@ -112,6 +112,13 @@ def test_sleep_delays_no_count_and_an_end_by_one_round_at_most(monkeypatch: pyte
         for step, servers in [*steps, *[("send", [])] * len(kernel.TURNS)]:
             if step == "restart":
                 table = KernelConntrack(Parts().tracker, Lookups())
+            elif step == "strange marks":
+                with conntrack.connect() as sock:
+                    entries = [one for shard in table.known.shards for one in shard.values()]
+                    named = [one.shape.marking_head + one.key for one in entries]
+                    for one, bits in zip(named, (0b1, 0b111, 0b11000, 0xFF, 0x80, 0xC0), strict=False):
+                        conntrack.set_marks(sock, [one], bits << r.TURN_MARK.first, r.TURN_MARK.mask)
+                table = KernelConntrack(Parts().tracker, Lookups())
             elif step == "expire":
                 forget(servers)
                 for server in servers:
@@ -126,6 +133,7 @@ def test_sleep_delays_no_count_and_an_end_by_one_round_at_most(monkeypatch: pyte
             assert not any(conntrack.dump(sock, without=r.ASLEEP_MARK.mask)), "all sleep by now"
 
     @settings(deadline=None, max_examples=10)
+    @example([("send", range(6)), ("strange marks", []), ("send", []), ("expire", range(5))])
     @given(
         st.lists(
             st.tuples(st.sampled_from(["send", "send", "expire", "restart"]), st.lists(st.integers(0, 5))),
