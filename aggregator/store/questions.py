@@ -119,8 +119,9 @@ class Question:
 
     def _end(self, end: str, text: str) -> str:
         if text == "outside":
-            kind = FlowType.FROM_EXTERNAL if end == "source" else FlowType.TO_EXTERNAL
-            return f"{end}PodName = '' AND flowType IN (0, {kind:d})"
+            # A node's own connections come from its gateway, and have the type INTER_NODE.
+            leaves = f" AND flowType IN (0, {FlowType.TO_EXTERNAL:d})" if end == "destination" else ""
+            return f"{end}PodName = ''{leaves}"
         parts = text.split("/")
         if len(parts) == 3 and parts[0] in ("service", "svc") and end == "destination":
             return f"split_part(destinationServicePortName, ':', 1) = {self._value('/'.join(parts[1:]))}"

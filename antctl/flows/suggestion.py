@@ -78,7 +78,7 @@ class Suggestion:
         source = self._peer(flow, "source")
         if source is None:
             return
-        if _refused(flow):
+        if _unheard(flow):
             self._notes.add(
                 f"{words.source(flow)} → {words.destination(flow)} {words.port(flow)} is allowed, though "
                 "nobody seems to listen there: remove it if that was a scan or a mistake"
@@ -186,11 +186,11 @@ def _unconfirmed(flow: Flow) -> bool:
     return flow.flow_type == FlowType.INTER_NODE and not answered
 
 
-def _refused(flow: Flow) -> bool:
-    """All that came back is as short as TCP's reset."""
+def _unheard(flow: Flow) -> bool:
+    """Nothing came back, or only what is as short as TCP's reset."""
     reset = 60 if ":" in flow.source_ip else 40
-    short = flow.reverse_octet_total_count == reset * flow.reverse_packet_total_count > 0
-    return short and words.PROTOCOLS[flow.protocol_identifier] == "TCP"
+    short = flow.reverse_octet_total_count == reset * flow.reverse_packet_total_count
+    return short and flow.packet_total_count > 0 and words.PROTOCOLS[flow.protocol_identifier] == "TCP"
 
 
 def _cidr(address: str) -> str | None:

@@ -302,6 +302,18 @@ async def test_suggested_policies_allow_what_was_seen_and_nothing_else(
     }
 
 
+async def test_a_suggestion_names_tcp_that_nobody_has_answered(antctl: Antctl) -> None:
+    silent = {"reverse_packet_delta_count": 0, "reverse_octet_delta_count": 0}
+    await put(
+        antctl.store,
+        flow("shop/db", "10.96.0.4", 99, **silent),
+        flow("shop/db", "192.0.2.9", 514, protocol_identifier=17, **silent),
+        flow("shop/db", "192.0.2.9", 443, packet_delta_count=0, **silent),  # not counted
+    )
+    await antctl("flows -n shop --suggest-policy")
+    assert re.findall(r"(\d+) is allowed, though nobody seems to listen", antctl.told) == ["99"]
+
+
 async def test_a_suggestion_names_addresses_and_tells_what_it_leaves_out(antctl: Antctl) -> None:
     await put(
         antctl.store,

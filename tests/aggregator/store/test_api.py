@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from aggregator.store import endpoint, questions
 from apis.flow.query import FlowQuery
+from apis.flow.record import FlowType
 from client.endpoint import Endpoint
 from client.errors import ApiError
 from client.flows import follow_flows, list_flows
@@ -46,6 +47,11 @@ async def served(tmp_path: Path) -> AsyncIterator[Served]:
 async def rest(served: Served) -> AsyncIterator[RestClient]:
     async with RestClient(Endpoint(served.url)) as rest:
         yield rest
+
+
+async def test_a_node_is_outside(served: Served, rest: RestClient) -> None:
+    await put(served.store, flow("10.10.1.1", "shop/web", 1, flow_type=FlowType.INTER_NODE), flow())
+    assert [each.source_ip for each in await list_flows(rest, FlowQuery(source="outside"))] == ["10.10.1.1"]
 
 
 async def test_each_condition(served: Served, rest: RestClient) -> None:
