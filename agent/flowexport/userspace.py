@@ -16,7 +16,7 @@ from pathlib import Path
 from agent.flowexport import figures
 from agent.flowexport.connection import Connection, Way
 from agent.flowexport.counters import Counter, Counters
-from agent.flowexport.shards import Sharded
+from agent.flowexport.shards import SHARDS, Sharded
 from agent.flowexport.tracker import Tracker
 from agent.pipeline import unixctl
 from agent.pipeline.registers import SNAT_ZONE, ZONE
@@ -51,27 +51,27 @@ class UserspaceConntrack:
         counters = await self._counters.read()
         changed: list[_Change] = []
         masked: dict[Way, tuple[Way, Way]] = {}
-        total, pace = 0, Pace()
+        total, seen, pace = 0, 0, Pace()
         async with aclosing(
             unixctl.lines(self._control(), "dpctl/dump-conntrack", unixctl.USERSPACE)
         ) as dump:
             async for lines in dump:
                 total += len(lines)
-                self._read(lines, counters, changed, masked)
+                seen += self._read(lines, counters, changed, masked)
                 if pace.due():
                     await pace.rest()
         while changed:
             connection, rest, counter = changed.pop()
-            mark, label, state = _details(rest)
+            connection.sign, mark, label, state = _details(rest)
             if not connection.allowed:
                 connection.start = counter.start if counter else connection.start
                 self._tracker.admit(connection, mark, label, state == "ESTABLISHED", masked.get)
-            connection.sign = rest
             self._tracker.update(connection, counter.counts if counter else connection.counts, state)
             if pace.due():
                 await pace.rest()
         await self._counters.remove(counters)
-        await self._tracker.sweep(self.known, self._poll)
+        if seen != len(self.known):
+            await self._tracker.sweep(self.known, self._poll)
         figures.TOTAL.set(total)
         figures.MAXIMUM.set(
             int(await unixctl.call(self._control(), "dpctl/ct-get-maxconns", unixctl.USERSPACE))
@@ -83,23 +83,25 @@ class UserspaceConntrack:
         counters: dict[Way, Counter],
         changed: list[_Change],
         masked: dict[Way, tuple[Way, Way]],
-    ) -> None:
-        """Takes the counters of these entries out of ``counters``."""
-        known, poll = self.known, self._poll
+    ) -> int:
+        """Takes the counters of these entries out of ``counters``. How many are new to this poll."""
+        shards, poll, seen = self.known.shards, self._poll, 0
         for line in lines:
             key, _, rest = line.partition(b",zone=")
-            if not rest.startswith(_OURS):
-                if rest.startswith(_SNAT) and (ways := _ways(key)):
-                    masked[ways[0]] = ways
-                continue
-            connection = known.of(key).get(key)
-            if connection is None and (connection := self._add(key)) is None:
-                continue
+            connection = shards[hash(key) % SHARDS].get(key)
+            if connection is None or rest != connection.sign or not rest:
+                if not rest.startswith(_OURS):
+                    if rest.startswith(_SNAT) and (ways := _ways(key)):
+                        masked[ways[0]] = ways
+                    continue
+                if connection is None and (connection := self._add(key)) is None:
+                    continue
             if connection.poll != poll:
-                connection.poll = poll
-                counter = counters.pop(connection.asked, None)
+                connection.poll, seen = poll, seen + 1
+                counter = counters.pop(connection.asked, None) if counters else None
                 if rest != connection.sign or (counter is not None and counter.counts != connection.counts):
                     changed.append((connection, rest, counter))
+        return seen
 
     def _add(self, key: bytes) -> Connection | None:
         if key.startswith(b"icmp"):  # flows cannot tell one ping from another, so they are one connection
@@ -126,9 +128,9 @@ def _packed(address: bytes) -> bytes:
 
 
 @functools.lru_cache(4096)
-def _details(rest: bytes) -> tuple[int, int, str]:
-    """Mark, label, state."""
+def _details(rest: bytes) -> tuple[bytes, int, int, str]:
+    """The same bytes, for similar connections to share; mark, label, state."""
     found = _REST.match(rest)
     assert found is not None
     state = (found[3] or b"").decode()
-    return int(found[1] or 0), int(found[2] or b"0", 16), _STATES.get(state, state)
+    return rest, int(found[1] or 0), int(found[2] or b"0", 16), _STATES.get(state, state)
