@@ -86,6 +86,10 @@ class Services:
         assert not result.failures
         await self.agent.settled()
 
+    def forget_connections(self) -> None:
+        """Else a client that happens on an earlier one's UDP port is sent to that one's endpoint."""
+        self.agent.net.ovs.appctl("dpctl/flush-conntrack")
+
     def asked(self) -> list[int]:
         """How many packets have opened a connection to each endpoint."""
         ovs = self.agent.net.ovs
@@ -103,6 +107,7 @@ class Services:
 async def services(agent: HandlingAgent, outside: Host, tmp_path: Path) -> AsyncIterator[Services]:
     services = Services(agent, tmp_path)
     await agent.programmer.commit()
+    services.forget_connections()
     yield services
     services.numbers.close()
 
@@ -317,6 +322,7 @@ async def test_large_datagrams_arrive_whole(
     for server in (b, remote):
         await services.set(server, version=version, protocol="UDP", at=LARGE_PORT)
         assert await asyncio.to_thread(echoed, a, server, ADDRESS[version], 80) == LARGE
+        services.forget_connections()
 
 
 @VERSIONS
