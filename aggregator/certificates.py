@@ -10,17 +10,16 @@ Every write names the version that was read, so replicas agree on one CA.
 
 from __future__ import annotations
 
-import ssl
 from base64 import b64decode, b64encode
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any
 
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
+from aggregator.identity import Identity
 from apis.flow.query import GROUP, VERSION
-from apiserver.certificates import KeyPair, ServingTLS
+from apiserver.certificates import KeyPair
 from apiserver.issuing import create_authority, issue
 from client.errors import ApiError
 from client.resources import API_SERVICES, CONFIG_MAPS, SECRETS, Resource
@@ -32,19 +31,6 @@ logger = log.get(__name__)
 NAME = "flow-aggregator"
 CA_SECRET, CLIENT_SECRET, CA_CONFIG_MAP = f"{NAME}-ca-tls", f"{NAME}-client-tls", f"{NAME}-ca"
 _KEYS = ("tls.crt", "tls.key")
-
-
-@dataclass(frozen=True, repr=False)
-class Identity:
-    authority: bytes
-    pair: KeyPair
-
-    def mutual_tls(self) -> ssl.SSLContext:
-        """Trusts this CA alone."""
-        context = ServingTLS(self.pair).context
-        context.load_verify_locations(cadata=self.authority.decode())
-        context.verify_mode = ssl.CERT_REQUIRED
-        return context
 
 
 class Certificates:

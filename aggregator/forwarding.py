@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from aggregator.config import AggregatorConfig, seconds
+from aggregator.sink import Sink
 from apis.flow.ipfix.templates import Templates
 from apis.flow.record import Flow
 from apis.flow.values import observation_domain
@@ -26,7 +27,7 @@ logger = log.get(__name__)
 TIMEOUT = 30.0
 
 
-class CollectorSink:
+class CollectorSink(Sink):
     """IPFIX has no acknowledgements. A batch that fails half written counts as dropped: sent again, some of
     its bytes would be counted twice."""
 

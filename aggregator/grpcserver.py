@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 
 import grpc
 
-from aggregator.certificates import Identity
+from aggregator.identity import Identity
 from client.flowsenders.address import Address
 from runtime.errors import ConfigurationError
 

@@ -9,7 +9,7 @@ from runtime import log
 logger = log.get(__name__)
 
 QUIET_SECONDS = 60.0
-KINDS = ("malformed", "template", "lost", "connection", "unpaired", "evicted", "clock")
+KINDS = ("malformed", "template", "lost", "connection", "collector", "unpaired", "evicted", "clock")
 
 
 class Incidents:

@@ -12,7 +12,8 @@ from typing import TypeVar
 
 from aggregator import config, outputs
 from aggregator.api import Reports
-from aggregator.certificates import NAME, Certificates, Identity
+from aggregator.certificates import NAME, Certificates
+from aggregator.identity import Identity
 from aggregator.metadata import Metadata, cluster_uuid
 from aggregator.parts import Parts
 from aggregator.pipeline import Pipeline

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, NamedTuple
 
 from aggregator import outputs
-from aggregator.certificates import Identity
-from aggregator.collectors.exportservice import collect_grpc
-from aggregator.collectors.ipfix import collect_ipfix
+from aggregator.collectors.process import collecting
 from aggregator.config import AggregatorConfig
+from aggregator.identity import Identity
 from aggregator.pipeline import Pipeline
 from aggregator.sink import Sink
 from aggregator.streamservice import FlowStream
@@ -23,6 +22,7 @@ from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
 
 CLOSING_SECONDS = 20.0  # for a sink that is replaced to deliver what it holds
+COLLECTORS = ("ipfix", "grpc")  # at their end they hand the pipeline what they have read
 
 
 class Part(NamedTuple):
@@ -50,7 +50,7 @@ class Parts:
                 continue
             stack = AsyncExitStack()
             try:
-                async with self._pipeline.paused():
+                async with nullcontext() if name in COLLECTORS else self._pipeline.paused():
                     await self._stop(name)
                     await stack.enter_async_context(running())
                 self._running[name] = depends_on, stack
@@ -60,7 +60,7 @@ class Parts:
             raise ConfigurationError(" ".join(failures))
 
     async def close(self) -> None:
-        await self._stop("ipfix", "grpc")
+        await self._stop(*COLLECTORS)
         with suppress(TimeoutError):
             async with asyncio.timeout(1):  # the sinks need the rest of the process's time
                 await self._pipeline.flush()
@@ -86,10 +86,12 @@ class Parts:
                 follow = Reflector(self._kube, resource.path(), table).run
                 yield Part(resource.plural, None, partial(_task, resource.plural, follow))
         yield Part(
-            "grpc", identity, partial(collect_grpc, pipeline, listen.address, listen.grpc_port, identity)
+            "grpc",
+            identity,
+            partial(collecting, pipeline, listen.address, listen.grpc_port, "grpc", identity),
         )
         if (protocol := config.aggregator_transport_protocol) != "none":
-            collect = partial(collect_ipfix, pipeline, listen.address, listen.ipfix_port, protocol, identity)
+            collect = partial(collecting, pipeline, listen.address, listen.ipfix_port, protocol, identity)
             yield Part("ipfix", identity if protocol == "tls" else protocol, collect)
 
     @asynccontextmanager

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
 from aggregator.config import AggregatorConfig, seconds
@@ -12,16 +12,13 @@ from aggregator.correlation import Correlator
 from aggregator.incidents import Incidents
 from aggregator.metadata import Metadata
 from aggregator.sink import Sink
-from apis.flow.ipfix.decoder import TemplateError
+from apis.flow.batch import Batch
 from apis.flow.record import Flow
-from apis.flow.values import MalformedError
 
 STEP = 200  # records in one step of the event loop
 TICK = 0.2  # seconds that a record waits for others at most
-MAX_EXPORTERS = 5000
+YIELDED = 0.005  # seconds after each step, while a sink lags
 INGRESS, EGRESS = 0, 1
-
-Decode = Callable[[bytes], list[Flow]]
 
 
 class Pipeline:
@@ -33,7 +30,6 @@ class Pipeline:
         self._ready: list[Flow] = []
         self.correlator = Correlator(metadata.enrich, self._ready.append, self.incidents)
         self._proxy = False
-        self._batch = STEP
         self._turn = asyncio.Lock()  # however many exporters send, sinks and API get every other step
 
     def configure(self, config: AggregatorConfig) -> None:
@@ -45,24 +41,13 @@ class Pipeline:
         self.metadata.with_labels = config.record_contents.pod_labels
         self.metadata.with_uids = config.flow_collector.enable and config.flow_collector.include_k8s_uids
 
-    def read(self, decode: Decode, messages: Iterable[bytes], exporter: str) -> list[Flow]:
-        """The records of those messages that make sense."""
-        flows: list[Flow] = []
-        for message in messages:
-            try:
-                flows += decode(message)
-            except MalformedError as error:
-                kind = "template" if isinstance(error, TemplateError) else "malformed"
-                self.incidents.note(kind, "A message of %s is dropped: %s", exporter, error)
-        return flows
-
-    async def feed(self, decode: Decode, messages: Iterable[bytes], exporter: str) -> None:
-        """``read`` and ``take``, in steps. Meanwhile the exporter is not read from."""
+    async def feed(self, batch: Batch) -> None:
+        """``take``, in steps. Meanwhile the collector is not read from."""
         async with self._turn:
-            flows = self.read(decode, messages, exporter)
-            for start in range(0, len(flows) or 1, STEP):
+            flows = batch.flows()
+            for start in range(0, len(flows), STEP):
                 self.take(flows[start : start + STEP])
-                await asyncio.sleep(0)
+                await asyncio.sleep(YIELDED if any(sink.lags() for sink in self.sinks.values()) else 0)
 
     def take(self, flows: list[Flow]) -> None:
         self.received += len(flows)
@@ -85,18 +70,14 @@ class Pipeline:
             self._ready += sound
         else:
             self.correlator.take(sound, time.monotonic())
-        if len(self._ready) >= self._batch:
+        if len(self._ready) >= STEP:
             self._deliver()
 
     @asynccontextmanager
     async def paused(self) -> AsyncIterator[None]:
         """Exporters wait, so that a sink can be replaced without a gap."""
         async with self._turn:
-            self._batch = 40 * STEP  # datagrams cannot be made to wait
-            try:
-                yield
-            finally:
-                self._batch = STEP
+            yield
 
     @property
     def dropped(self) -> int:

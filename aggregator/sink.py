@@ -18,5 +18,9 @@ class Sink(Protocol):
         """Never blocks; what a bounded queue cannot hold counts as dropped. Sinks share the records, and
         nobody changes them any more."""
 
+    def lags(self) -> bool:
+        """Whether it works, but needs more of the processors lest it drop records."""
+        return False
+
     async def run(self) -> None:
         """Deliver until cancelled, through failures too."""

@@ -13,8 +13,9 @@ import grpc
 import msgspec
 from google.protobuf.message import DecodeError
 
-from aggregator.certificates import Identity
 from aggregator.grpcserver import serving
+from aggregator.identity import Identity
+from aggregator.sink import Sink
 from apis import labels
 from apis.flow import protobuf
 from apis.flow import v1alpha1_pb2 as pb
@@ -57,7 +58,7 @@ class Filter:
         return any(self._selector.matches(msgspec.json.decode(text or "{}")) for text in ends("pod_labels"))
 
 
-class FlowStream:
+class FlowStream(Sink):
     """A sink that keeps the newest records. A reader that falls behind them is told how many it missed."""
 
     name = "flowStreamService"

@@ -1,14 +1,14 @@
 """What sinks have in common whose libraries block: a bounded queue, and a thread that empties it in batches.
 
-Records wait as lines of JSON. So the queue's bound is one of bytes however long a record's texts are, and
-DuckDB and ClickHouse read a batch as it is, without the interpreter.
+Records wait as bytes, so the queue has a bound however long their texts are. Unless a sink packs them in its
+own way these are lines of JSON, which DuckDB and ClickHouse read without the interpreter.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
@@ -26,8 +26,7 @@ from runtime.backoff import Backoff
 logger = log.get(__name__)
 
 CHUNK = 500  # records; decoding them keeps the interpreter's lock from the event loop for a millisecond
-_encode = msgspec.json.Encoder().encode_lines
-_decode = msgspec.json.Decoder(Flow).decode_lines
+json_lines = msgspec.json.Encoder().encode_lines
 _slim = partial(
     msgspec.structs.replace, **dict.fromkeys({*Flow.__struct_fields__} - {field.name for field in KEPT}, 0)
 )
@@ -50,11 +49,6 @@ def library(module: str) -> Any:
         raise Unavailable(f"{error}: run `tools/setup --sinks`, or install antrea-py[sinks]") from error
 
 
-def flows_in(chunks: Sequence[bytes]) -> Iterator[Flow]:
-    for chunk in chunks:
-        yield from _decode(chunk)
-
-
 class BatchingSink(Sink):
     """Subclasses implement ``write`` and, if they need them, ``tend`` and ``close``, all for one thread."""
 
@@ -73,6 +67,10 @@ class BatchingSink(Sink):
         self._due = asyncio.Event()
         self._thread = ThreadPoolExecutor(1, name)
 
+    def pack(self, flows: Sequence[Flow]) -> bytes:
+        """A chunk for ``write``, of at least one record. This runs in the event loop."""
+        return json_lines([_slim(flow) for flow in flows])
+
     def write(self, chunks: Sequence[bytes]) -> None:
         """Raises Unavailable, OSError or Refused."""
         raise NotImplementedError
@@ -90,7 +88,7 @@ class BatchingSink(Sink):
         step = min(CHUNK, self.batch_records)
         for start in range(0, len(flows), step):
             part = flows[start : start + step]
-            chunk = _encode([_slim(flow) for flow in part])
+            chunk = self.pack(part)
             self._queue.append((chunk, len(part)))
             self._bytes += len(chunk)
             self._records += len(part)
@@ -102,10 +100,14 @@ class BatchingSink(Sink):
         if self._has_batch():
             self._due.set()
 
+    def lags(self) -> bool:
+        return not self.problem and 2 * self._bytes > self.queue_bytes
+
     async def run(self) -> None:
         backoff = Backoff(initial=min(1.0, self._interval))
         try:
             while True:
+                again = asyncio.get_running_loop().time() + self._interval
                 if not await self.flush():
                     await backoff.wait()
                     continue
@@ -113,7 +115,7 @@ class BatchingSink(Sink):
                 if not self._has_batch():
                     self._due.clear()
                     with suppress(TimeoutError):
-                        async with asyncio.timeout(self._interval):
+                        async with asyncio.timeout_at(again):
                             await self._due.wait()
         except asyncio.CancelledError:
             while self._queue and not self.problem:

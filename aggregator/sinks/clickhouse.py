@@ -6,10 +6,14 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+import msgspec
+
 from aggregator import config
 from aggregator.sinks.batching import BatchingSink, Unavailable
-from aggregator.sinks.clickhouse_protocols import connection_to
+from aggregator.sinks.clickhouse_protocols import Native, connection_to
 from aggregator.sinks.columns import CLICKHOUSE, FIELDS
+from apis.flow.batch import Batch
+from apis.flow.record import Flow
 from runtime import log
 
 logger = log.get(__name__)
@@ -21,6 +25,7 @@ class ClickHouseSink(BatchingSink):
     """Raises ConfigurationError."""
 
     queue_bytes = 256 << 20
+    batch_records = 20_000  # however well they pack: the driver wants them all as objects
 
     def __init__(self, settings: config.ClickHouse, certificate_dir: str) -> None:
         super().__init__("clickHouse", config.seconds(settings.commit_interval))
@@ -30,6 +35,11 @@ class ClickHouseSink(BatchingSink):
         self._columns: dict[str, str] = {}
         self._missing: list[str] = []
         self._checked = float("-inf")
+
+    def pack(self, flows: Sequence[Flow]) -> bytes:
+        if isinstance(self._connection, Native):
+            return msgspec.msgpack.encode(Batch.of(flows))
+        return super().pack(flows)
 
     def tend(self) -> None:
         if not self.problem and time.monotonic() - self._checked < RECHECK:
@@ -54,9 +64,9 @@ class ClickHouseSink(BatchingSink):
     def write(self, chunks: Sequence[bytes]) -> None:
         self.tend()
         began = time.monotonic()
-        self._connection.insert(self._columns, chunks)
+        count = self._connection.insert(self._columns, chunks)
         if self._debug:
-            count, took = sum(chunk.count(b"\n") for chunk in chunks), time.monotonic() - began
+            took = time.monotonic() - began
             logger.info("Inserted %d records into %s in %.3f s", count, self._table, took)
 
     def close(self) -> None:

@@ -10,22 +10,24 @@ import ssl
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import closing
-from operator import attrgetter
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
 import certifi
+import msgspec
 
 from aggregator import config
-from aggregator.sinks.batching import Refused, Unavailable, flows_in, library
-from aggregator.sinks.columns import FIELDS
+from aggregator.sinks.batching import Refused, Unavailable, library
+from aggregator.sinks.columns import PLACES
+from apis.flow.batch import Batch
 from client.endpoint import tls_context
 
 TIMEOUT = 20.0  # seconds of silence
 ANSWER_BYTES = 1 << 20
 _BITS = {"UInt8": 8, "UInt16": 16, "UInt32": 32, "UInt64": 64, "DateTime": 32}
 _UNPARSABLE = tuple(f"Code: {code}{end}" for code in (6, 26, 27, 41, 72, 117) for end in ".,")
+_unpack = msgspec.msgpack.Decoder(Batch).decode
 
 
 def connection_to(settings: config.ClickHouse, ca_file: Path) -> Native | Http:
@@ -36,7 +38,8 @@ def connection_to(settings: config.ClickHouse, ca_file: Path) -> Native | Http:
 
 
 class _Connection:
-    """``rows`` and ``insert`` (with the columns' types by their names) raise Unavailable and Refused."""
+    """``rows`` and ``insert`` raise Unavailable and Refused. ``insert`` takes the columns' types by
+    their names, and returns the number of records."""
 
     def __init__(
         self, settings: config.ClickHouse, host: str, port: int, secure: bool, ca_file: Path
@@ -70,8 +73,9 @@ class Http(_Connection):
         rows = [line.split("\t") for line in self._post(f"{sql} FORMAT TabSeparated", b"").splitlines()]
         return [row for row in rows if len(row) > 2]
 
-    def insert(self, columns: Mapping[str, str], chunks: Sequence[bytes]) -> None:
+    def insert(self, columns: Mapping[str, str], chunks: Sequence[bytes]) -> int:
         self._post(f"INSERT INTO flows ({', '.join(columns)}) FORMAT JSONEachRow", b"".join(chunks))
+        return sum(chunk.count(b"\n") for chunk in chunks)
 
     def _post(self, sql: str, body: bytes) -> str:
         query = {"database": self._settings.database, "input_format_skip_unknown_fields": 1, "query": sql}
@@ -102,10 +106,15 @@ class Native(_Connection):
     def rows(self, sql: str) -> list[list[str]]:
         return self._execute(sql)
 
-    def insert(self, columns: Mapping[str, str], chunks: Sequence[bytes]) -> None:
-        flows = list(flows_in(chunks))
-        data = [_fitted(list(map(attrgetter(FIELDS[name]), flows)), kind) for name, kind in columns.items()]
-        self._execute(f"INSERT INTO flows ({', '.join(columns)}) VALUES", data, columnar=True)
+    def insert(self, columns: Mapping[str, str], chunks: Sequence[bytes]) -> int:
+        """Each chunk is a Batch in MessagePack."""
+        data: dict[str, list[Any]] = {name: [] for name in columns}
+        for batch in map(_unpack, chunks):
+            for name, values in data.items():
+                values += batch.column(PLACES[name])
+        fitted = [_fitted(data[name], kind) for name, kind in columns.items()]
+        self._execute(f"INSERT INTO flows ({', '.join(columns)}) VALUES", fitted, columnar=True)
+        return len(fitted[0])
 
     def close(self) -> None:
         client, self._client = self._client, None
@@ -149,6 +158,6 @@ class Native(_Connection):
 def _fitted(values: list[Any], kind: str) -> list[Any]:
     """A number that its column cannot hold becomes 0: one record must not cost the whole batch."""
     bits = _BITS.get(kind.partition("(")[0])
-    if bits is None or type(values[0]) is str or not (min(values) >> bits or max(values) >> bits):
+    if bits is None or type(values[0]) is str or not max(values) >> bits:
         return values
     return [0 if value >> bits else value for value in values]

@@ -10,6 +10,7 @@ from apis.flow.query import KEPT
 from apis.flow.record import Flow
 
 FIELDS = {field.encode_name: field.name for field in KEPT}
+PLACES = {column: Flow.__struct_fields__.index(field) for column, field in FIELDS.items()}
 
 _NODES = ("FromSourceNode", "FromDestinationNode")
 _TIMES = ["flowStartSeconds", "flowEndSeconds"]
@@ -39,7 +40,7 @@ _THROUGHPUT = ("throughput", "reverseThroughput")
 
 EGRESS = ["egressName", "egressIP", "egressNodeName"]
 LOG = [*_TIMES, *_TUPLE, *_KUBERNETES, *EGRESS]
-# In S3 the time of writing follows, then EGRESS.
+# In S3 the time of queuing follows, then EGRESS.
 S3 = [
     *_TIMES,
     *(f"flowEndSeconds{node}" for node in _NODES),

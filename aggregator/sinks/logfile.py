@@ -7,7 +7,7 @@ from pathlib import Path
 
 from aggregator import config
 from aggregator.sinks import columns
-from aggregator.sinks.batching import BatchingSink, Unavailable, flows_in
+from aggregator.sinks.batching import BatchingSink, Unavailable, json_lines
 from apis.flow import csvtext, words
 from apis.flow.record import Flow
 from runtime.rotation import RotatingFile, Rotation
@@ -24,7 +24,7 @@ _values = columns.getter(columns.LOG)
 
 
 class LogSink(BatchingSink):
-    batch_bytes = 1 << 20  # its lines fit into the smallest file
+    batch_bytes = 1 << 19  # its lines fit into the smallest file
 
     def __init__(self, settings: config.FlowLogger) -> None:
         super().__init__("flowLogger", INTERVAL)
@@ -37,6 +37,9 @@ class LogSink(BatchingSink):
     def take(self, flows: Sequence[Flow]) -> None:
         super().take([*filter(self._wanted, flows)] if self._filters else flows)
 
+    def pack(self, flows: Sequence[Flow]) -> bytes:
+        return json_lines(list(map(self._row, flows)))
+
     def tend(self) -> None:
         if self._untidy:
             self._untidy = False  # old files that cannot be compressed hold no line up
@@ -45,7 +48,7 @@ class LogSink(BatchingSink):
     def write(self, chunks: Sequence[bytes]) -> None:
         try:
             self.tend()
-            self._untidy = self._file.append(csvtext.lines(map(self._row, flows_in(chunks))).encode())
+            self._untidy = self._file.append(b"".join(map(csvtext.of_json, chunks)))
         except OSError as error:
             raise Unavailable(f"{self._file.path} cannot be written: {error.strerror or error}") from error
 

@@ -7,16 +7,20 @@ import hashlib
 import time
 import zlib
 from collections.abc import Iterator, Sequence
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import astuple
+
 from aggregator import config
 from aggregator.sinks import columns
-from aggregator.sinks.batching import BatchingSink, Refused, Unavailable, flows_in, library
+from aggregator.sinks.batching import BatchingSink, Refused, Unavailable, json_lines, library
 from apis.flow import csvtext
+from apis.flow.record import Flow
 
 TIMEOUT = 20  # seconds of silence
-_head, _tail = columns.getter(columns.S3), columns.getter(columns.EGRESS)
+_row = itemgetter(*map(columns.PLACES.get, columns.S3), -1, *map(columns.PLACES.get, columns.EGRESS))
 
 
 class S3Sink(BatchingSink):
@@ -28,6 +32,12 @@ class S3Sink(BatchingSink):
         self.batch_records = settings.max_records_per_file
         self._settings = settings
         self._client: Any = None
+
+    def pack(self, flows: Sequence[Flow]) -> bytes:
+        if self._settings.record_format == "Parquet":
+            return super().pack(flows)
+        now = (int(time.time()),)
+        return json_lines([_row(astuple(flow) + now) for flow in flows])
 
     def write(self, chunks: Sequence[bytes]) -> None:
         settings = self._settings
@@ -70,10 +80,7 @@ class S3Sink(BatchingSink):
 
 def _csv(chunks: Sequence[bytes]) -> Iterator[bytes]:
     """Upstream's readers expect single quotes."""
-    now = int(time.time())
-    for chunk in chunks:
-        rows = [(*_head(flow), now, *_tail(flow)) for flow in flows_in([chunk])]
-        yield csvtext.lines(rows, "'").encode()
+    return (csvtext.of_json(chunk, "'") for chunk in chunks)
 
 
 def _parquet(chunks: Sequence[bytes], compress: bool) -> bytes:

@@ -14,7 +14,8 @@ from google.protobuf.message import DecodeError
 from apis.flow import columns_pb2 as pb
 
 FIELDS = (
-    "start_ts", "end_ts", "end_reason", "ip", "k8s", "app", "proxy_snat_ip", "proxy_snat_port",
+    "start_ts.seconds", "end_ts.seconds", "end_reason", "ip", "k8s", "app",
+    "proxy_snat_ip", "proxy_snat_port",
     "ipfix.observation_domain_id", "transport.source_port", "transport.destination_port",
     "transport.protocol_number", "transport.tcp.state_name",
     *(

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x61pis/flow/columns.proto\x12\x16\x61ntrea_py.flow.columns\"\x18\n\x07\x45ncoded\x12\r\n\x05\x66lows\x18\x01 \x03(\x0c\"\x9d\x08\n\x03Row\x12\x30\n\x05ipfix\x18\x02 \x01(\x0b\x32!.antrea_py.flow.columns.Row.IPFIX\x12\x15\n\x08start_ts\x18\x03 \x01(\x0cH\x00\x88\x01\x01\x12\x13\n\x06\x65nd_ts\x18\x04 \x01(\x0cH\x01\x88\x01\x01\x12\x17\n\nend_reason\x18\x05 \x01(\rH\x02\x88\x01\x01\x12\x0f\n\x02ip\x18\x06 \x01(\x0cH\x03\x88\x01\x01\x12\x38\n\ttransport\x18\x07 \x01(\x0b\x32%.antrea_py.flow.columns.Row.Transport\x12\x10\n\x03k8s\x18\x08 \x01(\x0cH\x04\x88\x01\x01\x12\x30\n\x05stats\x18\t \x01(\x0b\x32!.antrea_py.flow.columns.Row.Stats\x12\x38\n\rreverse_stats\x18\n \x01(\x0b\x32!.antrea_py.flow.columns.Row.Stats\x12\x10\n\x03\x61pp\x18\x0b \x01(\x0cH\x05\x88\x01\x01\x12\x1a\n\rproxy_snat_ip\x18\x0e \x01(\x0cH\x06\x88\x01\x01\x12\x1c\n\x0fproxy_snat_port\x18\x0f \x01(\rH\x07\x88\x01\x01\x1a\x45\n\x05IPFIX\x12\"\n\x15observation_domain_id\x18\x03 \x01(\rH\x00\x88\x01\x01\x42\x18\n\x16_observation_domain_id\x1a-\n\x03TCP\x12\x17\n\nstate_name\x18\x01 \x01(\tH\x00\x88\x01\x01\x42\r\n\x0b_state_name\x1a\xc9\x01\n\tTransport\x12\x1c\n\x0fprotocol_number\x18\x01 \x01(\rH\x00\x88\x01\x01\x12\x18\n\x0bsource_port\x18\x02 \x01(\rH\x01\x88\x01\x01\x12\x1d\n\x10\x64\x65stination_port\x18\x03 \x01(\rH\x02\x88\x01\x01\x12,\n\x03tcp\x18\x04 \x01(\x0b\x32\x1f.antrea_py.flow.columns.Row.TCPB\x12\n\x10_protocol_numberB\x0e\n\x0c_source_portB\x13\n\x11_destination_port\x1a\xe3\x01\n\x05Stats\x12\x1f\n\x12packet_total_count\x18\x01 \x01(\x04H\x00\x88\x01\x01\x12\x1f\n\x12packet_delta_count\x18\x02 \x01(\x04H\x01\x88\x01\x01\x12\x1e\n\x11octet_total_count\x18\x03 \x01(\x04H\x02\x88\x01\x01\x12\x1e\n\x11octet_delta_count\x18\x04 \x01(\x04H\x03\x88\x01\x01\x42\x15\n\x13_packet_total_countB\x15\n\x13_packet_delta_countB\x14\n\x12_octet_total_countB\x14\n\x12_octet_delta_countB\x0b\n\t_start_tsB\t\n\x07_end_tsB\r\n\x0b_end_reasonB\x05\n\x03_ipB\x06\n\x04_k8sB\x06\n\x04_appB\x10\n\x0e_proxy_snat_ipB\x12\n\x10_proxy_snat_port\"2\n\x04Rows\x12*\n\x05\x66lows\x18\x01 \x03(\x0b\x32\x1b.antrea_py.flow.columns.Row\"\xbf\x05\n\x07\x43olumns\x12\x34\n\x05ipfix\x18\x02 \x01(\x0b\x32%.antrea_py.flow.columns.Columns.IPFIX\x12\x10\n\x08start_ts\x18\x03 \x03(\x0c\x12\x0e\n\x06\x65nd_ts\x18\x04 \x03(\x0c\x12\x12\n\nend_reason\x18\x05 \x03(\r\x12\n\n\x02ip\x18\x06 \x03(\x0c\x12<\n\ttransport\x18\x07 \x01(\x0b\x32).antrea_py.flow.columns.Columns.Transport\x12\x0b\n\x03k8s\x18\x08 \x03(\x0c\x12\x34\n\x05stats\x18\t \x01(\x0b\x32%.antrea_py.flow.columns.Columns.Stats\x12<\n\rreverse_stats\x18\n \x01(\x0b\x32%.antrea_py.flow.columns.Columns.Stats\x12\x0b\n\x03\x61pp\x18\x0b \x03(\x0c\x12\x15\n\rproxy_snat_ip\x18\x0e \x03(\x0c\x12\x17\n\x0fproxy_snat_port\x18\x0f \x03(\r\x1a&\n\x05IPFIX\x12\x1d\n\x15observation_domain_id\x18\x03 \x03(\r\x1a\x19\n\x03TCP\x12\x12\n\nstate_name\x18\x01 \x03(\t\x1a\x85\x01\n\tTransport\x12\x17\n\x0fprotocol_number\x18\x01 \x03(\r\x12\x13\n\x0bsource_port\x18\x02 \x03(\r\x12\x18\n\x10\x64\x65stination_port\x18\x03 \x03(\r\x12\x30\n\x03tcp\x18\x04 \x01(\x0b\x32#.antrea_py.flow.columns.Columns.TCP\x1au\n\x05Stats\x12\x1a\n\x12packet_total_count\x18\x01 \x03(\x04\x12\x1a\n\x12packet_delta_count\x18\x02 \x03(\x04\x12\x19\n\x11octet_total_count\x18\x03 \x03(\x04\x12\x19\n\x11octet_delta_count\x18\x04 \x03(\x04\"7\n\x05Table\x12.\n\x05\x66lows\x18\x01 \x01(\x0b\x32\x1f.antrea_py.flow.columns.Columnsb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x61pis/flow/columns.proto\x12\x16\x61ntrea_py.flow.columns\"\x18\n\x07\x45ncoded\x12\r\n\x05\x66lows\x18\x01 \x03(\x0c\"\xf8\x08\n\x03Row\x12\x30\n\x05ipfix\x18\x02 \x01(\x0b\x32!.antrea_py.flow.columns.Row.IPFIX\x12\x37\n\x08start_ts\x18\x03 \x01(\x0b\x32%.antrea_py.flow.columns.Row.Timestamp\x12\x35\n\x06\x65nd_ts\x18\x04 \x01(\x0b\x32%.antrea_py.flow.columns.Row.Timestamp\x12\x17\n\nend_reason\x18\x05 \x01(\rH\x00\x88\x01\x01\x12\x0f\n\x02ip\x18\x06 \x01(\x0cH\x01\x88\x01\x01\x12\x38\n\ttransport\x18\x07 \x01(\x0b\x32%.antrea_py.flow.columns.Row.Transport\x12\x10\n\x03k8s\x18\x08 \x01(\x0cH\x02\x88\x01\x01\x12\x30\n\x05stats\x18\t \x01(\x0b\x32!.antrea_py.flow.columns.Row.Stats\x12\x38\n\rreverse_stats\x18\n \x01(\x0b\x32!.antrea_py.flow.columns.Row.Stats\x12\x10\n\x03\x61pp\x18\x0b \x01(\x0cH\x03\x88\x01\x01\x12\x1a\n\rproxy_snat_ip\x18\x0e \x01(\x0cH\x04\x88\x01\x01\x12\x1c\n\x0fproxy_snat_port\x18\x0f \x01(\rH\x05\x88\x01\x01\x1a-\n\tTimestamp\x12\x14\n\x07seconds\x18\x01 \x01(\x04H\x00\x88\x01\x01\x42\n\n\x08_seconds\x1a\x45\n\x05IPFIX\x12\"\n\x15observation_domain_id\x18\x03 \x01(\rH\x00\x88\x01\x01\x42\x18\n\x16_observation_domain_id\x1a-\n\x03TCP\x12\x17\n\nstate_name\x18\x01 \x01(\tH\x00\x88\x01\x01\x42\r\n\x0b_state_name\x1a\xc9\x01\n\tTransport\x12\x1c\n\x0fprotocol_number\x18\x01 \x01(\rH\x00\x88\x01\x01\x12\x18\n\x0bsource_port\x18\x02 \x01(\rH\x01\x88\x01\x01\x12\x1d\n\x10\x64\x65stination_port\x18\x03 \x01(\rH\x02\x88\x01\x01\x12,\n\x03tcp\x18\x04 \x01(\x0b\x32\x1f.antrea_py.flow.columns.Row.TCPB\x12\n\x10_protocol_numberB\x0e\n\x0c_source_portB\x13\n\x11_destination_port\x1a\xe3\x01\n\x05Stats\x12\x1f\n\x12packet_total_count\x18\x01 \x01(\x04H\x00\x88\x01\x01\x12\x1f\n\x12packet_delta_count\x18\x02 \x01(\x04H\x01\x88\x01\x01\x12\x1e\n\x11octet_total_count\x18\x03 \x01(\x04H\x02\x88\x01\x01\x12\x1e\n\x11octet_delta_count\x18\x04 \x01(\x04H\x03\x88\x01\x01\x42\x15\n\x13_packet_total_countB\x15\n\x13_packet_delta_countB\x14\n\x12_octet_total_countB\x14\n\x12_octet_delta_countB\r\n\x0b_end_reasonB\x05\n\x03_ipB\x06\n\x04_k8sB\x06\n\x04_appB\x10\n\x0e_proxy_snat_ipB\x12\n\x10_proxy_snat_port\"2\n\x04Rows\x12*\n\x05\x66lows\x18\x01 \x03(\x0b\x32\x1b.antrea_py.flow.columns.Row\"\xb3\x06\n\x07\x43olumns\x12\x34\n\x05ipfix\x18\x02 \x01(\x0b\x32%.antrea_py.flow.columns.Columns.IPFIX\x12;\n\x08start_ts\x18\x03 \x01(\x0b\x32).antrea_py.flow.columns.Columns.Timestamp\x12\x39\n\x06\x65nd_ts\x18\x04 \x01(\x0b\x32).antrea_py.flow.columns.Columns.Timestamp\x12\x12\n\nend_reason\x18\x05 \x03(\r\x12\n\n\x02ip\x18\x06 \x03(\x0c\x12<\n\ttransport\x18\x07 \x01(\x0b\x32).antrea_py.flow.columns.Columns.Transport\x12\x0b\n\x03k8s\x18\x08 \x03(\x0c\x12\x34\n\x05stats\x18\t \x01(\x0b\x32%.antrea_py.flow.columns.Columns.Stats\x12<\n\rreverse_stats\x18\n \x01(\x0b\x32%.antrea_py.flow.columns.Columns.Stats\x12\x0b\n\x03\x61pp\x18\x0b \x03(\x0c\x12\x15\n\rproxy_snat_ip\x18\x0e \x03(\x0c\x12\x17\n\x0fproxy_snat_port\x18\x0f \x03(\r\x1a\x1c\n\tTimestamp\x12\x0f\n\x07seconds\x18\x01 \x03(\x04\x1a&\n\x05IPFIX\x12\x1d\n\x15observation_domain_id\x18\x03 \x03(\r\x1a\x19\n\x03TCP\x12\x12\n\nstate_name\x18\x01 \x03(\t\x1a\x85\x01\n\tTransport\x12\x17\n\x0fprotocol_number\x18\x01 \x03(\r\x12\x13\n\x0bsource_port\x18\x02 \x03(\r\x12\x18\n\x10\x64\x65stination_port\x18\x03 \x03(\r\x12\x30\n\x03tcp\x18\x04 \x01(\x0b\x32#.antrea_py.flow.columns.Columns.TCP\x1au\n\x05Stats\x12\x1a\n\x12packet_total_count\x18\x01 \x03(\x04\x12\x1a\n\x12packet_delta_count\x18\x02 \x03(\x04\x12\x19\n\x11octet_total_count\x18\x03 \x03(\x04\x12\x19\n\x11octet_delta_count\x18\x04 \x03(\x04\"7\n\x05Table\x12.\n\x05\x66lows\x18\x01 \x01(\x0b\x32\x1f.antrea_py.flow.columns.Columnsb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,27 +34,31 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ENCODED']._serialized_start=51
   _globals['_ENCODED']._serialized_end=75
   _globals['_ROW']._serialized_start=78
-  _globals['_ROW']._serialized_end=1131
-  _globals['_ROW_IPFIX']._serialized_start=481
-  _globals['_ROW_IPFIX']._serialized_end=550
-  _globals['_ROW_TCP']._serialized_start=552
-  _globals['_ROW_TCP']._serialized_end=597
-  _globals['_ROW_TRANSPORT']._serialized_start=600
-  _globals['_ROW_TRANSPORT']._serialized_end=801
-  _globals['_ROW_STATS']._serialized_start=804
-  _globals['_ROW_STATS']._serialized_end=1031
-  _globals['_ROWS']._serialized_start=1133
-  _globals['_ROWS']._serialized_end=1183
-  _globals['_COLUMNS']._serialized_start=1186
-  _globals['_COLUMNS']._serialized_end=1889
-  _globals['_COLUMNS_IPFIX']._serialized_start=1569
-  _globals['_COLUMNS_IPFIX']._serialized_end=1607
-  _globals['_COLUMNS_TCP']._serialized_start=1609
-  _globals['_COLUMNS_TCP']._serialized_end=1634
-  _globals['_COLUMNS_TRANSPORT']._serialized_start=1637
-  _globals['_COLUMNS_TRANSPORT']._serialized_end=1770
-  _globals['_COLUMNS_STATS']._serialized_start=1772
-  _globals['_COLUMNS_STATS']._serialized_end=1889
-  _globals['_TABLE']._serialized_start=1891
-  _globals['_TABLE']._serialized_end=1946
+  _globals['_ROW']._serialized_end=1222
+  _globals['_ROW_TIMESTAMP']._serialized_start=549
+  _globals['_ROW_TIMESTAMP']._serialized_end=594
+  _globals['_ROW_IPFIX']._serialized_start=596
+  _globals['_ROW_IPFIX']._serialized_end=665
+  _globals['_ROW_TCP']._serialized_start=667
+  _globals['_ROW_TCP']._serialized_end=712
+  _globals['_ROW_TRANSPORT']._serialized_start=715
+  _globals['_ROW_TRANSPORT']._serialized_end=916
+  _globals['_ROW_STATS']._serialized_start=919
+  _globals['_ROW_STATS']._serialized_end=1146
+  _globals['_ROWS']._serialized_start=1224
+  _globals['_ROWS']._serialized_end=1274
+  _globals['_COLUMNS']._serialized_start=1277
+  _globals['_COLUMNS']._serialized_end=2096
+  _globals['_COLUMNS_TIMESTAMP']._serialized_start=1746
+  _globals['_COLUMNS_TIMESTAMP']._serialized_end=1774
+  _globals['_COLUMNS_IPFIX']._serialized_start=1776
+  _globals['_COLUMNS_IPFIX']._serialized_end=1814
+  _globals['_COLUMNS_TCP']._serialized_start=1816
+  _globals['_COLUMNS_TCP']._serialized_end=1841
+  _globals['_COLUMNS_TRANSPORT']._serialized_start=1844
+  _globals['_COLUMNS_TRANSPORT']._serialized_end=1977
+  _globals['_COLUMNS_STATS']._serialized_start=1979
+  _globals['_COLUMNS_STATS']._serialized_end=2096
+  _globals['_TABLE']._serialized_start=2098
+  _globals['_TABLE']._serialized_end=2153
 # @@protoc_insertion_point(module_scope)

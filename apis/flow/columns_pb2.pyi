@@ -14,6 +14,11 @@ class Encoded(_message.Message):
 
 class Row(_message.Message):
     __slots__ = ("ipfix", "start_ts", "end_ts", "end_reason", "ip", "transport", "k8s", "stats", "reverse_stats", "app", "proxy_snat_ip", "proxy_snat_port")
+    class Timestamp(_message.Message):
+        __slots__ = ("seconds",)
+        SECONDS_FIELD_NUMBER: _ClassVar[int]
+        seconds: int
+        def __init__(self, seconds: _Optional[int] = ...) -> None: ...
     class IPFIX(_message.Message):
         __slots__ = ("observation_domain_id",)
         OBSERVATION_DOMAIN_ID_FIELD_NUMBER: _ClassVar[int]
@@ -59,8 +64,8 @@ class Row(_message.Message):
     PROXY_SNAT_IP_FIELD_NUMBER: _ClassVar[int]
     PROXY_SNAT_PORT_FIELD_NUMBER: _ClassVar[int]
     ipfix: Row.IPFIX
-    start_ts: bytes
-    end_ts: bytes
+    start_ts: Row.Timestamp
+    end_ts: Row.Timestamp
     end_reason: int
     ip: bytes
     transport: Row.Transport
@@ -70,7 +75,7 @@ class Row(_message.Message):
     app: bytes
     proxy_snat_ip: bytes
     proxy_snat_port: int
-    def __init__(self, ipfix: _Optional[_Union[Row.IPFIX, _Mapping]] = ..., start_ts: _Optional[bytes] = ..., end_ts: _Optional[bytes] = ..., end_reason: _Optional[int] = ..., ip: _Optional[bytes] = ..., transport: _Optional[_Union[Row.Transport, _Mapping]] = ..., k8s: _Optional[bytes] = ..., stats: _Optional[_Union[Row.Stats, _Mapping]] = ..., reverse_stats: _Optional[_Union[Row.Stats, _Mapping]] = ..., app: _Optional[bytes] = ..., proxy_snat_ip: _Optional[bytes] = ..., proxy_snat_port: _Optional[int] = ...) -> None: ...
+    def __init__(self, ipfix: _Optional[_Union[Row.IPFIX, _Mapping]] = ..., start_ts: _Optional[_Union[Row.Timestamp, _Mapping]] = ..., end_ts: _Optional[_Union[Row.Timestamp, _Mapping]] = ..., end_reason: _Optional[int] = ..., ip: _Optional[bytes] = ..., transport: _Optional[_Union[Row.Transport, _Mapping]] = ..., k8s: _Optional[bytes] = ..., stats: _Optional[_Union[Row.Stats, _Mapping]] = ..., reverse_stats: _Optional[_Union[Row.Stats, _Mapping]] = ..., app: _Optional[bytes] = ..., proxy_snat_ip: _Optional[bytes] = ..., proxy_snat_port: _Optional[int] = ...) -> None: ...
 
 class Rows(_message.Message):
     __slots__ = ("flows",)
@@ -80,6 +85,11 @@ class Rows(_message.Message):
 
 class Columns(_message.Message):
     __slots__ = ("ipfix", "start_ts", "end_ts", "end_reason", "ip", "transport", "k8s", "stats", "reverse_stats", "app", "proxy_snat_ip", "proxy_snat_port")
+    class Timestamp(_message.Message):
+        __slots__ = ("seconds",)
+        SECONDS_FIELD_NUMBER: _ClassVar[int]
+        seconds: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, seconds: _Optional[_Iterable[int]] = ...) -> None: ...
     class IPFIX(_message.Message):
         __slots__ = ("observation_domain_id",)
         OBSERVATION_DOMAIN_ID_FIELD_NUMBER: _ClassVar[int]
@@ -125,8 +135,8 @@ class Columns(_message.Message):
     PROXY_SNAT_IP_FIELD_NUMBER: _ClassVar[int]
     PROXY_SNAT_PORT_FIELD_NUMBER: _ClassVar[int]
     ipfix: Columns.IPFIX
-    start_ts: _containers.RepeatedScalarFieldContainer[bytes]
-    end_ts: _containers.RepeatedScalarFieldContainer[bytes]
+    start_ts: Columns.Timestamp
+    end_ts: Columns.Timestamp
     end_reason: _containers.RepeatedScalarFieldContainer[int]
     ip: _containers.RepeatedScalarFieldContainer[bytes]
     transport: Columns.Transport
@@ -136,7 +146,7 @@ class Columns(_message.Message):
     app: _containers.RepeatedScalarFieldContainer[bytes]
     proxy_snat_ip: _containers.RepeatedScalarFieldContainer[bytes]
     proxy_snat_port: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, ipfix: _Optional[_Union[Columns.IPFIX, _Mapping]] = ..., start_ts: _Optional[_Iterable[bytes]] = ..., end_ts: _Optional[_Iterable[bytes]] = ..., end_reason: _Optional[_Iterable[int]] = ..., ip: _Optional[_Iterable[bytes]] = ..., transport: _Optional[_Union[Columns.Transport, _Mapping]] = ..., k8s: _Optional[_Iterable[bytes]] = ..., stats: _Optional[_Union[Columns.Stats, _Mapping]] = ..., reverse_stats: _Optional[_Union[Columns.Stats, _Mapping]] = ..., app: _Optional[_Iterable[bytes]] = ..., proxy_snat_ip: _Optional[_Iterable[bytes]] = ..., proxy_snat_port: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, ipfix: _Optional[_Union[Columns.IPFIX, _Mapping]] = ..., start_ts: _Optional[_Union[Columns.Timestamp, _Mapping]] = ..., end_ts: _Optional[_Union[Columns.Timestamp, _Mapping]] = ..., end_reason: _Optional[_Iterable[int]] = ..., ip: _Optional[_Iterable[bytes]] = ..., transport: _Optional[_Union[Columns.Transport, _Mapping]] = ..., k8s: _Optional[_Iterable[bytes]] = ..., stats: _Optional[_Union[Columns.Stats, _Mapping]] = ..., reverse_stats: _Optional[_Union[Columns.Stats, _Mapping]] = ..., app: _Optional[_Iterable[bytes]] = ..., proxy_snat_ip: _Optional[_Iterable[bytes]] = ..., proxy_snat_port: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Table(_message.Message):
     __slots__ = ("flows",)

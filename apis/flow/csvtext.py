@@ -3,14 +3,32 @@
 from __future__ import annotations
 
 import re
+import string
 from collections.abc import Iterable, Sequence
 from typing import Any
+
+import msgspec
 
 from apis.flow.words import printable
 
 _FORMULA = ("=", "+", "-", "@")
 _PLAIN = re.compile(r"(\w[\w./:-]*)?", re.ASCII).fullmatch
 _SEPARATING = re.compile("[,;\"']").search
+_HARMLESS = (string.ascii_letters + string.digits + "_./:- ").encode()
+_rows = msgspec.json.Decoder().decode_lines
+
+
+def of_json(rows: bytes, quote: str = '"') -> bytes:
+    """``lines`` of rows that are given as lines of JSON. Usually their brackets and quotes need only go."""
+    [first] = _rows(rows[: rows.index(b"\n")])
+    frame = msgspec.json.encode([type(value)() for value in first]).replace(b"0", b"") + b"\n"
+    if (
+        rows.translate(None, _HARMLESS) == frame * rows.count(b"\n")
+        and b'"-' not in rows
+        and b'" ' not in rows
+    ):
+        return rows.translate(None, b'[]"')
+    return lines(_rows(rows), quote).encode()
 
 
 def lines(rows: Iterable[Sequence[Any]], quote: str = '"') -> str:

@@ -6,7 +6,6 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import reduce
-from itertools import repeat
 from operator import attrgetter, itemgetter, or_
 from typing import Any
 
@@ -17,6 +16,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from apis.envelope import EnvelopeError, read_varint, varint
 from apis.flow import columns
 from apis.flow import v1alpha1_pb2 as pb
+from apis.flow.batch import Batch
 from apis.flow.record import Flow
 from apis.flow.values import ADDRESSES, MalformedError, Memo, address_bytes
 
@@ -121,8 +121,8 @@ _ADDRESSES_AT = [_NAMES.index(name) for name in _NAMES if name.endswith("_ip")]
 _TEXTS_AT = [_NAMES.index(name) for name in _NAMES if name.endswith(("_name", "_namespace"))]
 _numbers = itemgetter(*(_NAMES.index(name) for name in _NAMES if name.endswith(("_type", "_action"))))
 _LATER = _run("source_pod_labels", "reverse_octet_delta_count_from_destination_node")
-_ADDED_LATER = tuple(map(repeat, msgspec.structs.astuple(Flow())[_LATER]))
-_NO_TEXT = repeat("")
+_ADDED_LATER = tuple(zip(msgspec.structs.astuple(Flow())[_LATER]))
+_NO_TEXT = ("",)
 
 
 def _kubernetes(data: bytes) -> tuple[Any, ...]:
@@ -147,14 +147,13 @@ def _addresses(data: bytes) -> tuple[str, str]:
     return ADDRESSES[message.source], ADDRESSES[message.destination]
 
 
-def _seconds(data: bytes) -> int:
-    seconds = Timestamp.FromString(data).seconds
-    return 0 if seconds >> 32 else seconds  # Go's time that is not set lies before 1970
+def _times(seconds: Sequence[int]) -> Sequence[int]:
+    """Go's time that is not set lies before 1970."""
+    return [0 if each >> 32 else each for each in seconds] if max(seconds) >> 32 else seconds
 
 
 _KUBERNETES_VALUES = Memo(_kubernetes, 16 << 20)
 _ADDRESS_PAIRS = Memo(_addresses)
-_SECONDS = Memo(_seconds, 1 << 20)
 _STATES = Memo[str, str](lambda state: state[:32], 1 << 16)
 
 
@@ -204,20 +203,26 @@ def _behind_field(data: bytes, at: int) -> int:
 def decode(data: bytes, exporter: str = "", refuse: Callable[[str], None] | None = None) -> list[Flow]:
     """What an agent says in an ExportRequest. ``refuse`` hears why a record is left out; without it, raises
     MalformedError."""
-    refuse = refuse or _raise
+    return [flow for batch in batches(data, exporter, refuse or _raise) for flow in batch.flows()]
+
+
+def batches(data: bytes, exporter: str, refuse: Callable[[str], None]) -> list[Batch]:
+    """As ``decode``. There is one, unless no record is left."""
     try:
         table = columns.read(data)
     except DecodeError:
         table = columns.read(b"".join(_readable(data, refuse)))
     with suppress(DecodeError, ValueError):
-        return _records(table, exporter) if table[0] else []
-    flows: list[Flow] = []
+        return [_batch(table, exporter)] if table[0] else []
+    sound = []
     for row in zip(*table, strict=True):
         try:
-            flows += _records(list(zip(row)), exporter)
+            _batch(list(zip(row)), exporter)
         except (DecodeError, ValueError) as error:
             refuse(str(error))
-    return flows
+        else:
+            sound.append(row)
+    return [_batch(list(_transposed(sound)), exporter)] if sound else []
 
 
 def _readable(data: bytes, refuse: Callable[[str], None]) -> Iterator[bytes]:
@@ -243,25 +248,25 @@ def _layer7(data: bytes) -> tuple[str, str]:
     return _STATES[told.protocol_name], told.http_vals.decode(errors="replace")
 
 
-def _records(table: Sequence[Sequence[Any]], exporter: str) -> list[Flow]:
+def _batch(table: Sequence[Sequence[Any]], exporter: str) -> Batch:
     """``table``: by ``columns.FIELDS``, not empty."""
     start, end, reason, ip, k8s, app, snat, snat_port, domain, source, port, protocol, state, *counts = table
     addresses = _transposed(map(_ADDRESS_PAIRS.__getitem__, ip))
     kind, *described = _transposed(map(_KUBERNETES_VALUES.__getitem__, k8s))
-    masked: tuple[Iterable[str], Iterable[int]] = _NO_TEXT, repeat(0)
+    masked: tuple[Sequence[str], Sequence[int]] = _NO_TEXT, (0,)
     if any(snat):
         ports = [number if address else 0 for address, number in zip(snat, snat_port, strict=True)]
-        masked = map(ADDRESSES.__getitem__, snat), ports
+        masked = list(map(ADDRESSES.__getitem__, snat)), ports
     if max(map(max, (source, port, snat_port))) >> 16 or max(map(max, (protocol, reason))) >> 8:
         raise ValueError("a port, its protocol or its end reason is out of range")
     layer7 = _transposed(map(_layer7, app)) if any(app) else (_NO_TEXT, _NO_TEXT)
-    values: tuple[Iterable[Any], ...] = (
-        map(_SECONDS.__getitem__, start), map(_SECONDS.__getitem__, end), reason, kind,
-        *addresses, source, port, protocol, map(_STATES.__getitem__, state), *counts,
+    values = (
+        _times(start), _times(end), reason, kind,
+        *addresses, source, port, protocol, list(map(_STATES.__getitem__, state)), *counts,
         *described[: len(_NAMES)], *masked, *layer7, *_ADDED_LATER, *described[len(_NAMES) :],
-        domain, repeat(exporter),
+        domain, (exporter,), (Flow().flow_direction,),
     )  # fmt: skip
-    return list(map(Flow, *values))
+    return Batch.of_columns(len(start), values)
 
 
 def _transposed(rows: Iterable[tuple[Any, ...]]) -> Iterator[tuple[Any, ...]]:

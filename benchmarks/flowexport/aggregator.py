@@ -1,6 +1,7 @@
 """The aggregator: both halves of 100,000 connections between 1,000 pairs of Pods, from bytes into a sink.
 
-Records are those that come in; half as many go out. Reading from sockets is not in the figures.
+Records are those that come in; half as many go out. All is done in one process and without sockets;
+benchmarks.aggregation measures the command.
 """
 
 from __future__ import annotations
@@ -21,14 +22,15 @@ from aggregator.metadata import Metadata
 from aggregator.pipeline import Pipeline
 from aggregator.sink import Sink
 from apis.flow import protobuf
+from apis.flow.batch import Batch
 from apis.flow.ipfix.decoder import Decoder
 from apis.flow.ipfix.encoder import Encoder
 from benchmarks import common
-from benchmarks.flowexport import store
+from benchmarks.flowexport import halves, store
 from tests.aggregator.collector import collecting
-from tests.aggregator.records import START, from_destination, from_source
+from tests.aggregator.records import START
 
-FLOWS, PAIRS, BATCH = 100_000, 1000, 250
+FLOWS, PAIRS = 100_000, 1000
 CLUSTER = "11111111-2222-4333-8444-555555555555"
 TITLE = f"The aggregator, with {FLOWS:,} connections"
 ROWS = [
@@ -42,13 +44,8 @@ COLUMNS = ["what", "records/s", "records/processor s", "dropped", "MB/100,000 fl
 @cache
 def messages(wire: str) -> list[bytes]:
     found, encoder = [], Encoder(1)
-    for first in range(0, FLOWS, BATCH):
-        sources, destinations = [], []
-        for port, pod in (divmod(number, PAIRS) for number in range(first, first + BATCH)):
-            key = {"source_ip": f"10.11.{pod >> 8}.{pod & 255}", "source_transport_port": 40000 + port}
-            sources.append(from_source(1000, source_pod_name=f"web-6d4b75cb6d-{pod:05}", **key))
-            destinations.append(from_destination(1000, **key))
-        for batch in (sources, destinations):
+    for both in halves.batches(FLOWS, PAIRS):
+        for batch in both:
             found += encoder.encode(batch, START) if wire == "IPFIX" else [protobuf.encode(batch, 1, START)]
     return found
 
@@ -68,14 +65,17 @@ async def sinks_named(name: str) -> AsyncIterator[dict[str, Sink]]:
 
 async def aggregate(wire: str, name: str) -> dict[str, float]:
     pipeline, incoming = Pipeline(Metadata(CLUSTER)), messages(wire)
-    decode = Decoder().decode if wire == "IPFIX" else protobuf.decode
+    decoder = Decoder()
     async with sinks_named(name) as sinks:
         pipeline.sinks = sinks
         tasks = [asyncio.create_task(sink.run()) for sink in sinks.values()]
         began, before = time.perf_counter(), time.process_time()
         for message in incoming:
-            await pipeline.feed(decode, [message], "")
-            while name in ("IPFIX", "JSON") and pipeline.exported - sinks[name].sent > 4 * BATCH:
+            if wire == "gRPC":
+                await pipeline.feed(*protobuf.batches(message, "", print))
+            elif flows := decoder.decode(message):
+                await pipeline.feed(Batch.of(flows))
+            while name in ("IPFIX", "JSON") and pipeline.exported - sinks[name].sent > 4 * halves.BATCH:
                 await asyncio.sleep(0.001)  # the collector reads in this very loop
         await pipeline.flush()
         for task in tasks:

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import signal
 import socket
+import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
@@ -14,10 +17,9 @@ import grpc
 import pytest
 
 from aggregator import forwarding
-from aggregator.certificates import Identity
-from aggregator.collectors import ipfix
-from aggregator.collectors.exportservice import collect_grpc
+from aggregator.collectors import process
 from aggregator.config import AggregatorConfig, CollectorTLS, FlowCollector
+from aggregator.identity import Identity
 from aggregator.metadata import Metadata
 from aggregator.pipeline import Pipeline
 from aggregator.streamservice import FlowStream
@@ -49,11 +51,7 @@ def port() -> int:
 @asynccontextmanager
 async def aggregating(protocol: str, port: int) -> AsyncIterator[Pipeline]:
     pipeline = Pipeline(Metadata(""))
-    async with (
-        collect_grpc(pipeline, HOST, port, IDENTITY)
-        if protocol == "grpc"
-        else ipfix.collect_ipfix(pipeline, HOST, port, protocol, IDENTITY)
-    ):
+    async with process.collecting(pipeline, HOST, port, protocol, IDENTITY):
         yield pipeline
 
 
@@ -106,13 +104,18 @@ async def test_both_sides_verify_certificates(protocol: str, port: int) -> None:
 @pytest.mark.parametrize("protocol", ["tls", "grpc"])
 async def test_a_busy_aggregator_holds_its_exporters_back(protocol: str, port: int) -> None:
     async with aggregating(protocol, port) as pipeline, pipeline.paused():
+        await (await connect(HOST, port, protocol, observation_domain=1, tls=TLS)).close()  # it has started
         assert "no progress" in await failure(protocol, port, timeout=0.3)
 
 
 async def test_bad_exporters_are_counted_and_told(
     port: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ipfix, "STALL_SECONDS", 0.2)
+    impatient = (
+        "from aggregator.collectors import __main__, ipfix; ipfix.STALL_SECONDS = 0.2; __main__.main()"
+    )
+    monkeypatch.setattr(process, "COMMAND", (sys.executable, "-c", impatient))
+    monkeypatch.setattr(process, "CLOSING_SECONDS", 60)
     good = b"".join(Encoder(0).encode([whole()], START))
     async with aggregating("tcp", port) as pipeline:
         for data, ends in (
@@ -148,6 +151,79 @@ async def test_lost_datagrams_are_counted_and_templates_come_again(port: int) ->
         await sender.send([whole()])
         await until(lambda: restarted.received)
     await sender.close()
+
+
+def collectors() -> list[int]:
+    """The processes that this one has started."""
+    children = " ".join(path.read_text() for path in Path("/proc/self/task").glob("*/children")).split()
+    return [
+        int(pid) for pid in children if b"aggregator.collectors" in Path(f"/proc/{pid}/cmdline").read_bytes()
+    ]
+
+
+async def test_a_collector_runs_from_the_first_exporter_until_the_end(port: int) -> None:
+    async with aggregating("tls", port) as pipeline:
+        await asyncio.sleep(0.1)
+        assert not collectors()
+        sender = await connect(HOST, port, "tls", observation_domain=1, tls=TLS)
+        await until(lambda: pipeline.exporters)
+        assert len(collectors()) == 1
+    await sender.close()
+    assert (collectors(), pipeline.exporters, pipeline.incidents.counts["collector"]) == ([], 0, 0)
+
+
+@all_protocols
+async def test_a_collector_that_is_killed_is_told_of_and_replaced(
+    protocol: str, port: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(process, "AGAIN_SECONDS", 0.01)
+    async with aggregating(protocol, port) as pipeline:
+        for kills in (1, 2):
+            sender = await connect(HOST, port, protocol, observation_domain=1, tls=TLS)
+            await sender.send([whole()])
+            await until(lambda: pipeline.received == kills)  # noqa: B023
+            os.kill(*collectors(), signal.SIGKILL)
+            await until(lambda: pipeline.incidents.counts["collector"] == kills)  # noqa: B023
+            assert pipeline.exporters == 0
+            await sender.close()
+    assert f"The process that reads {protocol} has ended with status -9" in caplog.text
+
+
+async def test_a_collector_that_hangs_does_not_hold_up_the_end(
+    port: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with aggregating("udp", port):
+        os.kill(*await until(collectors), signal.SIGSTOP)
+        await asyncio.sleep(0.1)
+    assert not collectors()
+    assert "is ended with what it holds" in caplog.text
+
+
+async def test_a_collector_that_cannot_start_is_told_of(
+    port: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(process, "COMMAND", ("/nonexistent",))
+    async with aggregating("udp", port) as pipeline:
+        await until(lambda: pipeline.incidents.counts["collector"])
+    assert "cannot be started" in caplog.text
+
+
+async def test_datagrams_wait_while_a_sink_is_replaced(port: int) -> None:
+    async with aggregating("udp", port) as pipeline:
+        sender = await connect(HOST, port, "udp", observation_domain=1)
+        await sender.send([whole()])
+        await until(lambda: pipeline.received)
+        async with pipeline.paused():
+            for first in range(0, 3000, 100):  # more than the socket holds
+                await sender.send([whole(source_transport_port=first + number) for number in range(100)])
+                await until(lambda: not waiting_datagrams(port))
+        await until(lambda: pipeline.received == 3001)
+        await sender.close()
+
+
+def waiting_datagrams(port: int) -> int:
+    rows = map(str.split, Path("/proc/net/udp").read_text().splitlines())
+    return next(int(row[4].partition(":")[2], 16) for row in rows if row[1].endswith(f":{port:04X}"))
 
 
 @asynccontextmanager

@@ -21,6 +21,7 @@ from aggregator.pipeline import Pipeline
 from apis.envelope import varint
 from apis.flow import protobuf
 from apis.flow import v1alpha1_pb2 as pb
+from apis.flow.batch import Batch
 from apis.flow.ipfix.decoder import Decoder, TemplateError
 from apis.flow.ipfix.encoder import Encoder
 from apis.flow.ipfix.templates import Templates
@@ -179,6 +180,21 @@ def test_bytes_in_the_place_of_a_number_take_no_more_memory_than_they_have() -> 
         assert tracemalloc.get_traced_memory()[1] < 6 * len(data)
     finally:
         tracemalloc.stop()
+
+
+@given(st.lists(st.sampled_from([*SAMPLES, Flow(), whole(2**54, egress_name="é")]), min_size=1))
+def test_records_reach_another_process_as_they_were(flows: list[Flow]) -> None:
+    packed = msgspec.msgpack.encode(Batch.of(flows))
+    first, second = (msgspec.msgpack.decode(packed, type=Batch).flows() for _ in range(2))
+    assert first == flows
+    assert first[0].source_pod_name is second[0].source_pod_name, "the table keeps each name once"
+
+
+def test_times_of_upstreams_agents_lose_their_fractions_and_one_that_is_not_set_is_0() -> None:
+    request = pb.ExportRequest.FromString(protobuf.encode([whole()] * 2, 0, START))
+    request.flows[0].start_ts.nanos = 999
+    request.flows[1].start_ts.seconds = -62_135_596_800
+    assert protobuf.decode(request.SerializeToString()) == [whole(), whole(flow_start_seconds=0)]
 
 
 def test_remembered_values_are_bounded() -> None:

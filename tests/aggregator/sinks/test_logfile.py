@@ -8,10 +8,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from aggregator import config
 from aggregator.sinks import logfile
+from aggregator.sinks.batching import json_lines
 from aggregator.sinks.logfile import LogSink
+from apis.flow import csvtext
 from tests.aggregator.store.shop import NOW, decided, flow, put, until
 
 
@@ -61,7 +65,7 @@ async def test_the_newest_wait_and_the_rest_is_counted(tmp_path: Path, caplog: A
     monkeypatch.setattr(logfile, "INTERVAL", 0.01)
     (path := tmp_path / "log").mkdir()
     sink = LogSink(config.FlowLogger(path=str(path)))
-    sink.queue_bytes = 10_000
+    sink.queue_bytes = 3000
     task = asyncio.create_task(sink.run())
     for port in range(100):
         sink.take([flow(port=port)])
@@ -83,3 +87,26 @@ async def test_what_waits_when_a_sink_is_ended_is_counted(tmp_path: Path) -> Non
     task.cancel()
     await asyncio.wait([task])
     assert sink.dropped == 2
+
+
+TEXTS = st.text("a1_./:- ", max_size=3) | st.text("a -=+@,;\"'[]\\\n\x7fé", max_size=3) | st.text(max_size=2)
+
+
+@given(
+    st.lists(st.tuples(TEXTS, st.integers(0, 2**64 - 1), TEXTS), min_size=1, max_size=3),
+    st.sampled_from("\"'"),
+)
+def test_the_short_way_to_csv_changes_no_line(rows: list[tuple[str, int, str]], quote: str) -> None:
+    assert csvtext.of_json(json_lines(rows), quote).decode() == csvtext.lines(rows, quote)
+
+
+async def test_a_sink_lags_while_it_works_and_its_queue_is_half_full(tmp_path: Path) -> None:
+    sink = LogSink(config.FlowLogger(path=str(tmp_path)))
+    sink.queue_bytes = 3 * len(sink.pack([flow()]))
+    sink.take([flow()])
+    assert not sink.lags()
+    sink.take([flow()])
+    assert sink.lags()
+    await sink.flush()
+    assert sink.problem
+    assert not sink.lags(), "one that is down holds nobody back"

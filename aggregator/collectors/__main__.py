@@ -1,0 +1,55 @@
+"""A collector's process. Its arguments are a protocol and the number of a bound socket.
+
+Its standard input is the socket pair to the aggregator, which sends the identity. Both end together.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import sys
+from functools import partial
+
+import uvloop
+
+from aggregator.collectors import exportservice, ipfix, relay
+from aggregator.collectors.listener import accept
+from aggregator.identity import Identity
+from runtime import garbage
+
+DATAGRAMS_AHEAD = 4 << 20  # bytes of their records that wait for a busy aggregator: they cannot be held back
+
+
+async def collect(protocol: str, sock: socket.socket) -> None:
+    reader, writer = await asyncio.open_unix_connection(sock=socket.socket(fileno=sys.stdin.fileno()))
+    identity, out = await relay.read(reader, Identity), relay.Relay(writer)
+    tls = identity.mutual_tls() if protocol in ("tls", "grpc") else None
+    sock.setblocking(False)
+    if protocol == "udp":
+        writer.transport.set_write_buffer_limits(DATAGRAMS_AHEAD, DATAGRAMS_AHEAD)
+        work = ipfix.read_datagrams(out, sock)
+    elif tls and protocol == "grpc":
+        tls.set_alpn_protocols(["h2"])
+        work = accept(out, sock, tls, partial(exportservice.serve, out))
+    else:
+        work = accept(out, sock, tls, partial(ipfix.read_stream, out))
+    async with asyncio.TaskGroup() as group:
+        tasks = group.create_task(work), group.create_task(out.run())
+        await reader.read()
+        for task in tasks:
+            task.cancel()
+    out.send([])
+    writer.close()
+    await writer.wait_closed()
+
+
+def main() -> None:
+    garbage.keep_collections_short()
+    try:
+        uvloop.run(collect(sys.argv[1], socket.socket(fileno=int(sys.argv[2]))))
+    except* (EOFError, ConnectionError):
+        pass  # the aggregator is gone
+
+
+if __name__ == "__main__":
+    main()

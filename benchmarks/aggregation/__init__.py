@@ -1,0 +1,1 @@
+"""The benchmark of flow-aggregator as a process."""
