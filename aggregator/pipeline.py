@@ -15,7 +15,7 @@ from aggregator.sink import Sink
 from apis.flow.batch import Batch
 from apis.flow.record import Flow
 
-STEP = 200  # records in one step of the event loop
+STEP = 256  # records in one step of the event loop
 TICK = 0.2  # seconds that a record waits for others at most
 YIELDED = 0.005  # seconds after each step, while a sink lags
 INGRESS, EGRESS = 0, 1

@@ -11,7 +11,7 @@ import msgspec
 from aggregator import config
 from aggregator.sinks.batching import BatchingSink, Unavailable
 from aggregator.sinks.clickhouse_protocols import Native, connection_to
-from aggregator.sinks.columns import CLICKHOUSE, FIELDS
+from aggregator.sinks.columns import CLICKHOUSE, FIELDS, PLACES
 from apis.flow.batch import Batch
 from apis.flow.record import Flow
 from runtime import log
@@ -19,6 +19,7 @@ from runtime import log
 logger = log.get(__name__)
 
 RECHECK = 60.0  # seconds after which a column that was added is noticed
+_UNUSED = {*range(len(Flow.__struct_fields__))} - {*PLACES.values()}
 
 
 class ClickHouseSink(BatchingSink):
@@ -38,7 +39,7 @@ class ClickHouseSink(BatchingSink):
 
     def pack(self, flows: Sequence[Flow]) -> bytes:
         if isinstance(self._connection, Native):
-            return msgspec.msgpack.encode(Batch.of(flows))
+            return msgspec.msgpack.encode(Batch.of(flows, _UNUSED))
         return super().pack(flows)
 
     def tend(self) -> None:

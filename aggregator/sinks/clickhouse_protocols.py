@@ -10,6 +10,7 @@ import ssl
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -20,6 +21,7 @@ import msgspec
 from aggregator import config
 from aggregator.sinks.batching import Refused, Unavailable, library
 from aggregator.sinks.columns import PLACES
+from aggregator.sinks.workerprocess import Worker
 from apis.flow.batch import Batch
 from client.endpoint import tls_context
 
@@ -33,8 +35,8 @@ _unpack = msgspec.msgpack.Decoder(Batch).decode
 def connection_to(settings: config.ClickHouse, ca_file: Path) -> Native | Http:
     """Raises ConfigurationError."""
     scheme, host, port = settings.server()
-    kind = Http if scheme.startswith("http") else Native
-    return kind(settings, host, port, scheme in ("tls", "https"), ca_file)
+    arguments = settings, host, port, scheme in ("tls", "https"), ca_file
+    return Http(*arguments) if scheme.startswith("http") else Native(_Driver(*arguments))
 
 
 class _Connection:
@@ -49,6 +51,7 @@ class _Connection:
             ssl.get_default_verify_paths().cafile or certifi.where()
         )  # the image has none of the system's
         self._ca_file = str(ca_file) if settings.tls.ca_cert else public
+        self._timeout = TIMEOUT
         self._user = os.environ.get("CH_USERNAME") or "default"
         self._password = os.environ.get("CH_PASSWORD", "")
 
@@ -96,11 +99,22 @@ class Http(_Connection):
 
     def _connect(self) -> http.client.HTTPConnection:
         if self._secure:
-            return http.client.HTTPSConnection(self._host, self._port, timeout=TIMEOUT, context=self._tls())
-        return http.client.HTTPConnection(self._host, self._port, timeout=TIMEOUT)
+            return http.client.HTTPSConnection(
+                self._host, self._port, timeout=self._timeout, context=self._tls()
+            )
+        return http.client.HTTPConnection(self._host, self._port, timeout=self._timeout)
 
 
-class Native(_Connection):
+class Native:
+    """The driver needs the interpreter for a third as long as all the rest of the aggregator."""
+
+    def __init__(self, driver: _Driver) -> None:
+        worker = Worker("ClickHouse's driver", driver)
+        self.rows, self.insert = partial(worker.call, "rows"), partial(worker.call, "insert")
+        self.close = worker.close
+
+
+class _Driver(_Connection):
     _client: Any = None
 
     def rows(self, sql: str) -> list[list[str]]:
@@ -147,7 +161,7 @@ class Native(_Connection):
             self._password,
             client_name="flow-aggregator",
             compression="lz4" if self._settings.compress else False,
-            send_receive_timeout=TIMEOUT,
+            send_receive_timeout=self._timeout,
             secure=self._secure,
             verify=verify,
             check_hostname=verify,

@@ -79,8 +79,9 @@ class S3Sink(BatchingSink):
 
 
 def _csv(chunks: Sequence[bytes]) -> Iterator[bytes]:
-    """Upstream's readers expect single quotes."""
-    return (csvtext.of_json(chunk, "'") for chunk in chunks)
+    """Upstream's readers expect single quotes. Parts are long: after each, zlib waits for the interpreter."""
+    for start in range(0, len(chunks), 32):
+        yield b"".join([csvtext.of_json(chunk, "'") for chunk in chunks[start : start + 32]])
 
 
 def _parquet(chunks: Sequence[bytes], compress: bool) -> bytes:

@@ -21,18 +21,15 @@ class Batch(msgspec.Struct, array_like=True, gc=False):
     @classmethod
     def of_columns(cls, count: int, columns: Iterable[Sequence[Any]]) -> Batch:
         """A column has ``count`` values, or one for all."""
-        return cls(
-            count,
-            [
-                each[0] if each[0] == each[-1] and each.count(each[0]) == len(each) else each
-                for each in columns
-            ],
-        )
+        return cls(count, [each[0] if len(each) == 1 or _uniform(each) else each for each in columns])
 
     @classmethod
-    def of(cls, flows: Sequence[Flow]) -> Batch:
-        """Of at least one record."""
-        return cls.of_columns(len(flows), zip(*map(msgspec.structs.astuple, flows), strict=True))
+    def of(cls, flows: Sequence[Flow], zeroed: Iterable[int] = ()) -> Batch:
+        """Of at least one record. ``zeroed``: the places of numbers that are not needed."""
+        columns = list(zip(*map(msgspec.structs.astuple, flows), strict=True))
+        for place in zeroed:
+            columns[place] = (0,)
+        return cls.of_columns(len(flows), columns)
 
     def column(self, place: int) -> Iterable[Any]:
         values = self.columns[place]
@@ -40,6 +37,16 @@ class Batch(msgspec.Struct, array_like=True, gc=False):
 
     def flows(self) -> list[Flow]:
         return list(map(Flow, *[_shared(values, self.count) for values in self.columns]))
+
+
+def _uniform(column: Sequence[Any]) -> bool:
+    """Not of long texts: who bounds a batch's bytes shall bound those of its records."""
+    first = column[0]
+    return (
+        first == column[-1]
+        and column.count(first) == len(column)
+        and (type(first) is not str or len(first) < 128)
+    )
 
 
 def _shared(values: Any, count: int) -> Iterable[Any]:

@@ -157,7 +157,7 @@ _ADDRESS_PAIRS = Memo(_addresses)
 _STATES = Memo[str, str](lambda state: state[:32], 1 << 16)
 
 
-PIECE = 32 << 10  # bytes that are decoded in a few milliseconds
+PIECE = 64 << 10  # bytes that are decoded in a few milliseconds
 PIECE_FIELDS = 256  # however short they are
 
 # What a request of one record begins with, by its length. Upstream's agents send no others.

@@ -202,7 +202,8 @@ def main() -> None:
     arguments = parser.parse_args()
     chosen = common.chosen(ways, arguments.only)
     if not arguments.inside:
-        os.execvp("unshare", ["unshare", "--net", "--mount", *sys.orig_argv, "--inside"])
+        own = ["unshare", "--net", "--mount-proc", "--pid", "--kill-child"]  # nothing outlives it
+        os.execvp("unshare", [*own, "sh", "-c", '"$@" --inside; exit', "sh", *sys.orig_argv])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     subprocess.run(["mount", "-t", "tmpfs", "run", "/var/run"], check=True)
     with running_lab("aggregation", nodes=0) as lab:

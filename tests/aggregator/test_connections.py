@@ -32,6 +32,7 @@ from client.flowsenders import ClientTLS, CollectorError, Format, connect
 from lab.ports import reserve
 from runtime.errors import ConfigurationError
 from tests.aggregator.collector import collecting, until
+from tests.aggregator.processes import children
 from tests.aggregator.records import START, record, whole
 from tests.aggregator.test_wire import decoded, template
 
@@ -153,12 +154,8 @@ async def test_lost_datagrams_are_counted_and_templates_come_again(port: int) ->
     await sender.close()
 
 
-def collectors() -> list[int]:
-    """The processes that this one has started."""
-    children = " ".join(path.read_text() for path in Path("/proc/self/task").glob("*/children")).split()
-    return [
-        int(pid) for pid in children if b"aggregator.collectors" in Path(f"/proc/{pid}/cmdline").read_bytes()
-    ]
+def collectors() -> set[int]:
+    return children("aggregator.collectors")
 
 
 async def test_a_collector_runs_from_the_first_exporter_until_the_end(port: int) -> None:
@@ -169,7 +166,7 @@ async def test_a_collector_runs_from_the_first_exporter_until_the_end(port: int)
         await until(lambda: pipeline.exporters)
         assert len(collectors()) == 1
     await sender.close()
-    assert (collectors(), pipeline.exporters, pipeline.incidents.counts["collector"]) == ([], 0, 0)
+    assert (collectors(), pipeline.exporters, pipeline.incidents.counts["collector"]) == (set(), 0, 0)
 
 
 @all_protocols

@@ -190,6 +190,10 @@ def test_records_reach_another_process_as_they_were(flows: list[Flow]) -> None:
     assert first[0].source_pod_name is second[0].source_pod_name, "the table keeps each name once"
 
 
+def test_a_batch_of_equal_long_texts_is_as_long_as_they_are() -> None:
+    assert len(msgspec.msgpack.encode(Batch.of([whole(http_vals="x" * 1000)] * 10))) > 10_000
+
+
 def test_times_of_upstreams_agents_lose_their_fractions_and_one_that_is_not_set_is_0() -> None:
     request = pb.ExportRequest.FromString(protobuf.encode([whole()] * 2, 0, START))
     request.flows[0].start_ts.nanos = 999

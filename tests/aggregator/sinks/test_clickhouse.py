@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import os
 import re
+import signal
 import socket
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,6 +19,7 @@ from aggregator.sinks import clickhouse, clickhouse_protocols
 from aggregator.sinks.clickhouse import ClickHouseSink
 from apis.flow.record import Flow
 from runtime.errors import ConfigurationError
+from tests.aggregator.processes import children
 from tests.aggregator.sinks import servers
 from tests.aggregator.sinks.servers import ClickHouse
 from tests.aggregator.store.shop import HTTP, NASTY, NOW, decided, flow, put
@@ -98,6 +101,22 @@ async def test_records_wait_for_a_table_that_is_away(debians: ClickHouse, scheme
     debians.sql("ALTER TABLE flows DROP COLUMN egressIP")
     await put(sink)
     assert (debians.sql("SELECT count() FROM flows"), sink.problem) == ("1\n", "")
+
+
+async def test_records_wait_when_the_drivers_process_is_killed_and_it_ends_with_the_sink(
+    debians: ClickHouse,
+) -> None:
+    debians.make_theias_tables()
+    sink, others = sink_of(debians, "tcp"), children("aggregator.sinks.workerprocess")
+    assert await sink.flush()
+    os.kill(*children("aggregator.sinks.workerprocess") - others, signal.SIGKILL)
+    sink.take([flow()])
+    assert not await sink.flush()
+    assert "the process of ClickHouse's driver does not answer" in sink.problem
+    assert await sink.flush()
+    sink.close()
+    assert debians.sql("SELECT count() FROM flows") == "1\n"
+    assert children("aggregator.sinks.workerprocess") <= others
 
 
 @pytest.mark.parametrize("scheme", ["tls", "https"])
