@@ -73,6 +73,9 @@ class Aggregator:
         supervisor.start("certificates", lambda: self._renew(certificates))
         supervisor.start("configuration", self._follow)
         self._collecting = True
+        self._name_sinks()
+
+    def _name_sinks(self) -> None:
         logger.info(
             "Collecting in mode %s for: %s", self._config.mode, ", ".join(self._pipeline.sinks) or "nobody"
         )
@@ -115,7 +118,7 @@ class Aggregator:
         file, complaint = ConfigFile(self._settings.path, self._config), ""
         while True:
             await asyncio.sleep(FILE_SECONDS)
-            self._config = await asyncio.to_thread(file.look)
+            self._config, sinks = await asyncio.to_thread(file.look), set(self._pipeline.sinks)
             try:
                 await self._parts.apply(self._config, self._identity)
                 complaint = ""
@@ -123,6 +126,8 @@ class Aggregator:
                 if str(error) != complaint:
                     logger.error("A change is not in force: %s", error)
                 complaint = str(error)
+            if sinks != set(self._pipeline.sinks):
+                self._name_sinks()
 
 
 async def _insist(ask: Callable[[], Awaitable[T]]) -> T:

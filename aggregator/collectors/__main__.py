@@ -12,11 +12,13 @@ from functools import partial
 
 import uvloop
 
+from aggregator import children
 from aggregator.collectors import exportservice, ipfix, relay
 from aggregator.collectors.listener import accept
 from aggregator.identity import Identity
 from runtime import garbage
 
+LINGER_SECONDS = 0.6  # at the end, for reading what has arrived
 DATAGRAMS_AHEAD = 4 << 20  # bytes of their records that wait for a busy aggregator: they cannot be held back
 
 
@@ -36,6 +38,13 @@ async def collect(protocol: str, sock: socket.socket) -> None:
     async with asyncio.TaskGroup() as group:
         tasks = group.create_task(work), group.create_task(out.run())
         await reader.read()
+        try:
+            async with asyncio.timeout(LINGER_SECONDS):
+                await out.quiet()
+        except TimeoutError:
+            out.note(
+                "connection", "Records still come over %s as its port closes; some may be lost", protocol
+            )
         for task in tasks:
             task.cancel()
     out.send([])
@@ -44,6 +53,7 @@ async def collect(protocol: str, sock: socket.socket) -> None:
 
 
 def main() -> None:
+    children.end_with_parent()
     garbage.keep_collections_short()
     try:
         uvloop.run(collect(sys.argv[1], socket.socket(fileno=int(sys.argv[2]))))

@@ -7,12 +7,11 @@ process is replaced wait instead of being refused.
 from __future__ import annotations
 
 import asyncio
-import os
 import socket
-import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 
+from aggregator import children
 from aggregator.collectors import relay
 from aggregator.collectors.listener import bind, readable
 from aggregator.identity import Identity
@@ -22,8 +21,8 @@ from runtime.tasks import Supervisor
 
 logger = log.get(__name__)
 
-COMMAND = (sys.executable, "-P", "-m", "aggregator.collectors")
-CLOSING_SECONDS = 1.0  # for handing over what has been read
+COMMAND = children.command("aggregator.collectors")
+CLOSING_SECONDS = 1.0  # for reading what has arrived, and handing it over
 AGAIN_SECONDS = 1.0  # after a process has ended by itself
 
 
@@ -65,7 +64,9 @@ class _Collector:
                 problem = f"cannot be started: {error}"
             if not self._finishing:
                 text = "The process that reads %s %s. Exporters have to connect again"
-                self._pipeline.incidents.note("collector", text, self._protocol, problem)
+                self._pipeline.incidents.note(
+                    "collector", text, self._protocol, problem, topic=self._protocol
+                )
                 await asyncio.sleep(AGAIN_SECONDS)
 
     async def finish(self) -> None:
@@ -84,17 +85,17 @@ class _Collector:
         with theirs:
             reader, writer = await asyncio.open_unix_connection(sock=ours, limit=1 << 18)
             with closing(writer):
+                relay.write(writer, self._identity)
+                self._writer = writer
+                self._ended.clear()
                 process = await asyncio.create_subprocess_exec(
                     *COMMAND, self._protocol, str(self._socket.fileno()),
                     stdin=theirs.fileno(), pass_fds=[self._socket.fileno()],
-                    env={**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
+                    env=children.environment(),
                     start_new_session=True,  # signals to the group are for the aggregator, which ends it
                 )  # fmt: skip
                 try:
                     theirs.close()
-                    relay.write(writer, self._identity)
-                    self._writer = writer
-                    self._ended.clear()
                     await self._take(reader)
                     return await process.wait()
                 finally:

@@ -11,6 +11,7 @@ import msgspec
 
 from apis.flow.batch import Batch
 
+QUIET_SECONDS = 0.05
 _LENGTH = struct.Struct("!I")
 T = TypeVar("T")
 
@@ -36,7 +37,7 @@ class Relay:
     def __init__(self, writer: asyncio.StreamWriter) -> None:
         self._writer = writer
         self._incidents: dict[str, tuple[str, int]] = {}
-        self._exporters = 0
+        self._exporters = self._deliveries = 0
         self._news = asyncio.Event()
         self._turn = asyncio.Lock()  # however many exporters send, handshakes get every other step
 
@@ -58,8 +59,16 @@ class Relay:
 
     def send(self, batches: list[Batch]) -> None:
         write(self._writer, Delivery(batches, self._incidents, self._exporters))
+        self._deliveries += 1
         self._incidents = {}
         self._news.clear()
+
+    async def quiet(self) -> None:
+        """Until nothing comes any more."""
+        before = -1
+        while before != self._deliveries or self._turn.locked():
+            before = self._deliveries
+            await asyncio.sleep(QUIET_SECONDS)
 
     async def run(self) -> None:
         """Tells the news that no records take along."""

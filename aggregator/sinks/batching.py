@@ -25,7 +25,8 @@ from runtime.backoff import Backoff
 
 logger = log.get(__name__)
 
-CHUNK = 500  # records; decoding them keeps the interpreter's lock from the event loop for a millisecond
+CHUNK = 500  # records; packing them, and any step of unpacking, takes about a millisecond
+LATE = 1.5  # seconds of its end, after which a sink says what is at stake: the process has about four
 json_lines = msgspec.json.Encoder().encode_lines
 _slim = partial(
     msgspec.structs.replace, **dict.fromkeys({*Flow.__struct_fields__} - {field.name for field in KEPT}, 0)
@@ -63,6 +64,7 @@ class BatchingSink(Sink):
         self._interval = interval
         self._queue: deque[tuple[bytes, int]] = deque()
         self._bytes = self._records = 0
+        self._writing = 0  # records; those of a write that was cancelled stay in doubt
         self._overflowing = False
         self._due = asyncio.Event()
         self._thread = ThreadPoolExecutor(1, name)
@@ -104,7 +106,7 @@ class BatchingSink(Sink):
         return not self.problem and 2 * self._bytes > self.queue_bytes
 
     async def run(self) -> None:
-        backoff = Backoff(initial=min(1.0, self._interval))
+        backoff, late = Backoff(initial=min(1.0, self._interval)), None
         try:
             while True:
                 again = asyncio.get_running_loop().time() + self._interval
@@ -118,6 +120,7 @@ class BatchingSink(Sink):
                         async with asyncio.timeout_at(again):
                             await self._due.wait()
         except asyncio.CancelledError:
+            late = asyncio.get_running_loop().call_later(LATE, self._warn_of_delay)
             while self._queue and not self.problem:
                 await self.flush()
             if self._records:
@@ -127,6 +130,12 @@ class BatchingSink(Sink):
             raise
         finally:
             await self.in_thread(self.close)
+            if late:
+                late.cancel()
+
+    def _warn_of_delay(self) -> None:
+        text = "%s is to end, but its destination is slow: %d records may be lost"
+        logger.warning(text, self.name, self._records + self._writing)
 
     async def flush(self) -> bool:
         """Writes one batch; False if it has to be tried again."""
@@ -135,9 +144,8 @@ class BatchingSink(Sink):
         while self._queue and size < self.batch_bytes and count + self._queue[0][1] <= self.batch_records:
             batch.append(self._pop())
             size, count = size + len(batch[-1][0]), count + batch[-1][1]
-        chunks = [chunk for chunk, _ in batch]
         try:
-            await (self.in_thread(self.write, chunks) if chunks else self.in_thread(self.tend))
+            await self._write([chunk for chunk, _ in batch], count)
         except Refused as error:
             self.dropped += count
             self._report(str(error))
@@ -156,6 +164,15 @@ class BatchingSink(Sink):
             self._overflowing &= self._has_batch()
             self._report("")
         return True
+
+    async def _write(self, chunks: Sequence[bytes], count: int) -> None:
+        self._writing += count
+        try:
+            await (self.in_thread(self.write, chunks) if chunks else self.in_thread(self.tend))
+        except Exception:
+            self._writing -= count
+            raise
+        self._writing -= count
 
     def _has_batch(self) -> bool:
         return self._bytes >= self.batch_bytes or self._records >= self.batch_records

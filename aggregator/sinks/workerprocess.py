@@ -5,8 +5,8 @@ The object, arguments and results are pickled. Everything here blocks, and is fo
 
 from __future__ import annotations
 
-import os
 import pickle
+import select
 import socket
 import subprocess
 import sys
@@ -14,6 +14,7 @@ import weakref
 from contextlib import suppress
 from typing import Any
 
+from aggregator import children
 from aggregator.sinks.batching import Refused, Unavailable
 
 SILENCE = 300.0  # seconds after which a process counts as hung; the object's own limits are far below
@@ -28,6 +29,8 @@ class Worker:
 
     def call(self, method: str, *arguments: object) -> Any:
         """Raises what the method does, and Unavailable."""
+        if self._running and _has_ended(self._running[0]):
+            self.close()
         try:
             sock = self._running[0] if self._running else self._start()
             sock.sendall(pickle.dumps((method, arguments)))
@@ -49,9 +52,9 @@ class Worker:
         ours, theirs = socket.socketpair()
         with ours, theirs:
             process = subprocess.Popen(
-                [sys.executable, "-P", "-m", __name__],
+                children.command(__name__),
                 stdin=theirs.fileno(),
-                env={**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
+                env=children.environment(),
                 start_new_session=True,  # it has the last records to write when the group is told to end
             )
             sock = socket.socket(fileno=ours.detach())
@@ -59,6 +62,13 @@ class Worker:
         sock.settimeout(SILENCE)
         sock.sendall(pickle.dumps(self._target))
         return sock
+
+
+def _has_ended(sock: socket.socket) -> bool:
+    """Between calls there is nothing else to read."""
+    poll = select.poll()
+    poll.register(sock, select.POLLIN)
+    return bool(poll.poll(0))
 
 
 def _end(sock: socket.socket, process: subprocess.Popen[bytes]) -> None:
@@ -84,4 +94,5 @@ def _serve(sock: socket.socket) -> None:
 
 
 if __name__ == "__main__":
+    children.end_with_parent()
     _serve(socket.socket(fileno=sys.stdin.fileno()))

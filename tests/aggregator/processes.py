@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
 
 
-def children(module: str) -> set[int]:
-    found = set()
-    for path in Path("/proc").glob("[0-9]*"):
+def command_line(pid: int) -> str:
+    """Empty once it has ended."""
+    with suppress(OSError):
+        return Path(f"/proc/{pid}/cmdline").read_text(errors="replace").replace("\0", " ")
+    return ""
+
+
+def children(words: str, parent: int = 0) -> set[int]:
+    found: set[int] = set()
+    for path in Path(f"/proc/{parent or os.getpid()}/task").glob("*/children"):
         with suppress(OSError):
-            ours = (path / "stat").read_text().rpartition(")")[2].split()[1] == Path(
-                "/proc/self"
-            ).resolve().name
-            if ours and module.encode() in (path / "cmdline").read_bytes():
-                found.add(int(path.name))
-    return found
+            found.update(map(int, path.read_text().split()))
+    return {pid for pid in found if words in command_line(pid)}

@@ -7,6 +7,7 @@ import os
 import signal
 import socket
 import sys
+import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
@@ -109,14 +110,37 @@ async def test_a_busy_aggregator_holds_its_exporters_back(protocol: str, port: i
         assert "no progress" in await failure(protocol, port, timeout=0.3)
 
 
+def collectors_with(monkeypatch: pytest.MonkeyPatch, setting: str) -> None:
+    """They have all the time for their end, too."""
+    code = (
+        f"from aggregator.collectors import __main__, ipfix, relay; __main__.LINGER_SECONDS = 600; {setting}"
+    )
+    monkeypatch.setattr(process, "COMMAND", (sys.executable, "-c", f"{code}; __main__.main()"))
+    monkeypatch.setattr(process, "CLOSING_SECONDS", 600)
+
+
+@pytest.mark.parametrize("protocol, count", [("tcp", 10_000), ("tcp", 10), ("udp", 10)])
+async def test_what_has_arrived_is_read_before_the_end_even_by_a_collector_that_still_starts(
+    protocol: str, count: int, port: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    collectors_with(monkeypatch, "relay.QUIET_SECONDS = 0.5")
+    async with aggregating(protocol, port) as pipeline:
+        sender = await connect(HOST, port, protocol, observation_domain=1)
+        await sender.send([whole(source_transport_port=number) for number in range(count)])
+        await sender.close()
+        await until(collectors)
+    assert pipeline.received == count
+
+
+def test_a_certificate_is_loaded_without_a_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", "/nonexistent")
+    assert IDENTITY.mutual_tls().cert_store_stats()["x509_ca"] == 1
+
+
 async def test_bad_exporters_are_counted_and_told(
     port: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    impatient = (
-        "from aggregator.collectors import __main__, ipfix; ipfix.STALL_SECONDS = 0.2; __main__.main()"
-    )
-    monkeypatch.setattr(process, "COMMAND", (sys.executable, "-c", impatient))
-    monkeypatch.setattr(process, "CLOSING_SECONDS", 60)
+    collectors_with(monkeypatch, "ipfix.STALL_SECONDS = 0.2")
     good = b"".join(Encoder(0).encode([whole()], START))
     async with aggregating("tcp", port) as pipeline:
         for data, ends in (

@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 import re
+import signal
 import subprocess
 import time
 from base64 import b64decode
@@ -29,6 +30,7 @@ from lab.directory import LabFacts, write_atomically
 from lab.handle import Lab
 from lab.supervisor import flows
 from tests.aggregator.collector import collecting, until
+from tests.aggregator.processes import children, command_line
 from tests.aggregator.records import from_destination, from_source, whole
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
@@ -150,6 +152,15 @@ async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_re
         ]
         assert b"keeps no flows" in Session(current()).request("/apis/flow.antrea.io/v1alpha1/flows").body
     assert "Traceback" not in log(lab)
+
+
+async def test_no_collector_outlives_an_aggregator_that_is_killed(lab: Lab) -> None:
+    await send(lab, "grpc", whole())
+    [pid] = children("aggregator.collectors grpc", lab.process(NAME)["pid"])
+    os.kill(pid, signal.SIGSTOP)  # so it cannot notice by itself
+    starts = log(lab).count(" starts with ")
+    lab.kill(NAME)
+    await until(lambda: not command_line(pid) and log(lab).count(" starts with ") > starts)
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import re
@@ -15,14 +16,14 @@ import msgspec
 import pytest
 
 from aggregator import config
-from aggregator.sinks import clickhouse, clickhouse_protocols
+from aggregator.sinks import batching, clickhouse, clickhouse_protocols, workerprocess
 from aggregator.sinks.clickhouse import ClickHouseSink
 from apis.flow.record import Flow
 from runtime.errors import ConfigurationError
 from tests.aggregator.processes import children
 from tests.aggregator.sinks import servers
 from tests.aggregator.sinks.servers import ClickHouse
-from tests.aggregator.store.shop import HTTP, NASTY, NOW, decided, flow, put
+from tests.aggregator.store.shop import HTTP, NASTY, NOW, decided, flow, put, until
 
 pytestmark = servers.needs_servers
 SHIPPED = Path(__file__).parents[3] / "deploy/clickhouse"
@@ -103,20 +104,49 @@ async def test_records_wait_for_a_table_that_is_away(debians: ClickHouse, scheme
     assert (debians.sql("SELECT count() FROM flows"), sink.problem) == ("1\n", "")
 
 
-async def test_records_wait_when_the_drivers_process_is_killed_and_it_ends_with_the_sink(
-    debians: ClickHouse,
+def drivers() -> set[int]:
+    return children("aggregator.sinks.workerprocess")
+
+
+@pytest.mark.parametrize("writing", [False, True], ids=["idle", "writing"])
+async def test_no_record_is_lost_with_the_drivers_process(
+    debians: ClickHouse, writing: bool, monkeypatch: Any
 ) -> None:
     debians.make_theias_tables()
-    sink, others = sink_of(debians, "tcp"), children("aggregator.sinks.workerprocess")
+    sink, others = sink_of(debians, "tcp"), drivers()
     assert await sink.flush()
-    os.kill(*children("aggregator.sinks.workerprocess") - others, signal.SIGKILL)
+    [pid] = drivers() - others
+    os.kill(pid, signal.SIGTERM)
     sink.take([flow()])
-    assert not await sink.flush()
-    assert "the process of ClickHouse's driver does not answer" in sink.problem
+    assert await sink.flush()
+    assert pid in drivers(), "that signal is for the aggregator"
+    sink.take([flow()])
+    if writing:
+        monkeypatch.setattr(workerprocess, "_has_ended", lambda _: False)  # it does so a moment later
+    os.kill(pid, signal.SIGKILL)
+    await asyncio.to_thread(os.waitid, os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+    if writing:
+        assert not await sink.flush()
+        assert "the process of ClickHouse's driver does not answer" in sink.problem
     assert await sink.flush()
     sink.close()
-    assert debians.sql("SELECT count() FROM flows") == "1\n"
-    assert children("aggregator.sinks.workerprocess") <= others
+    assert debians.sql("SELECT count() FROM flows") == "2\n"
+    assert drivers() <= others
+
+
+async def test_a_sink_that_cannot_end_in_time_says_what_is_at_stake(
+    tmp_path: Path, caplog: Any, monkeypatch: Any
+) -> None:
+    monkeypatch.setattr(batching, "LATE", 0.01)
+    with socket.create_server(("127.0.0.1", 0)) as mute:
+        sink = sink_of(ClickHouse({"http": mute.getsockname()[1]}, tmp_path), "http")
+        sink.take([flow()] * 2)
+        task = asyncio.create_task(sink.run())
+        await asyncio.sleep(0)
+        sink.take([flow()])
+        task.cancel()
+        await until(lambda: "3 records may be lost" in caplog.text)
+    await asyncio.wait([task])
 
 
 @pytest.mark.parametrize("scheme", ["tls", "https"])
