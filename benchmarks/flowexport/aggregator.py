@@ -1,6 +1,6 @@
 """The aggregator: both halves of 100,000 connections between 1,000 pairs of Pods, from bytes into a sink.
 
-Records are those that come in; half as many go out. All is done in one process and without sockets;
+Records are those that come in; half as many go out. All is done without collectors and sockets;
 benchmarks.aggregation measures the command.
 """
 
@@ -69,7 +69,7 @@ async def aggregate(wire: str, name: str) -> dict[str, float]:
     async with sinks_named(name) as sinks:
         pipeline.sinks = sinks
         tasks = [asyncio.create_task(sink.run()) for sink in sinks.values()]
-        began, before = time.perf_counter(), time.process_time()
+        began, before = time.perf_counter(), time.process_time() + store.children_seconds()
         for message in incoming:
             if wire == "gRPC":
                 await pipeline.feed(*protobuf.batches(message, "", print))
@@ -81,7 +81,7 @@ async def aggregate(wire: str, name: str) -> dict[str, float]:
         for task in tasks:
             task.cancel()  # a sink delivers what it holds before it ends
             await asyncio.wait([task])
-        took, used = time.perf_counter() - began, time.process_time() - before
+        took, used = time.perf_counter() - began, time.process_time() + store.children_seconds() - before
     assert pipeline.exported == FLOWS
     dropped = sum(sink.dropped for sink in sinks.values())
     return {"records/s": 2 * FLOWS / took, "records/processor s": 2 * FLOWS / used, "dropped": dropped}

@@ -1,13 +1,14 @@
 """The embedded store and the sinks: records a second into each, and questions to a filled store.
 
 ClickHouse and S3 are the tests' servers on loopback (``tools/setup --sinks``). Processor time is this
-process's: without ClickHouse's, with that of the S3 server.
+process's and the ClickHouse driver's: without the server of ClickHouse, with that of S3.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import random
 import tempfile
 import time
@@ -84,6 +85,11 @@ def sink_named(name: str, folder: Path) -> Iterator[BatchingSink]:
             yield S3Sink(config.S3Uploader(bucket_name="flows", record_format=variant))
 
 
+def children_seconds() -> float:
+    """The processor time of those that have ended."""
+    return sum(os.times()[2:4])
+
+
 async def write(name: str, folder: Path) -> dict[str, float]:
     took = used = 0.0
     with sink_named(name, folder) as sink:
@@ -94,7 +100,9 @@ async def write(name: str, folder: Path) -> dict[str, float]:
                 await sink.flush()
                 assert not sink.problem, sink.problem
             took, used = took + time.perf_counter() - began, used + time.process_time() - before
+        before = children_seconds()
         sink.close()
+        used += children_seconds() - before
     return {"records/s": RECORDS / took, "records/processor s": RECORDS / used}
 
 
