@@ -20,7 +20,9 @@ from apis.flow import csvtext
 from apis.flow.record import Flow
 
 TIMEOUT = 20  # seconds of silence
-_row = itemgetter(*map(columns.PLACES.get, columns.S3), -1, *map(columns.PLACES.get, columns.EGRESS))
+# Of a record's values, with the time behind them.
+_PLACES = [*map(columns.PLACES.__getitem__, columns.S3), -1, *map(columns.PLACES.__getitem__, columns.EGRESS)]
+_row = itemgetter(*_PLACES)
 
 
 class S3Sink(BatchingSink):
