@@ -35,6 +35,7 @@ class Table:
         self._changing = 0
         self._makers: set[int] = set()  # who has changed it meanwhile
         self._disturbed = False
+        self._disturbances = 0
         self._listen: Callable[[], None] = lambda: None
         self._tell: Callable[[], None] = lambda: None
         self._applied = ""
@@ -49,10 +50,12 @@ class Table:
         already, that costs one look at the kernel. Raises NftError, OSError, TimeoutError."""
         if chains == self._applied and self._listing and await self._list() == self._listing:
             return
-        self._applied = ""
+        self._applied, before = "", self._disturbances
         await self.change(self.text(chains))
         self._listing = await self._list()
-        self._applied = chains
+        self._listen()
+        if self._disturbances == before:  # else the listing may show somebody else's work
+            self._applied = chains
 
     async def check(self, chains: str) -> None:
         """Whether kernel and nft would take this; nothing is changed. Raises as ``replace`` does."""
@@ -115,6 +118,7 @@ class Table:
         makers, self._makers = self._makers, set()
         if not makers.issubset(self.writers):
             self._disturbed = True
+            self._disturbances += 1
             self._tell()
 
     async def _list(self) -> bytes:

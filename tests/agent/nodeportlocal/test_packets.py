@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from agent.nodeportlocal import controller
+from agent.nodes.nft import Table
 from tests.agent.nodeportlocal.node import World, ask, opened, world
 
 pytestmark = pytest.mark.lab
@@ -81,6 +82,25 @@ def test_connections_and_ports_outlive_an_agent(made: World) -> None:
                     assert places(said) - places(now) == {("udp", NODE["IPv4"], moved)}
                     assert await asyncio.to_thread(ask, connection) == "web"
 
+    asyncio.run(scenario())
+
+
+def test_rules_that_are_flushed_as_soon_as_they_are_written_come_back(
+    made: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    change, flushed = Table.change, []
+
+    async def change_and_flush(table: Table, commands: str) -> None:
+        await change(table, commands)
+        if "dport map" in commands and not flushed:
+            flushed.append(made.node.ovs.namespace.run("nft", "flush", *TABLE.split()))
+
+    async def scenario() -> None:
+        async with made.agent():
+            port = port_of(await made.until(lambda: made.said("web")), "tcp")
+            await made.until(lambda: flushed and f"{port} : " in made.rules())
+
+    monkeypatch.setattr(Table, "change", change_and_flush)
     asyncio.run(scenario())
 
 
