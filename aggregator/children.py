@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import sys
 
@@ -11,10 +10,6 @@ _PR_SET_PDEATHSIG = 1
 
 def command(module: str) -> tuple[str, ...]:
     return sys.executable, "-P", "-m", module
-
-
-def environment() -> dict[str, str]:
-    return {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
 
 
 def end_with_parent() -> None:

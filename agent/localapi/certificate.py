@@ -6,7 +6,6 @@ loopback token, for the restarts of the next days.
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 import time
@@ -14,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from apiserver.certificates import KeyPair, ServingTLS, write_private
+from runtime import interpreter
 
 KEPT_SECONDS = 7 * 86400
 MAKING_SECONDS = 60.0
@@ -38,7 +38,7 @@ def _pair(pem: bytes) -> KeyPair:
 
 def _make_elsewhere() -> bytes:
     """Or here, where no process can be started."""
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
+    environment = interpreter.environment()
     try:
         return subprocess.check_output(
             [sys.executable, "-P", "-m", __name__],

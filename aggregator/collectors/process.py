@@ -16,7 +16,7 @@ from aggregator.collectors import relay
 from aggregator.collectors.listener import bind, readable
 from aggregator.identity import Identity
 from aggregator.pipeline import Pipeline
-from runtime import log
+from runtime import interpreter, log
 from runtime.tasks import Supervisor
 
 logger = log.get(__name__)
@@ -91,7 +91,7 @@ class _Collector:
                 process = await asyncio.create_subprocess_exec(
                     *COMMAND, self._protocol, str(self._socket.fileno()),
                     stdin=theirs.fileno(), pass_fds=[self._socket.fileno()],
-                    env=children.environment(),
+                    env=interpreter.environment(),
                     start_new_session=True,  # signals to the group are for the aggregator, which ends it
                 )  # fmt: skip
                 try:

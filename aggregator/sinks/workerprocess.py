@@ -16,6 +16,7 @@ from typing import Any
 
 from aggregator import children
 from aggregator.sinks.batching import Refused, Unavailable
+from runtime import interpreter
 
 SILENCE = 300.0  # seconds after which a process counts as hung; the object's own limits are far below
 
@@ -54,7 +55,7 @@ class Worker:
             process = subprocess.Popen(
                 children.command(__name__),
                 stdin=theirs.fileno(),
-                env=children.environment(),
+                env=interpreter.environment(),
                 start_new_session=True,  # it has the last records to write when the group is told to end
             )
             sock = socket.socket(fileno=ours.detach())

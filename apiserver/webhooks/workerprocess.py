@@ -19,6 +19,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import IO, Final
 
+from runtime import interpreter
+
 MEMORY: Final = 512 * 1024 * 1024
 CPU_SECONDS: Final = 5
 SECONDS: Final = 30.0  # on a busy machine; kube-apiserver waits no longer for a conversion
@@ -38,7 +40,7 @@ async def apart(work: Work, data: bytes, memory: int = MEMORY, cpu_seconds: int 
         await asyncio.to_thread(_write, given, pickle.dumps(work), data)
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-m", __name__, str(memory), str(cpu_seconds), stdin=given, stdout=answer,
-            env={**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
+            env=interpreter.environment(),
         )  # fmt: skip
         try:
             async with asyncio.timeout(SECONDS):
