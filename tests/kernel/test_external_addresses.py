@@ -17,6 +17,7 @@ from tests.agent.hostips.segment import (
     eventually,
     ip,
     mac_of,
+    neighbour,
     node_config,
     on_links,
     reaches,
@@ -109,4 +110,6 @@ async def test_the_sub_interface_can_have_the_devices_mac_address(hosts: tuple[N
         async with addresses_of(node, node_config(1), unique_macs=unique) as host:
             await host.apply(wanted(FIRST, subnet=SUBNET))
             assert (mac_of(node, "antrea-ext.10") != mac_of(node)) == unique
+            # The router knows no MAC address at first, and later the old one until the new one is announced.
+            await eventually(lambda: neighbour(router, FIRST) in (None, mac_of(node, "antrea-ext.10")))
             assert await reaches(router, FIRST)

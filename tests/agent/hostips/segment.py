@@ -157,6 +157,14 @@ def mac_of(namespace: Namespace, device: str = "eth0") -> bytes:
     return bytes.fromhex(link["address"].replace(":", ""))
 
 
+def neighbour(namespace: Namespace, address: str) -> bytes | None:
+    """The MAC address that a host believes an address has."""
+    for entry in json.loads(namespace.run("ip", "-j", "neigh", "show", "to", address) or "[]"):
+        if "lladdr" in entry:
+            return bytes.fromhex(entry["lladdr"].replace(":", ""))
+    return None
+
+
 def on_links(namespace: Namespace) -> dict[str, set[str]]:
     """Global addresses by link, of those links that have any."""
     found = {}

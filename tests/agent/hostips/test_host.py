@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import sys
 import time
 from collections.abc import Iterator
@@ -22,6 +21,7 @@ from tests.agent.hostips.segment import (
     eventually,
     ip,
     mac_of,
+    neighbour,
     node_config,
     on_links,
     reaches,
@@ -351,14 +351,6 @@ async def test_on_the_userspace_datapath_the_link_has_the_transport_devices_mac(
         assert mac_of(hosts.a, "antrea-egress0") == mac_of(hosts.a)
         hosts.a.run("ip", "link", "set", "eth0", "address", "02:00:00:00:00:77")
         await eventually(lambda: mac_of(hosts.a, "antrea-egress0") == mac_of(hosts.a))
-
-
-def neighbour(namespace: Namespace, address: str) -> bytes | None:
-    """The MAC address that a host believes an address has."""
-    for entry in json.loads(namespace.run("ip", "-j", "neigh", "show", "to", address) or "[]"):
-        if "lladdr" in entry:
-            return bytes.fromhex(entry["lladdr"].replace(":", ""))
-    return None
 
 
 def is_answer(frame: bytes) -> bool:
