@@ -13,6 +13,7 @@ import itertools
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -329,7 +330,8 @@ def _decide(holding: Iterable[tuple[Place | None, str]], isolated: bool) -> bool
             break
     if isolated:
         return any(place is None for place, _ in holding)
-    return next((action == "Allow" for place, action in native if place[0] >= 253), True)
+    # Nobody decides behind the last tiers: what they pass on is allowed.
+    return next((action in ("Allow", "Pass") for place, action in native if place[0] >= 253), True)
 
 
 def _matches(addresses: Iterable[Address], ip: IPAddress, port: OFPort | None) -> bool:
@@ -372,7 +374,7 @@ def allowed_by_documents(
         tier = policy.get("tierPriority")
         for rule in policy.get("rules", ()):
             place = None if tier is None else (tier, policy["priority"], rule.get("priority", 0))
-            if rule["direction"] != direction.value or _is_beyond_the_agent(rule, place):
+            if rule["direction"] != direction.value or _is_beyond_the_agent(rule):
                 continue
             targets = [
                 member
@@ -390,10 +392,8 @@ def allowed_by_documents(
     return _decide(holding, isolated)
 
 
-def _is_beyond_the_agent(rule: dict[str, Any], place: Place | None) -> bool:
+def _is_beyond_the_agent(rule: dict[str, Any]) -> bool:
     """Whether a rule is left out and reported, because this version cannot enforce it."""
-    if rule.get("action") == "Pass" and place is not None and place[0] >= 253:
-        return True
     return any(peer in rule[side] for side in ("from", "to") for peer in ("fqdns", "toServices"))
 
 
@@ -452,6 +452,7 @@ def _addresses(member: dict[str, Any]) -> list[IPAddress]:
     return [_unmap(base64.b64decode(ip)) for ip in member.get("ips", ())]
 
 
+@cache
 def _unmap(raw: bytes) -> IPAddress:
     address = ipaddress.ip_address(raw)
     mapped = getattr(address, "ipv4_mapped", None)

@@ -11,7 +11,7 @@ import ipaddress
 import random
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from agent.interfaces import InterfaceStore
@@ -191,7 +191,15 @@ class World:
         return random.Random(seed).sample(every, min(sample, len(every)))
 
 
+FROM_G0 = {"direction": "In", "groups": ["g0"], "blocks": [], "services": []}
+
+
 @settings(max_examples=100, deadline=None)
+@example(
+    [{"pod": ("ns", f"pod{index}"), "ips": [f"10.0.0.{index + 1}"], "ports": []} for index in range(6)],
+    [("policy", "p0", [{**FROM_G0, "action": "Pass"}, {**FROM_G0, "action": "Drop"}], ["t0"], 253)],
+    0,
+).via("what the last tier passes on is not dropped by its later rules")
 @given(pods(), st.lists(changes, min_size=5, max_size=40), st.integers())
 def test_the_datapath_allows_what_the_documents_say(
     pods: list[dict[str, Any]], sequence: list[tuple[Any, ...]], seed: int
