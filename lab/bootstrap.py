@@ -129,7 +129,8 @@ async def apply_all(client: RestClient, facts: LabFacts) -> None:
         direct_to(facts.controller_port, documents)
     await apply.apply_all(client, documents)
     names = [d["metadata"]["name"] for d in documents if d["kind"] == "CustomResourceDefinition"]
-    await asyncio.gather(*(_wait_established(client, name) for name in names))
+    for name in names:  # in turn: each question at the same time would take a connection of its own
+        await _wait_established(client, name)
 
 
 async def _wait_established(client: RestClient, name: str) -> None:

@@ -6,10 +6,12 @@ import http.client
 import json
 import os
 import pathlib
+import select
 import signal
 import ssl
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -45,6 +47,7 @@ class LabApi:
     process: Forked | None = None
     url: str = ""
     token: str = ""
+    _idle: list[http.client.HTTPSConnection] = field(default_factory=list)  # a handshake costs ten requests
 
     def start(self) -> None:
         (self.state / "ready").unlink(missing_ok=True)
@@ -69,6 +72,8 @@ class LabApi:
 
     def stop(self, number: signal.Signals = signal.SIGTERM) -> int:
         assert self.process is not None
+        while self._idle:
+            self._idle.pop().close()
         self.process.send_signal(number)
         return self.process.wait(10)
 
@@ -94,13 +99,29 @@ class LabApi:
         data = body if isinstance(body, bytes | None) else json.dumps(body).encode()
         if data is not None:
             sent["Content-Type"] = media
-        connection = self.connect()
+        connection = self._connection()
         try:
             connection.request(method, path, data, sent)
             response = connection.getresponse()
-            return Answer(response.status, response.headers, response.read())
-        finally:
+            answer = Answer(response.status, response.headers, response.read())
+        except BaseException:
             connection.close()
+            raise
+        if not response.will_close:
+            self._idle.append(connection)
+        return answer
+
+    def _connection(self) -> http.client.HTTPSConnection:
+        """One that an earlier request has left, unless the server has closed it meanwhile."""
+        with suppress(IndexError):  # threads take from the same list
+            while True:
+                connection = self._idle.pop()
+                poller = select.poll()
+                poller.register(connection.sock, select.POLLIN)
+                if not poller.poll(0):
+                    return connection
+                connection.close()
+        return self.connect()
 
     def get(self, path: str, **options: Any) -> Answer:
         return self.request("GET", path, **options)
