@@ -94,7 +94,9 @@ def objects() -> dict[str, list[dict[str, Any]]]:
     for case in [*REQUESTS, *WATCHES]:
         response = case["response"]
         shown = [event["object"] for event in response.get("events", ()) if event["type"] == "ADDED"]
-        answer = response.get("json") or (yaml.safe_load(response["text"]) if _is_yaml(response) else None)
+        answer = response.get("json") or (
+            yaml.load(response["text"], yaml.CSafeLoader) if _is_yaml(response) else None
+        )
         if isinstance(answer, dict) and str(answer.get("kind", "")).endswith("List"):
             kind = answer["kind"].removesuffix("List")
             shown += [{"kind": kind, **item} for item in answer.get("items", ())]
