@@ -131,6 +131,19 @@ def list_messages(lab: Lab, node: str) -> None:
         lab.run_on_node(node, ["ovs-appctl", *command])
 
 
+def wait_until_connections_are_known(lab: Lab, node: str) -> None:
+    """Until the agent has a snapshot of those that are there now: it has read one when it asks for the next.
+    The more connections earlier tests have left, the rarer snapshots are."""
+    log = lab.directory.node(node).log / "ovs-vswitchd.log"
+    before = log.stat().st_size
+    lab.run_on_node(node, ["ovs-appctl", "vlog/set", "unixctl:console:dbg"])
+    deadline = time.monotonic() + stretched(60)
+    while log.read_bytes().count(b"received request dpctl/dump-conntrack", before) < 2:
+        assert time.monotonic() < deadline, f"the agent of {node} takes no snapshots"
+        time.sleep(0.1)
+    lab.run_on_node(node, ["ovs-appctl", "vlog/set", "unixctl:console:info"])
+
+
 def wait_until_up(lab: Lab, process: str, restarts: int, timeout: float = 15.0) -> None:
     deadline = time.monotonic() + stretched(timeout)
     while True:
@@ -179,7 +192,8 @@ async def test_a_killed_vswitchd_ends_no_allowed_connection(lab: Lab) -> None:
         def faults() -> list[tuple[str, dict[str, float]]]:
             with conversations(made) as talking:
                 for _ in range(3):
-                    time.sleep(3.0)  # longer than the period of the connection tracking snapshot
+                    time.sleep(2.0)  # of talk between two silences
+                    wait_until_connections_are_known(lab, node)
                     kill_and_wait(lab, f"{node}/ovs-vswitchd")
                 time.sleep(3.0)
                 return [(each.name, each.end()) for each in talking]

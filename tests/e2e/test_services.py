@@ -13,14 +13,19 @@ from contextlib import ExitStack
 
 import pytest
 
-from agent.pipeline.restoration import SNAPSHOT_PERIOD
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.pods import pod
 from lab.probing import Prober
 from tests.e2e.hostdamage import test_what_somebody_takes_from_a_node_is_put_back
 from tests.e2e.servicelab import ServiceLab, conversations
-from tests.e2e.test_restarts import PORT, kill_and_wait, list_messages, received_mods
+from tests.e2e.test_restarts import (
+    PORT,
+    kill_and_wait,
+    list_messages,
+    received_mods,
+    wait_until_connections_are_known,
+)
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -375,7 +380,8 @@ async def test_tcp_connections_keep_their_translation_when_vswitchd_is_killed(wo
                 served = stack.enter_context(server.accept()[0])
                 served.settimeout(patience)
                 pairs[who, address, first] = (client, served) if first == "client" else (served, client)
-            await asyncio.sleep(stretched(3 * SNAPSHOT_PERIOD))
+            for node in NODE_IPS:
+                await asyncio.to_thread(wait_until_connections_are_known, lab, node)
             for node in NODE_IPS:
                 await asyncio.to_thread(kill_and_wait, lab, f"{node}/ovs-vswitchd")
             await world.expect("client", service.ips, {"stranger"}, times=1)
