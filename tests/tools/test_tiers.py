@@ -1,4 +1,4 @@
-"""tools/tiers on a Makefile of its own: what runs beside what, what is tried again, and what the end says."""
+"""tools/tiers on a Makefile of its own: what runs beside what, and what the end says."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ unit:
 broken:
 	@echo "=== 1 failed, 4 passed in 1.50s ==="; exit 1
 busy:
-	@if [ -e tried ]; then echo "$(PYTEST_ARGS)"; echo "=== 1 passed in 0.10s ==="; else \\
-	touch tried; echo "=== 1 failed, 4 passed in 1.50s ==="; exit 1; fi
+	@if [ -e tried ]; then echo "=== 1 passed in 0.10s ==="; else \\
+	touch tried; echo "$(PYTEST_ARGS)"; echo "=== 1 failed, 4 passed in 1.50s ==="; exit 1; fi
 endless:
 	@trap 'echo taken down > end; exit 1' INT; echo $$$$ > begun; while :; do sleep 0.05; done
 """
@@ -68,11 +68,10 @@ def test_one_that_fails_keeps_no_other_from_running(checkout: Path) -> None:
     ]
 
 
-def test_ci_tries_once_more_what_failed(checkout: Path) -> None:
+def test_what_fails_once_has_failed_in_ci_too(checkout: Path) -> None:
     code, said, summary = run(checkout, "busy", CI="true", PYTEST_ARGS="-k 'a or b'")
-    assert (code, summary) == (0, ["ok busy 1 failed, 4 passed in 1.50s, again: 1 passed in 0.10s"])
-    assert "-k 'a or b' -n 0 --last-failed --last-failed-no-failures none" in said
-    assert run(checkout, "broken", CI="true")[0] == 1
+    assert (code, summary) == (1, ["FAILED busy 1 failed, 4 passed in 1.50s"])
+    assert "-k 'a or b'\n" in said
 
 
 def test_who_interrupts_gets_what_was_said_and_leaves_nothing(checkout: Path) -> None:

@@ -147,7 +147,7 @@ class LabApi:
     def namespace(self, name: str) -> str:
         """A fresh namespace, and the path under which its objects are.
 
-        A test that is tried again has left one."""
+        An earlier test may have left one."""
         path = f"/api/v1/namespaces/{name}"
         if self.delete(path).status != 404:
             eventually(lambda: self.get(path).status == 404, f"the end of {path}")
