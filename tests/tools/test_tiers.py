@@ -74,12 +74,19 @@ def test_what_fails_once_has_failed_in_ci_too(checkout: Path) -> None:
     assert "-k 'a or b'\n" in said
 
 
-def test_who_interrupts_gets_what_was_said_and_leaves_nothing(checkout: Path) -> None:
+@pytest.mark.parametrize("words", [(), ("-n",)])
+def test_to_name_no_tier_is_no_success(checkout: Path, words: tuple[str, ...]) -> None:
+    assert run(checkout, *words) == (1, "", [])
+
+
+@pytest.mark.parametrize("signals", [[signal.SIGTERM], [signal.SIGQUIT], [signal.SIGINT, signal.SIGTERM]])
+def test_who_interrupts_gets_what_was_said_and_leaves_nothing(checkout: Path, signals: list[int]) -> None:
     command = [sys.executable, checkout / "tools" / "tiers", "endless"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         while not (checkout / "begun").exists():
             assert process.poll() is None
-        process.send_signal(signal.SIGTERM)
+        for number in signals:
+            process.send_signal(number)
         said, _ = process.communicate()
     assert process.returncode == 130
     assert "=== endless\n" in said
