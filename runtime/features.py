@@ -41,6 +41,7 @@ def _table(text: str) -> dict[str, Gate]:
     return gates
 
 
+# The fields of ``Gate``; "on!" is on and locked.
 GATES: Mapping[str, Gate] = _table("""
 AntreaProxy                   A  on   GA         alpha 0.8, beta 0.11, GA 1.14
 EndpointSlice                 A  on!  GA         alpha 0.13, beta 1.11, GA 1.14

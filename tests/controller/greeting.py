@@ -23,7 +23,7 @@ class Node(msgspec.Struct):
 
 
 class Greeting(Feature):
-    gates = ("NodeIPAM",)
+    gates = ("NodeIPAM",)  # borrowed, so that the test needs no gate of its own
     webhooks = ("/validate/greeting",)
     led = False
 
