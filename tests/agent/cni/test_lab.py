@@ -360,6 +360,8 @@ def test_policy_comes_before_traffic(node: Node) -> None:
         )
         assert node.flows("10.77.1.3") == []
         assert not node.ping("web-0", "10.77.1.2")
+        # The pod's kernel is about to give up asking for that neighbour, and would drop the next ping then.
+        node.namespace("web-0").run("ip", "neigh", "flush", "dev", "eth0")
         assert not adding.done()
         (node.directory / "realized").touch()
         result = adding.result(20)
