@@ -13,11 +13,13 @@ import fcntl
 import hashlib
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 SOURCE = Path("/usr/src/linux-source-6.1.tar.xz")  # Debian 12's package linux-source-6.1
@@ -34,6 +36,12 @@ EDITS = (
         "if (thread_group_leader(current) && !current->vfork_done) force_flush_all();",
     ),
 )
+COMPILER = Path(__file__).with_name("cc")
+# The guest's time goes into the host's system calls, so -O2 would make the build longer and no test shorter.
+FLAGS = "-O1 -w -ftrack-macro-expansion=0 --param=ggc-min-heapsize=1000000"
+_FORCED = ("linux/kconfig.h", "linux/compiler_types.h")  # should gcc ever read the text instead
+_CORE = ("linux/module.h", "linux/fs.h", "linux/mm.h", "linux/slab.h", "linux/uaccess.h")
+PRECOMPILED = {"core.h": _CORE, "network.h": (*_CORE, "net/sock.h", "net/ip.h", "net/ipv6.h")}
 TOOLS = ("make", "gcc", "flex", "bison", "bc", "xz", "tar")
 BUILD_SECONDS = 3600.0
 
@@ -45,8 +53,8 @@ class BuildError(Exception):
 def directory() -> Path:
     """Where the built kernel is, or will be."""
     base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
-    key = hashlib.sha256(repr(EDITS).encode())
-    for path in (CONFIG, PTRACE, CLOCK, FAULTS):
+    key = hashlib.sha256(repr((EDITS, FLAGS, PRECOMPILED)).encode())
+    for path in (CONFIG, COMPILER, PTRACE, CLOCK, FAULTS):
         key.update(path.read_bytes())
     if SOURCE.exists():
         key.update(str(SOURCE.stat().st_size).encode())
@@ -101,13 +109,29 @@ def build() -> Path:
 def _build(work: str, target: Path, output: object) -> None:
     _run(["tar", "-xJf", SOURCE, "--strip-components=1", "-C", work], work, output)
     _edit(Path(work))
-    _run(["make", "-s", "ARCH=um", f"KCONFIG_ALLCONFIG={CONFIG}", "allnoconfig"], work, output)
+    shutil.copy(COMPILER, work)
+    make = ["make", "-s", "ARCH=um", "CC=./cc", f"KCFLAGS={FLAGS}", f"-j{os.cpu_count()}"]
+    _run([*make, f"KCONFIG_ALLCONFIG={CONFIG}", "allnoconfig"], work, output)
     _check(Path(work, ".config"))
-    _run(["make", "-s", "ARCH=um", f"-j{os.cpu_count()}", "linux"], work, output)
+    _run([*make, "lib/sort.o"], work, output)
+    _precompile(work, Path(work, "lib/.sort.o.cmd"), output)
+    _run([*make, "linux"], work, output)
     for source in (PTRACE, CLOCK):
         _run(["gcc", "-O2", "-shared", "-fPIC", "-o", library(source), source], work, output)
     _run(["strip", "-o", target / "linux.new", "linux"], work, output)
     os.replace(target / "linux.new", target / "linux")
+
+
+def _precompile(work: str, example: Path, output: object) -> None:
+    """With the options that the kernel's build has noted for an ordinary file, less those that name it."""
+    command = example.read_text().partition(" := ")[2].partition(" -DKBUILD_MODFILE")[0]
+    options = [word for word in shlex.split(command)[1:] if not word.startswith("-Wp,-MMD")]
+    Path(work, "precompiled").mkdir()
+    for name, headers in PRECOMPILED.items():
+        header = Path(work, "precompiled", name)
+        lines = [f"#include <{each}>" for each in (*_FORCED, *headers)]
+        header.write_text("\n".join([*lines, "#undef __LINUX_COMPILER_VERSION_H", ""]))  # which comes again
+        _run(["gcc", *options, "-x", "c-header", header], work, output)
 
 
 def _edit(tree: Path) -> None:
@@ -119,7 +143,7 @@ def _edit(tree: Path) -> None:
         (tree / name).write_text(text.replace(old, new))
 
 
-def _run(command: list[str | Path], work: str, output: object) -> None:
+def _run(command: Sequence[str | Path], work: str, output: object) -> None:
     # Nothing of the environment's own flags: what is built follows from source and config.
     environment = {"PATH": os.environ["PATH"], "LC_ALL": "C"}
     done = subprocess.run(
