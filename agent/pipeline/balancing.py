@@ -28,6 +28,7 @@ from agent.pipeline import registers as r
 from agent.pipeline import tables as t
 from agent.pipeline.building import HIGH, LOW, NORMAL, Builder
 from agent.pipeline.forms import Form
+from agent.pipeline.nodeport_flows import to_node_port
 from agent.pipeline.service_nat import ServiceNAT
 from agent.proxy.model import BalancedPort, Endpoint, Frontend
 
@@ -110,8 +111,10 @@ class Balancing:
         if not usual:
             return
         protocol = PROTOCOLS[port.protocol]
-        there = [m.tp_dst(protocol, frontend.port, version=version)]
-        there.append(r.TO_NODE_PORT.match(1) if frontend.ip is None else m.nw_dst(frontend.ip))
+        if frontend.ip is None:
+            there = to_node_port(protocol, frontend.port, version)
+        else:
+            there = m.tp_dst(protocol, frontend.port, version=version), m.nw_dst(frontend.ip)
         state = r.TO_LEARN if port.affinity else r.SELECTED
 
         def select(priority: int, groups: Sequence[int], *match: bytes) -> Iterator[Flow]:

@@ -1,4 +1,7 @@
-"""Which packets are for NodePorts. ``balancing`` has each port's flow, which matches on this mark."""
+"""The flows of NodePorts: packets to the node's addresses are marked, and a port is found by that mark.
+
+From there on a NodePort is balanced like every other frontend of its Service (``balancing``).
+"""
 
 from __future__ import annotations
 
@@ -27,3 +30,8 @@ def node_port_flows(build: Builder, addresses: Collection[IPAddress]) -> Iterato
     found += [ip for ip in addresses if ip.version in versions and not ip.is_loopback]
     for address in found:
         yield build.flow(t.NODE_PORT_MARK, NORMAL, m.nw_dst(address), do=(r.TO_NODE_PORT.load(1),))
+
+
+def to_node_port(protocol: int, port: int, version: int) -> tuple[bytes, bytes]:
+    """What the flows of one NodePort match on."""
+    return m.tp_dst(protocol, port, version=version), r.TO_NODE_PORT.match(1)

@@ -74,7 +74,7 @@ def test_what_fails_once_has_failed_in_ci_too(checkout: Path) -> None:
     assert "-k 'a or b'\n" in said
 
 
-@pytest.mark.parametrize("words", [(), ("-n",)])
+@pytest.mark.parametrize("words", [(), ("-n",), ("tools",)])
 def test_to_name_no_tier_is_no_success(checkout: Path, words: tuple[str, ...]) -> None:
     assert run(checkout, *words) == (1, "", [])
 
