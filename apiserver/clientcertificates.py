@@ -23,6 +23,7 @@ from apiserver.auth import User
 from apiserver.caching.ttlcache import TTLCache
 from apiserver.connections.limits import source
 from apiserver.errors import unavailable
+from runtime import imports
 
 if TYPE_CHECKING:
     from OpenSSL import crypto
@@ -74,6 +75,7 @@ def _extension(certificate: x509.Certificate, kind: type[Extension]) -> Extensio
 
 def _store(authorities: Sequence[x509.Certificate]) -> crypto.X509Store:
     # Here, because most agents know no client CA, and do without 50 ms at their start.
+    imports.postpone("OpenSSL")  # its TLS is not needed
     from OpenSSL import crypto
 
     store = crypto.X509Store()

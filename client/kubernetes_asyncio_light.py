@@ -26,6 +26,7 @@ import aiohttp
 
 from client import kubeconfigfile
 from client.endpoint import Endpoint, TokenFile
+from runtime import imports
 from runtime.errors import ConfigurationError
 
 PACKAGES = ("kubernetes_asyncio", "kubernetes_asyncio.client", "kubernetes_asyncio.client.models")
@@ -61,6 +62,7 @@ def _import() -> types.SimpleNamespace:
         stand_in.__spec__.submodule_search_locations = [path]
         stand_ins[name] = stand_in
     sys.modules.update(stand_ins)
+    imports.postpone("urllib3")  # of use for a password only
     try:
         client = stand_ins[PACKAGES[1]]
         stand_ins[PACKAGES[0]].client = client  # type: ignore[attr-defined]

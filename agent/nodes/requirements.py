@@ -7,6 +7,7 @@ changes nothing.
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 
@@ -48,10 +49,13 @@ _EGRESS = f"""\
 async def check_packet_filter(*, egress: bool) -> None:
     """Raises ConfigurationError where rules are refused. Without nft nothing can be tried; whoever has rules
     says then what is lost."""
+    trials = [Table("inet antrea-trial").check(_ALWAYS)]
+    if egress:
+        trials.append(Table("netdev antrea-trial").check(_EGRESS))
     try:
-        await Table("inet antrea-trial").check(_ALWAYS)
-        if egress:
-            await Table("netdev antrea-trial").check(_EGRESS)
+        for problem in await asyncio.gather(*trials, return_exceptions=True):  # nft mostly waits
+            if problem is not None:
+                raise problem
     except NftMissing:
         return
     except NftError as error:

@@ -398,14 +398,15 @@ class FlowProgrammer:
                         if not self._are_there(found):
                             if_empty()
                         left: list[Flow] = []
+                        known = keep_unclaimed and await self._has_these_tables(connection)
                         if keep_unclaimed:
-                            known = await self._has_these_tables(connection)
                             left = [
                                 flow for flow in found if known or flow.cookie >> ROUND_SHIFT == self.round
                             ]
                         result = await self._installer.apply_difference(connection, found, left)
                         self._synchronized = True
-                        await self._name_tables(connection)
+                        if not known:  # to describe its tables takes vswitchd as long as thousands of flows
+                            await self._name_tables(connection)
                         return await self._in_effect(result)
                 except ConnectionLost as error:
                     log.warning("a synchronization was interrupted: %s", error)
