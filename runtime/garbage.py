@@ -40,9 +40,27 @@ def keep_collections_short() -> None:
 def between_slices() -> None:
     """For long work. Python counts objects made less objects freed: where new ones replace old ones no
     collection comes, and the next would find them all."""
-    ours = gc.isenabled() and gc.get_threshold() == THRESHOLDS
-    if ours and len(gc.get_objects(0)) > 2 * THRESHOLDS[0]:
-        gc.collect(_OLDEST - 1)
-        # Only if it ends in a freeze: a few long lists would else be walked through again and again.
-        if len(gc.get_objects(_OLDEST)) >= MANY:
-            gc.collect()
+    if _is_ours() and len(gc.get_objects(0)) > 2 * THRESHOLDS[0]:
+        _collect()
+
+
+async def collect_ahead(period: float = 0.25) -> None:
+    """For ever. Left to itself, Python collects while objects are made: always in the middle of some change
+    that somebody waits for. A clock mostly finds the process idle."""
+    import asyncio  # commands import this module before they heed SIGTERM
+
+    while True:
+        await asyncio.sleep(period)
+        if _is_ours() and gc.get_count()[0] > THRESHOLDS[0] // 2:
+            _collect()
+
+
+def _is_ours() -> bool:
+    return gc.isenabled() and gc.get_threshold() == THRESHOLDS
+
+
+def _collect() -> None:
+    gc.collect(_OLDEST - 1)
+    # Only if it ends in a freeze: a few long lists would else be walked through again and again.
+    if len(gc.get_objects(_OLDEST)) >= MANY:
+        gc.collect()

@@ -16,7 +16,7 @@ import sys
 import threading
 from collections.abc import Awaitable, Callable
 
-from runtime import log, metrics
+from runtime import garbage, log, metrics
 from runtime.errors import ConfigurationError
 from runtime.tasks import OnCrash, Supervisor
 
@@ -48,6 +48,7 @@ async def _frame(name: str, serve: Callable[[Supervisor], Awaitable[None]]) -> i
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, _stop, name, supervisor, number)
     supervisor.start("loop-lag", metrics.watch_loop_lag, OnCrash.RESTART)
+    supervisor.start("garbage", garbage.collect_ahead, OnCrash.RESTART)
     status = 0
     serving = asyncio.ensure_future(serve(supervisor))
     stopping = asyncio.create_task(supervisor.wait_for_stop())

@@ -53,6 +53,36 @@ def test_collections_pass_over_what_is_old_and_cycles_still_go() -> None:
     """)
 
 
+def test_a_trickle_of_changes_is_not_interrupted_by_collections_and_its_cycles_go() -> None:
+    run("""
+        import asyncio, gc, weakref
+        from runtime import garbage
+
+        class Cycle:
+            def __init__(self):
+                self.itself = self
+
+        async def main():
+            collector = asyncio.create_task(garbage.collect_ahead(period=0))
+            kept, old, busy, interrupted = [], Cycle(), False, []
+            gone = weakref.ref(old)
+            garbage.MANY = 5_000
+            gc.callbacks.append(lambda *_: busy and interrupted.append(True))
+            for number in range(200):
+                busy = True
+                kept += [[] for _ in range(100)]
+                busy = False
+                if number == 20:
+                    del old
+                await asyncio.sleep(0)
+            collector.cancel()
+            assert not interrupted and gone() is None
+
+        garbage.keep_collections_short()
+        asyncio.run(main())
+    """)
+
+
 def test_the_certificate_is_made_elsewhere_or_else_here(tmp_path: Path) -> None:
     run(f"""
         import pathlib, sys
