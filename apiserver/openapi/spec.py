@@ -7,6 +7,7 @@ changes.
 
 from __future__ import annotations
 
+import asyncio
 import copy
 import hashlib
 from collections.abc import Awaitable, Callable, Mapping
@@ -28,8 +29,10 @@ from apiserver.responses import render
 External = Callable[[], Awaitable[Mapping[str, Object]]]
 """Further entries of the v3 index (other servers' documents), path → entry."""
 
-Merged = Callable[[], Awaitable[Mapping[tuple[str, ...], bytes]]]
+Others = Mapping[tuple[str, ...], bytes]
 """Other servers' v2 documents, each under the beginnings of the paths that are theirs here."""
+
+Merged = Callable[[], Awaitable[Others]]
 
 _META = ("DeleteOptions", "Status", "ListMeta", "Patch")
 _KIND = "x-kubernetes-group-version-kind"
@@ -81,15 +84,13 @@ class OpenAPI:
         self._info = {"title": title, "version": f"{version.get('major', '0')}.{version.get('minor', '0')}"}
         self.external: External | None = None
         self.merged: Merged | None = None
-        self._others: Mapping[tuple[str, ...], bytes] = {}
+        self._others: Others = {}
         self._generation = -1
-        self._documents: dict[str, tuple[bytes, str]] = {}
+        self._documents: dict[str, tuple[bytes, str]] = {}  # replaced, never emptied, when outdated
+        self._making = asyncio.Lock()
 
     async def serve(self, ctx: Context) -> web.StreamResponse | None:
         """The answer, or None when the path is none of OpenAPI's or another server's."""
-        if self._generation != self._registry.generation:
-            self._documents.clear()
-            self._generation = self._registry.generation
         path = ctx.info.path
         if path == "/openapi/v2":
             await self._ask_others()
@@ -106,8 +107,7 @@ class OpenAPI:
         others = await self.merged() if self.merged is not None else {}
         if others != self._others:
             self._others = others
-            for key in ("v2", "v2 in protobuf"):
-                self._documents.pop(key, None)
+            self._documents = {key: made for key, made in self._documents.items() if not key.startswith("v2")}
 
     def _keys(self) -> dict[str, tuple[str, str]]:
         return {
@@ -118,7 +118,7 @@ class OpenAPI:
     async def _index(self, ctx: Context) -> web.StreamResponse:
         paths: dict[str, Object] = {}
         for key in self._keys():
-            _, digest = self._document(key)
+            _, digest = await self._document(key)
             paths[key] = {"serverRelativeURL": f"/openapi/v3/{key}?hash={digest}"}
         if self.external is not None:
             for key, entry in (await self.external()).items():
@@ -132,7 +132,7 @@ class OpenAPI:
             if key != "v2" or not any(c.type == protobuf.ACCEPTED for c in clauses):
                 raise errors.not_acceptable((JSON,))
             media, key = protobuf.MEDIA, "v2 in protobuf"
-        body, digest = self._document(key)
+        body, digest = await self._document(key)
         headers = {"ETag": f'"{digest}"', "Vary": "Accept"}
         if f'"{digest}"' in ctx.http.headers.get("If-None-Match", ""):
             return web.Response(status=304, headers=headers)
@@ -143,18 +143,28 @@ class OpenAPI:
             response.headers["Cache-Control"] = "public, immutable"
         return await render.compressed(ctx, response)
 
-    def _document(self, key: str) -> tuple[bytes, str]:
-        known = self._documents.get(key)
-        if known is None:
-            if key == "v2 in protobuf":
-                body = protobuf.document(self._v2())
-            else:
-                body = msgspec.json.encode(self._v2() if key == "v2" else self._v3(*self._keys()[key]))
-            known = self._documents[key] = (body, hashlib.sha512(body).hexdigest().upper()[:64])
-        return known
+    async def _document(self, key: str) -> tuple[bytes, str]:
+        """In a thread: kube-apiserver asks for all of them while a new controller's agents connect."""
+        async with self._making:
+            if self._generation != self._registry.generation:
+                self._documents, self._generation = {}, self._registry.generation
+            documents = self._documents
+            if key not in documents:
+                infos = self._registry.infos() if key.startswith("v2") else self._resources(key)
+                documents[key] = await asyncio.to_thread(self._make, key, infos, self._others)
+            return documents[key]
 
-    def _v3(self, group: str, version: str) -> Object:
-        infos = self._registry.resources(group, version)
+    def _resources(self, key: str) -> list[ResourceInfo]:
+        """None of a group's version that has gone while somebody waited for it."""
+        group_version = self._keys().get(key)
+        return self._registry.resources(*group_version) if group_version else []
+
+    def _make(self, key: str, infos: list[ResourceInfo], others: Others) -> tuple[bytes, str]:
+        document = self._v2(infos, others) if key.startswith("v2") else self._v3(infos)
+        body = protobuf.document(document) if key == "v2 in protobuf" else msgspec.json.encode(document)
+        return body, hashlib.sha512(body).hexdigest().upper()[:64]
+
+    def _v3(self, infos: list[ResourceInfo]) -> Object:
         return {
             "openapi": "3.0.0",
             "info": self._info,
@@ -162,11 +172,10 @@ class OpenAPI:
             "components": {"schemas": schemas_of(infos)},
         }
 
-    def _v2(self) -> Object:
-        infos = self._registry.infos()
+    def _v2(self, infos: list[ResourceInfo], others: Others) -> Object:
         paths = {path: _to_v2_path(item) for path, item in paths_of(infos).items()}
         definitions = _to_v2(schemas_of(infos))
-        for beginnings, text in self._others.items():
+        for beginnings, text in others.items():
             other = msgspec.json.decode(text, type=dict[str, Any])
             theirs = {p: item for p, item in other.get("paths", {}).items() if p.startswith(beginnings)}
             paths = {**theirs, **paths}

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+import threading
 from typing import Any
 
+import pytest
+
+from apiserver.openapi import spec
 from tests.apiserver.cluster import make_cluster
 from tests.apiserver.conftest import Serve
 
@@ -74,3 +79,30 @@ async def test_every_reference_in_openapi_leads_somewhere(serve: Serve) -> None:
                 stack += list(value.values())
             elif isinstance(value, list):
                 stack += value
+
+
+async def test_others_are_answered_while_a_document_is_made_and_an_outdated_one_is_not_kept(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server, _ = make_cluster()
+    session = await serve(server)
+    begun, answered, paths_of = threading.Event(), threading.Event(), spec.paths_of
+
+    def slowly(infos: Any) -> Any:
+        begun.set()
+        assert answered.wait(60)
+        return paths_of(infos)
+
+    async def kinds() -> Any:
+        async with session.get("/openapi/v2") as response:
+            return (await response.json())["definitions"]
+
+    monkeypatch.setattr(spec, "paths_of", slowly)
+    first = asyncio.create_task(kinds())
+    await asyncio.to_thread(begun.wait, 60)
+    async with session.get("/version") as response:
+        assert response.status == 200
+    server.unregister("example.com", "v1", "widgets")
+    answered.set()
+    assert "com.example.v1.Widget" in await first
+    assert "com.example.v1.Widget" not in await kinds()
