@@ -24,7 +24,7 @@ def keep_collections_short() -> None:
 
     def collected(phase: str, info: dict[str, int]) -> None:
         nonlocal freezes
-        if phase == "stop" and info["generation"] == _OLDEST and len(gc.get_objects(_OLDEST)) >= MANY:
+        if phase == "stop" and info["generation"] == _OLDEST and _count(_OLDEST) >= MANY:
             freezes += 1
             if freezes % THAW_AFTER:
                 gc.freeze()
@@ -40,7 +40,7 @@ def keep_collections_short() -> None:
 def between_slices() -> None:
     """For long work. Python counts objects made less objects freed: where new ones replace old ones no
     collection comes, and the next would find them all."""
-    if _is_ours() and len(gc.get_objects(0)) > 2 * THRESHOLDS[0]:
+    if _is_ours() and _count(0) > 2 * THRESHOLDS[0]:
         _collect()
 
 
@@ -62,5 +62,11 @@ def _is_ours() -> bool:
 def _collect() -> None:
     gc.collect(_OLDEST - 1)
     # Only if it ends in a freeze: a few long lists would else be walked through again and again.
-    if len(gc.get_objects(_OLDEST)) >= MANY:
+    if _count(_OLDEST) >= MANY:
         gc.collect()
+
+
+def _count(generation: int) -> int:
+    """In one call, during which no other thread runs. The list may refer to a tuple that one is filling, and
+    that tuple could then not grow: SystemError."""
+    return sum(map(len, map(gc.get_objects, (generation,))))

@@ -83,6 +83,25 @@ def test_a_trickle_of_changes_is_not_interrupted_by_collections_and_its_cycles_g
     """)
 
 
+def test_counting_objects_holds_none_while_another_thread_may_run() -> None:
+    """A tuple that a thread is filling cannot grow while anybody else refers to it: SystemError."""
+    run("""
+        import gc, sys
+        from runtime import garbage
+
+        garbage.keep_collections_short()
+        gc.set_threshold(1_000_000)
+        garbage._is_ours = lambda: True
+        young, more = [], [[] for _ in range(20_000)]
+        seen = set()
+        sys.setprofile(lambda *_: seen.add(sys.getrefcount(young)))
+        garbage.between_slices()
+        sys.setprofile(None)
+        assert len(gc.get_objects()) < 20_000
+        assert len(seen) == 1, seen
+    """)
+
+
 def test_the_certificate_is_made_elsewhere_or_else_here(tmp_path: Path) -> None:
     run(f"""
         import pathlib, sys
