@@ -40,10 +40,11 @@ class Claims:
     def __init__(self) -> None:
         self._by_address: dict[Address, dict[PortKey, Rank]] = {}
         self._of: dict[PortKey, frozenset[Address]] = {}
+        self._left: dict[Address, list[PortKey]] = {}  # given up, but their flows are still there
 
     def put(self, key: PortKey, created: str, protocol: str, frontends: Iterable[Frontend]) -> set[PortKey]:
         """From now on the port wants these and no others. Says for which other ports ``won`` may have
-        changed."""
+        changed, and which have just given up what it wants."""
         wanted = {
             Address(key.version, protocol, each.ip, each.port): (
                 each.entrance is not Entrance.CLUSTER_IP, created, key,
@@ -54,6 +55,7 @@ class Claims:
         for address in self._of.get(key, frozenset()) - wanted.keys():
             claims = self._by_address[address]
             del claims[key]
+            self._left.setdefault(address, []).append(key)
             others.update(claims)
             if not claims:
                 del self._by_address[address]
@@ -62,6 +64,7 @@ class Claims:
             if claims.get(key) == rank:
                 continue
             claims[key] = rank
+            others.update(self._left.get(address, ()))
             if len(claims) > 1:
                 others.update(claims)
                 first, *rest = nsmallest(1 + NAMED, claims, key=claims.__getitem__)
@@ -75,6 +78,10 @@ class Claims:
         else:
             self._of.pop(key, None)
         return others - {key}
+
+    def settled(self) -> None:
+        """The flows follow from all that was ``put`` so far."""
+        self._left = {}
 
     def won(self, key: PortKey, protocol: str, frontends: Iterable[Frontend]) -> tuple[Frontend, ...]:
         """Those that the port has, of what it wants."""

@@ -135,6 +135,7 @@ class ProxyController:
             if pace.due():
                 await pace.rest()
         self._changes, self._contested = {}, set()
+        self._claims.settled()
         if self._behind:
             await self._bring_about()
             for version in self._options.versions:

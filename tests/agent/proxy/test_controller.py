@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from agent.proxy.controller import AT_ONCE, LONGEST_AFFINITY
@@ -279,8 +279,17 @@ def expected_owners(services: dict[str, Any]) -> dict[tuple[str, int], str]:
     return {address: min(ranks)[-1] for address, ranks in wanted.items()}
 
 
+ONE = {
+    "clusterIPs": ["10.96.0.1"],
+    "externalIPs": [],
+    "ports": [{"name": "p80", "port": 80, "nodePort": 30080}],
+}
+HEIRS = [("delete", "services", "a"), ("service", "b", ONE), ("service", "c", ONE)]
+
+
 @settings(deadline=None)
 @given(EVENTS)
+@example([("service", "a", ONE), ("reconcile",), *HEIRS])  # two want what has just been given up
 def test_what_is_there_follows_from_the_objects_alone(events: list[Any]) -> None:
     async def run() -> None:
         world, latest = World(ALL), {}
