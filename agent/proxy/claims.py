@@ -80,7 +80,7 @@ class Claims:
         return others - {key}
 
     def settled(self) -> None:
-        """The flows follow from all that was ``put`` so far."""
+        """The flows now agree with every claim."""
         self._left = {}
 
     def won(self, key: PortKey, protocol: str, frontends: Iterable[Frontend]) -> tuple[Frontend, ...]:
