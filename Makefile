@@ -8,10 +8,10 @@ PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@
 UNIT = not lab and not kernel and not soak and not image and not kubernetes and not cluster
 # With SOAK=1, as in CI, the long versions run in the labs and the guest of the short ones.
 ifdef SOAK
-LAB = -n 3 -m "(lab and not kubernetes) or (soak and not kernel)"
+LAB = (lab and not kubernetes) or (soak and not kernel)
 KERNEL = kernel
 else
-LAB = -n 2 -m "lab and not soak and not kubernetes"
+LAB = lab and not soak and not kubernetes
 KERNEL = kernel and not soak
 endif
 
@@ -48,7 +48,7 @@ unit: setup
 
 # Real Open vSwitch and real packets between network namespaces. Labs mostly wait, so several stand beside each other.
 lab: test-tools
-	$(PYTEST) $(LAB) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
+	$(PYTEST) -n 3 --dist loadfile --no-loadscope-reorder -m "$(LAB)" $(PYTEST_ARGS)
 
 # Real packets through Open vSwitch's kernel datapath, in a guest kernel; `tools/setup --kernel` builds that.
 kernel: setup
