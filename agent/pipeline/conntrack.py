@@ -13,7 +13,7 @@ import ipaddress
 import re
 import struct
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from agent.openflow.codec import actions as a
 from agent.openflow.codec import fields as f
@@ -46,6 +46,7 @@ class Connection:
     mark: int
     label: int
     nat: bytes = b""  # the action that translates it as before
+    line: str = field(default="", compare=False, repr=False)  # of the dump
 
 
 def parse(dump: str, known: Iterable[Connection] = ()) -> list[Connection]:
@@ -58,10 +59,19 @@ def parse(dump: str, known: Iterable[Connection] = ()) -> list[Connection]:
     restored entry stays new until a reply passes. Lines of another form are passed over: they belong to other
     protocols or other versions of OVS.
     """
-    before = {(e.protocol, str(e.src), str(e.dst), str(e.sport), str(e.dport), str(e.zone)) for e in known}
+    lines = dump.splitlines()
+    changed = {entry.line: entry for entry in known}
+    same = [changed.pop(line, None) for line in lines]  # most are, from one second to the next
+    before = {
+        (e.protocol, str(e.src), str(e.dst), str(e.sport), str(e.dport), str(e.zone))
+        for e in changed.values()
+    }
     zones = {str(zone) for zone in (*ZONE.values(), *SNAT_ZONE.values())}
     found = []
-    for line in dump.splitlines():
+    for line, entry in zip(lines, same, strict=True):
+        if entry is not None:
+            found.append(entry)
+            continue
         parts = _LINE.match(line)
         if parts is None or parts["zone"] not in zones:
             continue
@@ -94,6 +104,7 @@ def parse(dump: str, known: Iterable[Connection] = ()) -> list[Connection]:
                     extra.get("mark", 0),
                     extra.get("labels", 0),
                     nat,
+                    line,
                 )
             )
         except ValueError:

@@ -60,6 +60,13 @@ def test_a_connection_that_was_restored_counts_before_it_looks_established() -> 
     assert parse(TCP.replace("ESTABLISHED", "TIME_WAIT"), known) == []
 
 
+def test_only_lines_that_have_changed_are_read_again() -> None:
+    known = parse(f"{TCP}\n{UDP6}")
+    same, marked = parse(f"{UDP6}\n{TCP.replace('mark=3', 'mark=5')}", known)
+    assert same is known[1]
+    assert marked.mark == 5
+
+
 def checksum(data: bytes) -> int:
     data += bytes(len(data) % 2)
     total = sum(struct.unpack(f"!{len(data) // 2}H", data))
