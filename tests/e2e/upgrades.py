@@ -11,6 +11,8 @@ import asyncio
 import contextlib
 import secrets
 import shutil
+import subprocess
+import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -21,10 +23,11 @@ from agent.pipeline.client import ConjunctionIds, GroupNumbers
 from client.rest import RestClient
 from lab import apply, bootstrap
 from lab.addressing import OUTSIDE
-from lab.handle import Lab
+from lab.handle import SUPERVISOR_TIMEOUT, Lab
 from lab.inventory import probe_between
 from lab.pods import pod
 from lab.probing import Probe, Prober, Stream
+from lab.supervisor.control import SupervisorGone
 from tests.e2e.nativeverdicts import NativeOracle
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
@@ -262,6 +265,19 @@ class Cluster:
         return found
 
 
+def _until_up(lab: Lab) -> None:
+    """Raises LabError if the lab does not come up."""
+    deadline = time.monotonic() + SUPERVISOR_TIMEOUT
+    while True:
+        try:
+            lab.call("wait", timeout=300.0)
+            return
+        except SupervisorGone:
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(0.1)
+
+
 @contextlib.asynccontextmanager
 async def released_cluster(
     directory: Path, datapath: str = "userspace", patience: float = 1.0
@@ -272,7 +288,11 @@ async def released_cluster(
     failed = True
     try:
         options = ["--name", lab.name, "--nodes", "2", "--datapath", datapath]
-        await asyncio.to_thread(installation.run, "antrea-lab", "up", *options, timeout=300.0)
+        try:
+            await asyncio.to_thread(installation.run, "antrea-lab", "up", *options, timeout=300.0)
+        except subprocess.CalledProcessError:
+            # On a busy machine the released command gives up before its supervisor listens. That goes on.
+            await asyncio.to_thread(_until_up, lab)
         async with lab.client() as client:
             with Prober(lab.directory.probe_ports) as prober:
                 cluster = Cluster(
