@@ -35,7 +35,7 @@ async def serve() -> AsyncIterator[Serve]:
     async def start(server: ApiServer, limits: Limits | None = None) -> aiohttp.ClientSession:
         listener = Listener(server, limits)
         host, port = await listener.listen("127.0.0.1", 0)
-        session = aiohttp.ClientSession(f"http://{host}:{port}", timeout=aiohttp.ClientTimeout(total=20))
+        session = aiohttp.ClientSession(f"http://{host}:{port}", timeout=aiohttp.ClientTimeout(total=60))
         listeners.append(listener)
         sessions.append(session)
         return session

@@ -16,19 +16,13 @@ from apis.gojson import syntax
 from apiserver import conversion
 from apiserver.conversion import Conversion
 from apiserver.parsing.bodylimits import MAX_BODY
-from apiserver.resources import Object
 from apiserver.webhooks.conversionreview import convert_review
 from apiserver.webhooks.workerprocess import apart
 from tests.apiserver.conftest import Serve, bare_server
+from tests.apiserver.webhooks.work import MIB, rename, tell_where
 
-MIB = 1024 * 1024
 JSON = {"Content-Type": "application/json"}
 YAML = {"Content-Type": "application/yaml"}
-
-
-def rename(item: Object, wanted: str) -> Object:
-    item["renamed"] = True
-    return item
 
 
 def review(*objects: str, uid: str = '"u"') -> bytes:
@@ -48,10 +42,6 @@ async def convert(
         text = await answer.text()
         decoded = json.loads(text) if answer.content_type == "application/json" else {}
         return answer.status, text, decoded.get("response") or {}
-
-
-def tell_where(item: Object, wanted: str) -> Object:
-    return {"process": os.getpid(), "thread": threading.get_ident()}
 
 
 @pytest.mark.parametrize(

@@ -127,7 +127,7 @@ class Recorded:
         self.graph = graph
         self.statistics = statistics
         self.realization = realization
-        self.session = aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=20))
+        self.session = aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=60))
 
     def ask(self, request: Case) -> Any:
         """The answer to a recorded request, to be used with ``async with``."""

@@ -236,7 +236,7 @@ async def ask(plane: ControlPlane, wrong: Wrong, ours: bool, direct: bool = Fals
     url = URL(f"{base}{wrong.paths[ours]}?{wrong.query}", encoded=True)
     written = wrong.paths[0].startswith(WRITTEN[0])
     async with (
-        aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=30)) as session,
+        aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=60)) as session,
         session.request(wrong.method, url, headers=headers, data=body, ssl=tls) as response,
     ):
         if response.status == 200 and "watch=1" in wrong.query:

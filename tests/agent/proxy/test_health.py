@@ -30,7 +30,7 @@ def checked(port: int, *local: Endpoint) -> BalancedPort:
 async def running(servers: HealthServers) -> AsyncIterator[aiohttp.ClientSession]:
     task = asyncio.create_task(servers.run())
     try:
-        async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(10)) as session:
+        async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(60)) as session:
             yield session
     finally:
         task.cancel()

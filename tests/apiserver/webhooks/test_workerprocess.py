@@ -8,29 +8,7 @@ import os
 import pytest
 
 from apiserver.webhooks.workerprocess import TooCostly, apart
-
-MIB = 1024 * 1024
-
-
-def reverse(data: bytes) -> bytes:
-    return data[::-1]
-
-
-def refuse(data: bytes) -> bytes:
-    raise ValueError(f"{data.decode()} is no good")
-
-
-def fill_memory(_data: bytes) -> bytes:
-    return bytes(200 * MIB)
-
-
-def never_end(_data: bytes) -> bytes:
-    while True:
-        pass
-
-
-def end_at_once(_data: bytes) -> bytes:
-    os._exit(7)
+from tests.apiserver.webhooks.work import MIB, end_at_once, fill_memory, never_end, refuse, reverse
 
 
 async def test_the_answer_comes_back() -> None:
