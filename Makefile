@@ -20,8 +20,9 @@ endif
 demo: setup
 	$(PY) -m lab.demo
 
+# Labs come last, and then have the processors to themselves: one costs time for as long as it stands.
 test: test-tools
-	@tools/tiers lint types unit lab kernel kubernetes cluster
+	@tools/tiers lint types unit kernel cluster kubernetes lab
 
 # What concerns the files that were changed, in three minutes.
 quick: setup
@@ -48,7 +49,7 @@ unit: setup
 
 # Real Open vSwitch and real packets between network namespaces. Labs mostly wait, so several stand beside each other.
 lab: test-tools
-	$(PYTEST) -n 3 --dist loadfile --no-loadscope-reorder -m "$(LAB)" $(PYTEST_ARGS)
+	$(PYTEST) -n 4 --dist loadfile --no-loadscope-reorder -m "$(LAB)" $(PYTEST_ARGS)
 
 # Real packets through Open vSwitch's kernel datapath, in a guest kernel; `tools/setup --kernel` builds that.
 kernel: setup

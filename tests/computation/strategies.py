@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Any
 
 from hypothesis import strategies as st
@@ -65,6 +66,7 @@ ports = st.one_of(
 )
 
 
+@cache
 def _rules(peers_name: str) -> st.SearchStrategy[list[Manifest]]:
     return st.lists(
         st.builds(
@@ -96,13 +98,17 @@ def network_policies(draw: st.DrawFn) -> Manifest:
     }
 
 
+_initial = st.sampled_from([None, {"name": "setup"}, {"name": "sidecar", "restartPolicy": "Always"}])
+_ips = st.sampled_from([["10.0.0.1"], ["10.0.0.2", "fd00::2"], ["10.0.1.1"], ["fd00::3"], []])
+
+
 @st.composite
 def pods(draw: st.DrawFn) -> Manifest:
     namespace, name = draw(names(NAMESPACES)), draw(names(PODS))
-    ips = draw(st.sampled_from([["10.0.0.1"], ["10.0.0.2", "fd00::2"], ["10.0.1.1"], ["fd00::3"], []]))
+    ips = draw(_ips)
     port = draw(st.sampled_from([None, 80, 81]))
     ports = [] if port is None else [{"name": "http", "containerPort": port}]
-    initial = draw(st.sampled_from([None, {"name": "setup"}, {"name": "sidecar", "restartPolicy": "Always"}]))
+    initial = draw(_initial)
     return {
         "kind": "Pod",
         "metadata": {"namespace": namespace, "name": name, "labels": draw(labels)},

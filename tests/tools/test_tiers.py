@@ -39,7 +39,7 @@ def checkout(tmp_path: Path) -> Path:
 
 def run(checkout: Path, *tiers: str, **environment: str) -> tuple[int, str, list[str]]:
     """The exit status, all that was said, and the summary."""
-    kept = {key: value for key, value in os.environ.items() if key not in ("CI", "PYTEST_ARGS")}
+    kept = {key: value for key, value in os.environ.items() if key not in ("CI", "PYTEST_ARGS", "MAKEFLAGS")}
     done = subprocess.run(
         [sys.executable, checkout / "tools" / "tiers", *tiers],
         env=kept | environment, capture_output=True, text=True, check=False,
