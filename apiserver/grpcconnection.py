@@ -88,18 +88,18 @@ class GRPCConnection:
         self._methods = methods
         self._refused = refused
         self._http = H2Connection(H2Configuration(client_side=False, header_encoding="latin-1"))
-        self._http.local_settings = Settings(
-            False, {SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW, SettingCodes.MAX_FRAME_SIZE: _MAX_FRAME}
-        )
         self._http.max_inbound_frame_size = _MAX_FRAME
         self._streams: dict[int, _Stream] = {}
         self._unsent: dict[int, bytes] = {}  # of answers that wait for the peer's window
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Until the peer leaves. Raises OSError, also where that does not speak HTTP/2."""
+        sizes = {SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW, SettingCodes.MAX_FRAME_SIZE: _MAX_FRAME}
+        # Among the first settings: where the limit comes later, grpcio fails the calls that wait for a turn.
+        self._http.local_settings = Settings(False, {**sizes, SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS})
         self._http.initiate_connection()
-        # Not among the first settings: h2 would end the connection of a client that has yet to read them.
-        self._http.update_settings({SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS})
+        # `_handle` enforces it: h2 would end the connection of a client that has yet to read it.
+        self._http.local_settings = Settings(False, sizes)
         self._http.increment_flow_control_window(_WINDOW)
         try:
             async with asyncio.timeout(STALL_SECONDS):

@@ -127,6 +127,15 @@ async def test_what_came_before_the_end_counts(server, ending, refusals):
     assert (server.taken, len(server.refused)) == ([b"hi", b"hi"], refusals)
 
 
+async def test_the_first_settings_have_the_limit_of_calls(server):
+    reader, writer = await asyncio.open_unix_connection(server.path)
+    writer.write(PREFACE)
+    first, length = Frame.parse_frame_header(memoryview(await reader.readexactly(9)))
+    first.parse_body(memoryview(await reader.readexactly(length)))
+    writer.close()
+    assert first.settings[first.MAX_CONCURRENT_STREAMS] == 8
+
+
 async def test_a_ninth_call_before_the_settings_are_read_is_refused_alone(server):
     more = b"".join(frame(1, 4, number, CALL[len(PREFACE) + 9 :]) for number in range(3, 19, 2))
     assert await send(server, CALL + more + frame(0, 1, 15, MESSAGE)) is None
