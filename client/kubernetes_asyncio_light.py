@@ -14,12 +14,14 @@ import importlib
 import importlib.machinery
 import importlib.util
 import logging
+import os
 import ssl
 import sys
 import time
 import types
 import urllib.parse
 import urllib.request
+from functools import cache
 from typing import Any
 
 import aiohttp
@@ -38,10 +40,21 @@ def modules() -> types.SimpleNamespace:
     global _loaded
     if _loaded is None:
         _loaded = _import()
+        if hasattr(os, "memfd_create"):
+            _loaded.config.kube_config.FileOrData._create_temp_file_with_content = staticmethod(_in_memory)
     return _loaded
 
 
 _loaded: types.SimpleNamespace | None = None
+
+
+@cache
+def _in_memory(content: bytes | str) -> str:
+    """A file for a kubeconfig's inline certificate or key. The library's own would be in /tmp, and stay there
+    when the process is killed."""
+    with open(os.memfd_create("kubeconfig"), "wb", closefd=False) as file:
+        file.write(content.encode() if isinstance(content, str) else content)
+        return f"/proc/self/fd/{file.fileno()}"
 
 
 def _import() -> types.SimpleNamespace:

@@ -164,6 +164,16 @@ async def test_kubeconfigs_authenticate_alike_in_both_loaders(secured: Secured, 
                 assert (await client.request("GET", "/whoami")).json() == seen
 
 
+async def test_inline_keys_are_written_to_no_disk(
+    secured: Secured, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (scratch := tmp_path / "scratch").mkdir()
+    monkeypatch.setattr("tempfile.tempdir", str(scratch))
+    for user, _ in users(secured, tmp_path):
+        await kubernetes_asyncio_light.load(str(write_kubeconfig(tmp_path / "config", secured, user)))
+    assert list(scratch.iterdir()) == []
+
+
 async def test_a_kubeconfig_says_as_whom_to_act(secured: Secured, tmp_path: Path) -> None:
     user: dict[str, object] = {
         "token": "t", "as": "eve", "as-uid": "7", "as-groups": ["dev", "ops"],
