@@ -17,7 +17,7 @@ import pytest
 from lab.handle import Lab
 from lab.probing import Outcome
 from lab.probing import Probe as Attempt
-from tests.agent.packets.test_fqdn import connects, look_up
+from tests.agent.packets.test_fqdn import first_packet_passes, look_up
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_audit_log import find
 from tests.support.lab import running_lab
@@ -125,7 +125,7 @@ async def test_a_pod_reaches_the_names_that_it_may_also_after_a_restart_of_the_a
 
     def use(name: str) -> bool:
         (address,) = look_up(host, server, name)
-        return connects(host, address)
+        return first_packet_passes(host, address)
 
     async with policy(arena, f"{API}/namespaces/x/networkpolicies", "NetworkPolicy", spec):
         await expect(arena, "x/b", "z/b", 80, "TCP", Outcome.TIMEOUT)

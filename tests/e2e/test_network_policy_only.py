@@ -87,7 +87,7 @@ def connects(lab: Lab, node: str, address: str) -> bool:
     with inside(str(netns.path_of(lab.directory.node_netns(node)))):
         client = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
     with client:
-        client.settimeout(1)
+        client.settimeout(stretched(1))
         try:
             client.connect((address, 80))
         except TimeoutError:

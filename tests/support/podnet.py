@@ -24,6 +24,7 @@ from agent.model import NodeConfig, PodInterface
 from agent.pipeline.registers import VIRTUAL_MAC
 from lab.nodes import sctp
 from tests.support.ovs import Namespace, OpenVSwitch, unique
+from tests.support.patience import stretched
 
 BRIDGE = "br-int"
 GATEWAY, GATEWAY_MAC, GATEWAY_PORT = "antrea-gw0", "82:75:0d:08:31:00", 32769
@@ -244,7 +245,7 @@ class PodNet:
         """A TCP connection that stays open."""
         with inside(source.namespace):
             sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-        sock.settimeout(timeout)
+        sock.settimeout(stretched(timeout))
         sock.connect((target.ip(4), port))
         return sock
 

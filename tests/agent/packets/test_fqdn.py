@@ -44,12 +44,18 @@ def server(outside: Host) -> Iterator[str]:
     process.wait()
 
 
-def connects(pod: Host, address: str, timeout: float = 0.7) -> bool:
+def first_packet_passes(pod: Host, address: str) -> bool:
+    """Unlike a SYN, a datagram is not sent again, however long the wait."""
     with inside(pod.namespace):
-        sock = socket.socket()
+        sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     with sock:
-        sock.settimeout(timeout)
-        return sock.connect_ex((address, 80)) == 0
+        sock.settimeout(stretched(1.5))
+        sock.sendto(b"?", (address, 80))
+        try:
+            sock.recv(512)
+        except TimeoutError:
+            return False
+        return True
 
 
 def look_up(pod: Host, server: str, name: str) -> set[str]:
@@ -87,18 +93,18 @@ async def test_a_pod_reaches_the_names_that_it_may_as_soon_as_it_knows_their_add
 ) -> None:
     pod, free = net.hosts["a"], net.hosts["b"]
     await restrict(agent, pod, server)
-    assert not await asyncio.to_thread(connects, pod, ALLOWED)
+    assert not await asyncio.to_thread(first_packet_passes, pod, ALLOWED)
 
     def use(name: str) -> tuple[set[str], bool]:
         (address,) = found = look_up(pod, server, name)
-        return found, connects(pod, address)
+        return found, first_packet_passes(pod, address)
 
     assert await asyncio.to_thread(use, "www.example.com") == ({ALLOWED}, True)
     assert await asyncio.to_thread(use, "example.org") == ({OTHER}, False)
     assert [(name, str(ip)) for name, ip, _ in agent.controller.names.entries()] == [
         ("www.example.com", ALLOWED)
     ]
-    assert await asyncio.to_thread(connects, free, OTHER)
+    assert await asyncio.to_thread(first_packet_passes, free, OTHER)
     assert agent.packet_ins.received[2] == 2
 
 
@@ -126,4 +132,4 @@ async def test_an_answer_waits_for_a_switch_that_is_behind(
     monkeypatch.undo()
     assert await agent.controller.readiness.wait_realized(10)
     assert await asyncio.to_thread(look_up, pod, server, "www.example.com") == {ALLOWED}
-    assert await asyncio.to_thread(connects, pod, ALLOWED)
+    assert await asyncio.to_thread(first_packet_passes, pod, ALLOWED)
