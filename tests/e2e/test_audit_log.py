@@ -14,6 +14,7 @@ import pytest
 
 from agent.pipeline.registers import PACKET_IN_REASON
 from agent.pipeline.telling import Reason
+from agent.statistics import feature as statistics
 from client.errors import ApiError, ConnectionFailed
 from client.rest import MERGE_PATCH
 from lab.handle import Lab
@@ -184,6 +185,15 @@ async def until_counted(arena: Arena, sessions: int) -> dict[str, int]:
     return traffic
 
 
+async def fully_counted(arena: Arena, sessions: int) -> dict[str, int]:
+    """A count may fall into the middle of a connection: the one after it has to say the same."""
+    traffic, earlier = await until_counted(arena, sessions), None
+    while traffic != earlier:
+        await asyncio.sleep(statistics.PERIOD + stretched(1))
+        traffic, earlier = await until_counted(arena, sessions), traffic
+    return traffic
+
+
 COUNTED = policy(
     "y",
     "counted",
@@ -197,7 +207,7 @@ async def test_traffic_is_counted_whoever_is_restarted(lab: Lab, arena: Arena) -
     await arena.operate(COUNTED)
     await expect(arena, [("z/b", "y/a", 81, "TCP", False)])
     await expect(arena, [("z/b", "y/a", 80, "TCP", True)])
-    before = await until_counted(arena, 1)
+    before = await fully_counted(arena, 1)
     assert before["packets"] > before["sessions"]
     assert before["bytes"] > 40 * before["packets"]
 
@@ -206,7 +216,7 @@ async def test_traffic_is_counted_whoever_is_restarted(lab: Lab, arena: Arena) -
     lab.kill("antrea-controller")
     assert await until_counted(arena, before["sessions"]) == before
     await expect(arena, [("z/c", "y/a", 80, "TCP", True)])
-    after = await until_counted(arena, before["sessions"] + 1)
+    after = await fully_counted(arena, before["sessions"] + 1)
 
     shown = lab.run_on_node(node, [command("antctl"), "get", "networkpolicystats"]).stdout
     (line,) = [line.split() for line in shown.splitlines() if " counted " in line]

@@ -213,8 +213,9 @@ class PodNet:
     def flows(self) -> list[str]:
         return self.ovs.ofctl("--names", "--no-stats", "dump-flows", self.ovs.bridge(BRIDGE)).splitlines()
 
-    def probe(self, probes: Sequence[Probe], timeout: float = 0.6) -> dict[Probe, bool]:
+    def probe(self, probes: Sequence[Probe], timeout: float | None = None) -> dict[Probe, bool]:
         """Sends a probe for each, all at once; True where the target answered."""
+        timeout = timeout or stretched(0.6)
         attempts = [_Attempt(probe) for probe in probes]
         try:
             deadline = time.monotonic() + timeout

@@ -127,7 +127,7 @@ def wrong(agent: Agent, found: dict[Probe, bool]) -> list[str]:
 
 
 async def check(net: PodNet, agent: Agent) -> None:
-    found = await asyncio.to_thread(net.probe, every_probe(net))
+    found = await asyncio.to_thread(net.probe, every_probe(net), 0.6)
     complaints = wrong(agent, found)
     if complaints:  # a lost packet is no verdict: what was dropped by mistake gets another try
         again = await asyncio.to_thread(net.probe, every_probe(net), stretched(1.5))

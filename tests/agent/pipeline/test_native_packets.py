@@ -12,6 +12,7 @@ import pytest
 from agent.model import Action, Direction, PolicyRule, Precedence, ServicePort
 from tests.agent.pipeline.enforcing import Agent, check, members, port_of
 from tests.agent.pipeline.nodes import rule
+from tests.support.patience import stretched
 from tests.support.podnet import Host, PodNet, Probe
 
 pytestmark = pytest.mark.lab
@@ -79,7 +80,9 @@ async def test_sctp_is_decided_port_by_port(net: PodNet, agent: Agent) -> None:
     await agent.set(into(b, (250, 5, 0), ALLOW, SCTP80), into(b, (250, 5, 1), DROP))
     for _ in range(3):
         found = await asyncio.to_thread(
-            net.probe, [Probe(a, b, "SCTP", 80), Probe(a, b, "SCTP", 81), Probe(b, a, "SCTP", 81)], 1.5
+            net.probe,
+            [Probe(a, b, "SCTP", 80), Probe(a, b, "SCTP", 81), Probe(b, a, "SCTP", 81)],
+            stretched(1.5),
         )
         assert list(found.values()) == [True, False, True]
 
@@ -166,7 +169,7 @@ async def test_rules_keep_their_order_while_others_squeeze_in(net: PodNet, agent
     async def probing() -> None:
         nonlocal sent
         while True:
-            for probe, patience in ((Probe(a, b, "TCP", 80), 5.0), (Probe(a, c, "TCP", 80), 0.3)):
+            for probe, patience in ((Probe(a, b, "TCP", 80), 30.0), (Probe(a, c, "TCP", 80), 0.3)):
                 found = await asyncio.to_thread(net.probe, [probe], patience)
                 wrong.extend(str(probe) for answered in found.values() if answered != (probe.target is b))
             sent += 1

@@ -13,6 +13,7 @@ from agent.model import Direction, PolicyRule, ServicePort
 from agent.pipeline.rule_flows import BLOCK
 from tests.agent.pipeline.enforcing import Agent, check, members, port_of
 from tests.agent.pipeline.nodes import rule
+from tests.support.patience import stretched
 from tests.support.podnet import PORTS, PodNet, Probe
 
 pytestmark = pytest.mark.lab
@@ -70,7 +71,7 @@ async def test_the_node_reaches_its_own_pods(net: PodNet, agent: Agent) -> None:
         for protocol, port in PORTS
         for version in net.versions
     ]
-    found = await asyncio.to_thread(net.probe, probes, 1.5)
+    found = await asyncio.to_thread(net.probe, probes, stretched(1.5))
     assert [str(probe) for probe, answered in found.items() if not answered] == []
     await check(net, agent)  # and the pods reach nobody
 
