@@ -20,7 +20,7 @@ endif
 demo: setup
 	$(PY) -m lab.demo
 
-# Labs come last, and then have the processors to themselves: one costs time for as long as it stands.
+# Labs come last, when there is room: one takes processor time for as long as it stands.
 test: test-tools
 	@tools/tiers lint types unit kernel cluster kubernetes lab
 
