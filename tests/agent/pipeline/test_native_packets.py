@@ -169,7 +169,7 @@ async def test_rules_keep_their_order_while_others_squeeze_in(net: PodNet, agent
     async def probing() -> None:
         nonlocal sent
         while True:
-            for probe, patience in ((Probe(a, b, "TCP", 80), 30.0), (Probe(a, c, "TCP", 80), 0.3)):
+            for probe, patience in ((Probe(a, b, "TCP", 80), stretched(5.0)), (Probe(a, c, "TCP", 80), 0.3)):
                 found = await asyncio.to_thread(net.probe, [probe], patience)
                 wrong.extend(str(probe) for answered in found.values() if answered != (probe.target is b))
             sent += 1
