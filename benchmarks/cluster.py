@@ -1,6 +1,7 @@
 """antrea-controller behind a real kube-apiserver that holds a large cluster.
 
     python -m benchmarks.cluster [--only ROW] [--json FILE] [--scale F] [--nodes N] [--keep DIR] [--repeat N]
+                                 [--upstream DIR]
 
 The cluster has 25,000 namespaces, 100,000 pods on 1,000 nodes and 75,000 policies; filling takes about four
 minutes on two idle cores. ``--keep DIR`` keeps etcd's data there and uses it again.
@@ -15,6 +16,9 @@ minutes on two idle cores. ``--keep DIR`` keeps etcd's data there and uses it ag
   to the event in the watch of a node that has a selected pod. An event that is there before the answer counts
   as negative. The controller's CPU is that for one policy created and deleted.
 - **kubectl**, **antctl**: the whole command by way of kube-apiserver, the median of three.
+
+With ``--upstream``, the programs antrea-controller and antctl of that directory take turns with ours in all
+rows but *start*: ``--repeat`` rounds, each with a new controller, and their medians. That needs root.
 """
 
 from __future__ import annotations
@@ -34,7 +38,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from benchmarks import common, filling, load
+import yaml
+
+from benchmarks import common, filling, load, upstream
 from benchmarks.common import Progress
 from client.resources import NAMESPACES as NAMESPACE_RESOURCE
 from client.resources import NETWORK_POLICIES, NODES, PODS
@@ -60,6 +66,7 @@ WARM_UP = 20
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 AGGREGATED = "/apis/controlplane.antrea.io/v1beta2/egressgroups"
 COMPUTED = "Computed the first state"
+OURS_ONLY = "/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.reachability.antrea.io"
 PATIENCE = 300.0
 AT_ONCE = 16  # requests for tokens
 
@@ -92,6 +99,18 @@ class InstalledPlane(ControlPlane):
         program = Path(sys.executable).with_name("antrea-controller")
         super()._spawn(name, str(program), *command[command.index("--config") :], **environment)
 
+    def start_upstream(self, program: Path) -> None:
+        """With the administrator's rights: our role has only what our controller needs."""
+        assert self.cluster is not None
+        path = self.directory / "upstream.conf"
+        connection = {"kubeconfig": str(self.cluster.kubeconfig)}
+        path.write_text(yaml.safe_dump({"clientConnection": connection, "apiPort": self.controller_port}))
+        pod = {"POD_NAME": "antrea-controller-0", "POD_NAMESPACE": "kube-system", "NODE_NAME": "n0"}
+        with (self.directory / "controller.log").open("wb") as log:
+            self.processes["controller"] = subprocess.Popen(
+                [program, "--config", path], stdout=log, stderr=log, env={**os.environ, **pod}
+            )
+
 
 class Bench:
     def __init__(
@@ -108,6 +127,7 @@ class Bench:
         self._content = filling.content(size)
         self._progress = progress
         self._administrator = load.administrator(cluster)
+        self._programs = Path(sys.executable).parent
 
     @property
     def _controller(self) -> Process:
@@ -116,6 +136,31 @@ class Bench:
     async def prepare(self) -> None:
         await self._plane.start_api()
         await self._plane.bootstrap()
+
+    async def change_to(self, theirs: Path | None) -> None:
+        """A new controller that has settled: that of a directory, or ours."""
+        if "controller" in self._plane.processes:
+            await self._plane.kill("controller")
+        self._programs = theirs or Path(sys.executable).parent
+        if theirs is None:
+            await self._start()
+        else:
+            self._plane.start_upstream(theirs / "antrea-controller")
+        await self._running()
+        before = -1.0
+        while self._controller.cpu() - before > 0.05:  # upstream does not say when it has computed everything
+            before = self._controller.cpu()
+            await asyncio.sleep(2)
+
+    async def measure(self, row: str, arguments: Namespace) -> common.Row:
+        match row:
+            case "start":
+                return await self.start(arguments.repeat)
+            case "connect":
+                return await self.connect()
+            case "policy":
+                return await self.policy(arguments.samples)
+        return await self.command(row)
 
     # --- start ---
 
@@ -156,7 +201,7 @@ class Bench:
             if "controller" in self._plane.processes:
                 await self._plane.kill("controller")
             runs.append(await self._start())
-        row: common.Row = {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+        row = _medians(runs)
         row["sent MB"] = drained["bytes"] / 1e6
         row["API alone s"] = statistics.median(alone)
         row["API share %"] = 100 * row["API alone s"] / row["s"]
@@ -168,7 +213,12 @@ class Bench:
         if "controller" not in self._plane.processes:
             self._progress("  starting the controller (not measured)")
             await self._start()
-        await eventually(self._plane.ready, "the controller is ready", PATIENCE)
+        await eventually(self._ready, "the controller is ready", PATIENCE)
+
+    async def _ready(self) -> bool:
+        if self._plane.processes["controller"].poll() is not None:
+            raise RuntimeError(f"antrea-controller has ended: {self._plane.log('controller')[-2000:]}")
+        return await self._plane.ready()
 
     async def _watches(self, nodes: int) -> list[dict[str, str]]:
         slots = asyncio.Semaphore(AT_ONCE)
@@ -280,10 +330,10 @@ class Bench:
         for path in (AGGREGATED, "/apis/system.antrea.io/v1beta1/controllerinfos"):  # an APIService each
             await eventually(partial(self._plane.json, path), "kube-apiserver passes requests on", PATIENCE)
         runs = [await asyncio.to_thread(self._command, *line.split()) for _ in range(3)]
-        return {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+        return _medians(runs)
 
     def _command(self, name: str, *arguments: str) -> common.Row:
-        program = binaries.require(name) if name == "kubectl" else Path(sys.executable).with_name(name)
+        program = binaries.require(name) if name == "kubectl" else self._programs / name
         environment = {"KUBECONFIG": str(self._cluster.kubeconfig), "HOME": str(self._plane.directory)}
         began, own, controller = time.perf_counter(), _children_cpu(), self._controller.cpu()
         subprocess.run([program, *arguments], env=environment, stdout=subprocess.DEVNULL, check=True)
@@ -297,6 +347,25 @@ class Bench:
 def _children_cpu() -> float:
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
+
+
+async def _by_turns(
+    bench: Bench, rows: list[str], arguments: Namespace, progress: Progress
+) -> list[common.Row]:
+    sides = {"here": None, "upstream": arguments.upstream.resolve()}
+    runs: dict[str, list[common.Row]] = {f"{row}, {side}": [] for row in rows for side in sides}
+    for _ in range(arguments.repeat):
+        for side, programs in sides.items():
+            await bench.change_to(programs)
+            for row in rows:
+                found = await bench.measure(row, arguments)
+                progress(f"{row}, {side}: {'; '.join(map(common.text, found.values()))}")
+                runs[f"{row}, {side}"].append(found)
+    return [{"row": row, **_medians(found)} for row, found in runs.items()]
+
+
+def _medians(runs: list[common.Row]) -> common.Row:
+    return {key: statistics.median(run[key] for run in runs) for key in runs[0]}
 
 
 async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
@@ -314,18 +383,13 @@ async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
             stack.push_async_callback(plane.end)
             bench = Bench(cluster, plane, generator, size, progress)
             await bench.prepare()
-            for row in rows:
-                progress(row)
-                match row:
-                    case "start":
-                        found = await bench.start(arguments.repeat)
-                    case "connect":
-                        found = await bench.connect()
-                    case "policy":
-                        found = await bench.policy(arguments.samples)
-                    case _:
-                        found = await bench.command(row)
-                measured.append({"row": row, **found})
+            if arguments.upstream:
+                await cluster.kube.delete(OURS_ONLY)  # kubectl would ask upstream for it in vain
+                measured = await _by_turns(bench, [row for row in rows if row != START], arguments, progress)
+            else:
+                for row in rows:
+                    progress(row)
+                    measured.append({"row": row, **await bench.measure(row, arguments)})
     title = f"{filling.content(size).summary}; {common.conditions()}"
     return title, measured
 
@@ -339,7 +403,13 @@ def main() -> None:
     parser.add_argument("--repeat", type=int, default=3, help="starts of the controller (default 3)")
     parser.add_argument("--nodes", type=int, help="how many there are (default: 1,000 times the scale)")
     parser.add_argument("--samples", type=int, default=300, help="policies that are created (default 300)")
+    parser.add_argument("--upstream", metavar="DIR", type=Path, help="with its antrea-controller and antctl")
     arguments = parser.parse_args()
+    if arguments.upstream:
+        for name in ("antrea-controller", "antctl"):
+            if not os.access(arguments.upstream / name, os.X_OK):
+                parser.error(f"--upstream: there is no program {name} in {arguments.upstream}")
+        upstream.isolate()
     title, rows = asyncio.run(run(arguments))
     common.finish(title, COLUMNS, rows, arguments)
 

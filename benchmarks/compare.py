@@ -36,6 +36,7 @@ NOISE = 1.05
 FROM_CHECKOUT = (
     "imports.py",
     "cluster.py",
+    "upstream.py",
     "filling.py",
     "computation.py",
     "shapes.py",

@@ -27,6 +27,7 @@ COMPLETE = "filled.json"
 # No controller manager runs, so nothing makes the ServiceAccounts that Pods would wait for.
 ARGUMENTS = (
     "--disable-admission-plugins=ServiceAccount,ResourceQuota,LimitRanger",
+    "--advertise-address=127.0.0.1",  # it would look for a default route
     "--max-requests-inflight=0",
     "--max-mutating-requests-inflight=0",
     "--enable-priority-and-fairness=false",

@@ -11,7 +11,6 @@ import asyncio
 import json
 import os
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
@@ -26,7 +25,7 @@ import uvloop
 import yaml
 
 from aggregator.certificates import CA_CONFIG_MAP, CLIENT_SECRET, NAME
-from benchmarks import common
+from benchmarks import common, upstream
 from benchmarks.aggregation.destinations import OUTPUTS, Destination
 from benchmarks.aggregation.exporters import GRPC_PORT, HOST, INPUTS, IPFIX_PORT, Load
 from client.errors import ApiError
@@ -198,14 +197,9 @@ def main() -> None:
     parser.add_argument("--flows", type=int, default=200_000)
     parser.add_argument("--pairs", type=int, default=1000, help="of Pods, at most 65,536")
     parser.add_argument("--repeat", type=int, default=5)
-    parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     chosen = common.chosen(ways, arguments.only)
-    if not arguments.inside:
-        own = ["unshare", "--net", "--mount-proc", "--pid", "--kill-child"]  # nothing outlives it
-        os.execvp("unshare", [*own, "sh", "-c", '"$@" --inside; exit', "sh", *sys.orig_argv])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    subprocess.run(["mount", "-t", "tmpfs", "run", "/var/run"], check=True)
+    upstream.isolate()
     with running_lab("aggregation", nodes=0) as lab:
         rows = uvloop.run(_compare(lab, chosen, arguments))
     title = f"Both halves of {arguments.flows:,} connections, medians of {arguments.repeat}"
