@@ -147,10 +147,13 @@ class Bench:
         else:
             self._plane.start_upstream(theirs / "antrea-controller")
         await self._running()
-        before = -1.0
-        while self._controller.cpu() - before > 0.05:  # upstream does not say when it has computed everything
-            before = self._controller.cpu()
-            await asyncio.sleep(2)
+        # Upstream does not say when it has computed everything.
+        await eventually(self._idle, "the controller is idle", PATIENCE)
+
+    async def _idle(self) -> bool:
+        before = self._controller.cpu()
+        await asyncio.sleep(2)
+        return self._controller.cpu() - before < 0.06
 
     async def measure(self, row: str, arguments: Namespace) -> common.Row:
         match row:

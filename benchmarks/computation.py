@@ -1,12 +1,14 @@
 """How fast and how small the computation is, on the six clusters of upstream's start-up tests and a seventh.
 
-    python -m benchmarks.computation [--only ROW] [--json FILE] [--repeat N]
+    python -m benchmarks.computation [--only ROW] [--json FILE] [--repeat N] [--upstream PROGRAM]
 
 - **compute**: seconds from decoded objects in memory to every group and policy computed and every watch event
   encoded as protobuf, in its envelope and frame, as a watch that selects everything gets them.
 - **start**: seconds from the raw JSON lists to the same point. The lists come page by page, as a client asks
   kube-apiserver for them; reading a page from its file is not counted.
 - **peak RSS**: of the process that does *start*, with everything imported that antrea-controller imports.
+- **upstream**: elapsed seconds of upstream's own benchmark of that shape, which encodes no events. PROGRAM is
+  the compiled test of its package pkg/controller/networkpolicy; it takes turns with *compute*.
 - **events**: ADDED events of address groups, applied-to groups and policies.
 
 Seconds are processor time: one thread does all of it, and waits for nothing. Each measurement is a fresh
@@ -24,6 +26,7 @@ import argparse
 import gc
 import importlib
 import json
+import re
 import statistics
 import subprocess
 import sys
@@ -43,9 +46,18 @@ STEPS = {
 }
 CONNECT = "connect: 1,000 nodes, three watches each, first shape"
 ROWS = [*shapes.SHAPES, LAST_ROW, *STEPS, CONNECT]
+UPSTREAM = {  # what its benchmarks call the shapes
+    "25k namespaces, 100k pods, 75k policies": "SmallNamespaces",
+    "100 namespaces, 100k pods, 10.1k policies": "LargeNamespaces",
+    "1 namespace, 10k pods × 10k policies": "OneNamespace",
+    "a policy per pod, 10k": "NetpolPerPod",
+    "a policy per external entity, 10k": "ANNPPerExternalEntity",
+    "1k namespaces, 100k pods, 10k policies, cluster-scoped peers": "ClusterScopedNetpol",
+}
 COLUMNS = [
     "shape",
     "compute s",
+    "upstream s",
     "start s",
     "peak RSS MB",
     "address groups",
@@ -237,6 +249,16 @@ def repeated(measure: str, directory: Path, times: int) -> dict[str, Any]:
     return _medians([fresh_process(measure, directory) for _ in range(times)])
 
 
+def upstream_seconds(program: Path, shape: str) -> float:
+    name = f"BenchmarkInitXLargeScaleWith{UPSTREAM[shape]}"
+    command = [program.resolve(), "-test.run=^$", f"-test.bench=^{name}$", "-test.benchtime=1x"]
+    said = subprocess.run(command, stdout=subprocess.PIPE, check=True, text=True).stdout
+    found = re.search(r"(\d+) ns/op", said)
+    if found is None:
+        sys.exit(f"--upstream: {program} has no {name}")
+    return int(found[1]) / 1e9
+
+
 def _medians(results: list[dict[str, Any]]) -> dict[str, Any]:
     """Of texts the most frequent."""
     return {
@@ -248,8 +270,9 @@ def _medians(results: list[dict[str, Any]]) -> dict[str, Any]:
 
 
 class Bench:
-    def __init__(self, data: Path, times: int) -> None:
+    def __init__(self, data: Path, times: int, upstream: Path | None) -> None:
         self._data = data
+        self._upstream = upstream
         self._times = times
         self._steps: dict[str, dict[str, dict[str, Any]]] = {}  # by shape and event
 
@@ -286,17 +309,20 @@ class Bench:
         if row == CONNECT:
             progress("  loading, then connecting")
             return repeated("connect", directory, self._times)
-        result: dict[str, Any] = {}
-        for measure in ("compute", "start"):
-            progress(f"  {measure}, {self._times} times")
-            result.update(repeated(measure, directory, self._times))
-        return result
+        progress(f"  compute and start, {self._times} times")
+        runs = []
+        for _ in range(self._times):
+            runs.append(fresh_process("compute", directory))
+            if self._upstream and shape in UPSTREAM:
+                runs[-1]["upstream s"] = upstream_seconds(self._upstream, shape)
+        return _medians(runs) | repeated("start", directory, self._times)
 
 
 def main() -> None:
     parser = common.parser("The computation on upstream's start-up shapes.", ROWS)
     parser.add_argument("--repeat", type=int, default=3, help="processes per measurement (default 3)")
     parser.add_argument("--data", type=Path, help="keep the generated lists in this directory")
+    parser.add_argument("--upstream", metavar="PROGRAM", type=Path, help="its compiled test")
     parser.add_argument("--measure", choices=MEASURES, help=argparse.SUPPRESS)
     parser.add_argument("--generate", choices=shapes.SHAPES, help=argparse.SUPPRESS)
     arguments = parser.parse_args()
@@ -309,7 +335,7 @@ def main() -> None:
         return
     title = f"Computation; median of {arguments.repeat} processes each"
     with tempfile.TemporaryDirectory(prefix="antrea-benchmark-") as temporary:
-        bench = Bench(arguments.data or Path(temporary), arguments.repeat)
+        bench = Bench(arguments.data or Path(temporary), arguments.repeat, arguments.upstream)
         common.run(title, COLUMNS, ROWS, bench.measure, arguments)
 
 
