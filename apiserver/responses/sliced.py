@@ -20,9 +20,10 @@ from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render, table
 from apiserver.responses.framecache import SharedFrames
 from apiserver.responses.incremental import Long, Makers, steps_of
-from apiserver.storage.objects import Stored, metadata_of
+from apiserver.storage.objects import Stored, metadata_of, versioned_metadata
 
 PIECE = 256 * 1024  # bytes of an answer that are encrypted at once
+PART = 64  # objects whose metadata are read at once
 MANY = 2000  # objects, from which on a list is put together in a thread: joining bytes releases the GIL
 
 _encode = msgspec.json.Encoder().encode
@@ -63,19 +64,29 @@ class Answers:
                 bodies.append(render.list_item(form, info, await self._body(media, stored, view)))
             finish = partial(render.joined_list, ctx, info, bodies, metadata)
         elif items and form.transform == "Table" and form.media == JSON and not form.pretty:
-            include, rows = table.include_object(ctx.query.get("includeObject", "")), []
-            async for stored in paced(items):
-                rows.append(_encode(table.row(info, await self._document(ctx, stored), include)))
-            finish = partial(_joined_table, ctx, info, rows, metadata)
+            finish = partial(_joined_table, ctx, info, await self._rows(ctx, info, items), metadata)
         else:
             documents = [await self._document(ctx, stored) async for stored in paced(items)]
             finish = partial(render.plain_list, ctx, info, documents, str(version), token, remaining)
         return await _made(ctx, len(items), finish)
 
+    async def _rows(self, ctx: Context, info: ResourceInfo, items: Sequence[Stored]) -> list[bytes]:
+        """The JSON text of a Table's rows; a piece may have several."""
+        include = table.include_object(ctx.query.get("includeObject", ""))
+        if render.metadata_suffices(ctx, self._info):
+            return [
+                _encode([table.row(info, versioned_metadata(stored), include) for stored in part])[1:-1]
+                async for part in _parts(items)
+            ]
+        return [
+            _encode(table.row(info, await self._document(ctx, stored), include))
+            async for stored in paced(items)
+        ]
+
     async def _with_columns(self, ctx: Context, items: Sequence[Stored]) -> ResourceInfo:
         if ctx.form.transform == "Table" and (column := self._info.optional_column):
-            async for stored in paced(items):
-                if column.value(metadata_of(stored.record)):
+            async for part in _parts(items):
+                if any(column.value(metadata_of(stored.record)) for stored in part):
                     return replace(self._info, columns=(*table.DEFAULT_COLUMNS, column))
         return self._info
 
@@ -101,6 +112,11 @@ class Answers:
                 if isinstance(value, list):
                     outline[name] = [msgspec.json.decode(each) async for each in paced(value)]
         return {"kind": info.kind, "apiVersion": info.api_version, **outline}
+
+
+def _parts(items: Sequence[Stored]) -> AsyncIterator[Sequence[Stored]]:
+    """For work that takes less for each than a look at the clock."""
+    return paced(items[start : start + PART] for start in range(0, len(items), PART))
 
 
 def _media(ctx: Context) -> Media:

@@ -40,8 +40,18 @@ def metadata_of(record: Record) -> Object:
 
 def ordered_metadata(metadata: Mapping[str, Any], version: str) -> Object:
     """A copy with the resourceVersion after name, namespace and uid, where readers look for it."""
-    head = {k: metadata[k] for k in ("name", "generateName", "namespace", "uid") if k in metadata}
-    return {**head, "resourceVersion": version, **metadata}
+    ordered = {}
+    for key in ("name", "generateName", "namespace", "uid"):
+        if key in metadata:
+            ordered[key] = metadata[key]
+    ordered["resourceVersion"] = version
+    ordered.update(metadata)
+    return ordered
+
+
+def versioned_metadata(stored: Stored) -> Object:
+    """An object with nothing but the metadata that a client sees."""
+    return {"metadata": ordered_metadata(metadata_of(stored.record)["metadata"], str(stored.version))}
 
 
 def full_object(info: ResourceInfo, document: Object, version: int) -> Object:
