@@ -10,7 +10,7 @@ Any endpoint can have subresources: functions of (context, namespace, name, body
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -26,6 +26,7 @@ from apiserver.parsing.options import ListOptions, Position, check_write_options
 from apiserver.request import JSON, PROTOBUF, YAML, Context
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render, sliced
+from apiserver.responses.datalist import DataList
 from apiserver.storage.selection import Selection
 from apiserver.stores import Key, Stored, Stores
 from apiserver.watch.events import encoder_for
@@ -164,25 +165,20 @@ class StoreEndpoint(Endpoint):
             if known is not None:
                 return version, known
             try:
-                return version, stores.items_at(name, version, options.selection)
+                return version, await _chosen(stores.parts_at(name, version), options.selection)
             except errors.StatusError as error:
                 raise errors.expired(
                     "The provided continue parameter is too old to display a consistent list result. You can "
                     "start a new list without the continue parameter."
                 ) from error
         if options.version and options.match == "Exact":
-            return options.version, stores.items_at(name, options.version, options.selection)
+            return options.version, await _chosen(stores.parts_at(name, options.version), options.selection)
         if options.version and options.version > current:
             raise errors.timeout(f"Too large resource version: {options.version}, current: {current}")
         selection = options.selection
         if selection.node or selection.name:
             return current, sorted(stores.items(name, selection), key=_by_key)
-        chosen: Items = []
-        async for part in paced(stores.sorted_parts(name)):
-            chosen += (
-                part if selection.everything else [item for item in part if selection.wants(item[1].record)]
-            )
-        return current, chosen
+        return current, await _chosen(stores.sorted_parts(name), selection)
 
     def _remember(self, version: int, selection: Selection, items: Items | None) -> None:
         """Keeps a list that is being read in pages, so that each page does not make it anew."""
@@ -235,6 +231,13 @@ def _by_key(item: tuple[Key, Stored]) -> Key:
     return item[0]
 
 
+async def _chosen(parts: Iterable[Items], selection: Selection) -> Items:
+    chosen: Items = []
+    async for part in paced(parts):
+        chosen += part if selection.everything else [item for item in part if selection.wants(item[1].record)]
+    return chosen
+
+
 def _wants_all(ctx: Context, options: ListOptions) -> bool:
     """Whether this is a plain ``kubectl get``. It collects all chunks before it prints, and after the tenth
     it asks for five a second only. ListOptions.limit lets a server answer with everything and no token."""
@@ -262,8 +265,8 @@ def _page(items: Items, version: int, options: ListOptions) -> tuple[Items, str,
 
 Getter = Callable[[Context, str, str], Awaitable[Answer]]
 """(context, namespace, name)"""
-Lister = Callable[[Context, str], Awaitable[list[Object]]]
-"""(context, namespace): objects with kind and apiVersion"""
+Lister = Callable[[Context, str], Awaitable[Iterable[Object]]]
+"""(context, namespace): objects with kind and apiVersion. Others run while they are taken."""
 Creator = Callable[[Context, str, Object], Awaitable[Answer]]
 """(context, namespace, object)"""
 
@@ -298,12 +301,11 @@ class FunctionEndpoint(Endpoint):
         if self._functions.list is None:
             raise errors.method_not_allowed()
         options = read_options(self.info, ctx.query, ctx.info.namespace, watch=False)
-        documents = [
-            document
-            for document in await self._functions.list(ctx, ctx.info.namespace)
-            if options.selection.chooses(document)
-        ]
-        return await render.compressed(ctx, render.plain_list(ctx, self.info, documents))
+        answer = DataList(ctx, self.info)
+        async for document in paced(await self._functions.list(ctx, ctx.info.namespace)):
+            if options.selection.chooses(document):
+                answer.add(document)
+        return await answer.response()
 
     async def create(self, ctx: Context) -> web.StreamResponse:
         if self._functions.create is None:

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import heapq
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from itertools import islice
 from typing import TypeVar
 
 from runtime import garbage
 
 T = TypeVar("T")
+Key = tuple[str, str]  # namespace and name
 
 SLICE_SECONDS = 0.005
+SORTED_AT_ONCE = 2048
 WAKE_AT_ONCE = 32
 BEGIN_AT_ONCE = 2
 
@@ -41,6 +45,29 @@ async def paced(things: Iterable[T]) -> AsyncIterator[T]:
         yield thing
         if pace.due():
             await pace.rest()
+
+
+def in_parts(keys: Iterable[Key]) -> Iterator[list[Key]]:
+    rest = iter(keys)
+    while part := list(islice(rest, SORTED_AT_ONCE)):
+        yield part
+
+
+def sorted_in_parts(keys: Iterable[Key]) -> Iterator[list[Key]]:
+    """In short steps, the first of which are empty. The keys must not change meanwhile."""
+    runs = []
+    for part in in_parts(keys):
+        runs.append(sorted(part))
+        yield []
+    yield from in_parts(heapq.merge(*runs))
+
+
+async def in_order(keys: Iterable[Key]) -> list[Key]:
+    """``sorted``, of the keys as they are now."""
+    ordered: list[Key] = []
+    async for part in paced(sorted_in_parts(list(keys))):
+        ordered += part
+    return ordered
 
 
 class Turns:

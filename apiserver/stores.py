@@ -11,14 +11,13 @@ for ``whole`` before they look.
 from __future__ import annotations
 
 import asyncio
-import heapq
+from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from itertools import chain, islice
 
 from apis.record import Change, Record
 from apiserver.errors import expired
-from apiserver.pace import Turns
+from apiserver.pace import Turns, in_parts, sorted_in_parts
 from apiserver.responses.framecache import SharedFrames
 from apiserver.responses.incremental import Makers
 from apiserver.storage.objects import Stored as Stored
@@ -30,7 +29,6 @@ from apiserver.watch.snapshot import Snapshot
 from apiserver.watch.watcher import Marker, Watcher
 
 Key = tuple[str, str]
-SORTED_AT_ONCE = 2048
 
 Follower = Watcher | Audience
 """To whom changes are offered: the watch of one stream, or all streams that are alike and up to date."""
@@ -76,17 +74,12 @@ class _Store:
                 del self.spanned[node]
 
     def sorted_parts(self) -> Iterator[list[tuple[Key, Stored]]]:
+        return self._sorted(self.table.copy(), self._edits)
+
+    def _sorted(self, table: dict[Key, Stored], edits: int) -> Iterator[list[tuple[Key, Stored]]]:
         """Keys are sorted again only after some have come or gone."""
-        table, edits = self.table.copy(), self._edits
-        keys = iter(self._order)
-        if self._order_at != edits:
-            unsorted, runs = iter(table), []
-            while run := sorted(islice(unsorted, SORTED_AT_ONCE)):
-                runs.append(run)
-                yield []
-            keys = iter(heapq.merge(*runs))
         order: list[Key] = []
-        while part := list(islice(keys, SORTED_AT_ONCE)):
+        for part in in_parts(self._order) if self._order_at == edits else sorted_in_parts(table):
             order += part
             yield [(key, table[key]) for key in part]
         self._order, self._order_at = order, edits
@@ -275,12 +268,8 @@ class Stores:
             return [item for item in found if wants(item[1].record)]
         return [item for item in store.table.items() if wants(item[1].record)]
 
-    def sorted_items(self, name: str) -> list[tuple[Key, Stored]]:
-        """All present objects in order of namespace and name."""
-        return list(chain.from_iterable(self.sorted_parts(name)))
-
     def sorted_parts(self, name: str) -> Iterator[list[tuple[Key, Stored]]]:
-        """The same in short steps, some of them empty; as of the moment when the first is taken."""
+        """The objects as they are now, by namespace and name, in short steps; some of these are empty."""
         store = self._stores.get(name)
         return store.sorted_parts() if store is not None else iter(())
 
@@ -288,23 +277,14 @@ class Stores:
         store = self._stores.get(name)
         return len(store.table) if store is not None else 0
 
-    def items_at(self, name: str, version: int, selection: Selection) -> list[tuple[Key, Stored]]:
-        """The objects as they were at ``version``, in order. Raises Expired when the history is too short."""
+    def parts_at(self, name: str, version: int) -> Iterator[list[tuple[Key, Stored]]]:
+        """`sorted_parts` as they were at ``version``. Raises Expired when the history is too short."""
         if version != self.version:
             self.check_known(version)
-        since = [entry for entry in self.history.backwards(version) if entry.resource == name]
-        items = self.sorted_items(name)
-        if since:  # rare: a list in pages asks for the same version again and again
-            state: dict[Key, Stored] = dict(items)
-            for entry in since:
-                if entry.old is None:
-                    state.pop(entry.key, None)
-                else:
-                    state[entry.key] = Stored(entry.old, entry.old_version)
-            items = sorted(state.items(), key=_key_of)
-        if selection.everything:
-            return items
-        return [item for item in items if selection.wants(item[1].record)]
+        # The oldest change of a key since then knows what it was.
+        changed = {entry.key: entry for entry in self.history.backwards(version) if entry.resource == name}
+        parts = self.sorted_parts(name)
+        return _undone(parts, changed) if changed else parts
 
     def check_known(self, version: int) -> None:
         """Raises Expired (410) unless everything after ``version`` is still in the history."""
@@ -391,6 +371,22 @@ def _discard(followers: dict[str, set[Follower]], node: str, follower: Follower)
         of_node.discard(follower)
         if not of_node:
             del followers[node]
+
+
+def _undone(
+    parts: Iterator[list[tuple[Key, Stored]]], changed: dict[Key, Entry]
+) -> Iterator[list[tuple[Key, Stored]]]:
+    """Sorted parts as they were before these changes."""
+    before: list[tuple[Key, Stored]] = []
+    for keys in sorted_in_parts(changed):
+        entries = [changed[key] for key in keys]
+        before += [(each.key, Stored(each.old, each.old_version)) for each in entries if each.old is not None]
+        yield []
+    for part in parts:
+        due = bisect_right(before, part[-1][0], key=_key_of) if part else 0
+        yield sorted([item for item in part if item[0] not in changed] + before[:due], key=_key_of)
+        del before[:due]
+    yield before
 
 
 def _key_of(item: tuple[Key, Stored]) -> Key:

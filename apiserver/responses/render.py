@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import zlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import msgspec
@@ -21,12 +21,14 @@ from apiserver.errors import StatusError, internal, not_acceptable
 from apiserver.request import JSON, PROTOBUF, YAML, Context, Form
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import table
+from apiserver.responses.indenting import indented
 from apiserver.storage.objects import Stored, full_object, metadata_of, object_of
 from runtime import yamlwriting
 
 HEADERS = {"Cache-Control": "no-cache, private"}
 _WARNING_LIMIT, _MAX_WARNINGS = 256, 64  # names in them are the client's, and the head is bounded
 GZIP_FROM = 128 * 1024
+LONG = 1 << 20  # bytes, from which on a list is put together in a thread: joining bytes releases the GIL
 _encode = msgspec.json.Encoder().encode
 
 
@@ -34,10 +36,7 @@ def text(document: Any, form: Form) -> bytes:
     """JSON or YAML text of plain data; JSON ends with a newline, unless it is indented for people."""
     if form.media == YAML:
         return yamlwriting.dump(document, sort_keys=True).encode()
-    encoded = _encode(document)
-    if form.pretty:
-        return msgspec.json.format(encoded, indent=2)
-    return encoded + b"\n"
+    return indented(document) if form.pretty else _encode(document) + b"\n"
 
 
 def respond(ctx: Context | None, body: bytes, content_type: str, code: int = 200) -> web.Response:
@@ -50,6 +49,12 @@ def respond(ctx: Context | None, body: bytes, content_type: str, code: int = 200
             escaped = shown.replace("\\", "\\\\").replace('"', '\\"')
             response.headers.add("Warning", f'299 - "{escaped}"')
     return response
+
+
+async def finished(ctx: Context, make: Callable[[], web.Response], is_long: bool) -> web.Response:
+    """The answer, made off the loop where that may take long, and compressed."""
+    response = await asyncio.to_thread(make) if is_long or ctx.form.media == YAML else make()
+    return await compressed(ctx, response)
 
 
 async def compressed(ctx: Context, response: web.Response) -> web.Response:
@@ -223,37 +228,42 @@ def plain_list(
     token: str = "",
     remaining: int | None = None,
 ) -> web.Response:
-    """A list given as JSON data; items have kind and apiVersion."""
-    form = ctx.form
-    metadata = list_metadata(version, token, remaining)
-    if form.transform == "Table":
+    """A short list given as JSON data; items have kind and apiVersion. Long ones: `datalist.DataList`."""
+    entries = list(map(list_entries(ctx, info), documents))
+    made = list_document(ctx, info, entries, list_metadata(version, token, remaining))
+    if ctx.form.media == PROTOBUF:
+        return respond(ctx, wrap(made["apiVersion"], made["kind"], list_message(ctx, info, made)), PROTOBUF)
+    return respond(ctx, text(made, ctx.form), ctx.form.media)
+
+
+def list_entries(ctx: Context, info: ResourceInfo) -> Callable[[Object], Object]:
+    """What makes a row or an item of an object. Raises BadRequest."""
+    if ctx.form.transform == "Table":
         include = table.include_object(ctx.query.get("includeObject", ""))
-        made = table.table(info, documents, include, metadata, form.transform_version)
-        return respond(ctx, text(made, form), form.media)
+        return lambda document: table.row(info, document, include)
+    if ctx.form.transform:
+        return table.partial
+    if info.items_typed:
+        return lambda document: document
+    return lambda document: {k: v for k, v in document.items() if k not in ("kind", "apiVersion")}
+
+
+def list_document(ctx: Context, info: ResourceInfo, entries: list[Any], metadata: Object) -> Object:
+    """The answer around its rows or items, which come last."""
+    form = ctx.form
+    if form.transform == "Table":
+        made = table.table(info, (), "None", metadata, form.transform_version)
+        return {**made, "rows": entries} if entries else made
+    kind, api_version = info.list_kind, info.api_version
     if form.transform:
-        items = [table.partial(document) for document in documents]
-        made = {
-            "kind": "PartialObjectMetadataList",
-            "apiVersion": f"meta.k8s.io/{form.transform_version}",
-            "metadata": metadata,
-            "items": items,
-        }
-        if form.media == PROTOBUF:
-            message = meta.encode_kind("PartialObjectMetadataList", made)
-            return respond(ctx, wrap(made["apiVersion"], made["kind"], message), PROTOBUF)
-        return respond(ctx, text(made, form), form.media)
-    if not info.items_typed:
-        documents = [{k: v for k, v in d.items() if k not in ("kind", "apiVersion")} for d in documents]
-    made = {
-        "kind": info.list_kind,
-        "apiVersion": info.api_version,
-        "metadata": metadata,
-        "items": list(documents),
-    }
-    if form.media == PROTOBUF:
-        if info.codec is None:
-            raise not_acceptable((JSON, YAML))
-        return respond(
-            ctx, wrap(info.api_version, info.list_kind, info.codec.encode(info.list_kind, made)), PROTOBUF
-        )
-    return respond(ctx, text(made, form), form.media)
+        kind, api_version = "PartialObjectMetadataList", f"meta.k8s.io/{form.transform_version}"
+    return {"kind": kind, "apiVersion": api_version, "metadata": metadata, "items": entries}
+
+
+def list_message(ctx: Context, info: ResourceInfo, made: Object) -> bytes:
+    """A `list_document` in protobuf, without its envelope. Raises NotAcceptable."""
+    if ctx.form.transform:
+        return meta.encode_kind(made["kind"], made)
+    if info.codec is None:
+        raise not_acceptable((JSON, YAML))
+    return info.codec.encode(made["kind"], made)

@@ -6,7 +6,7 @@ JSON and protobuf are encoded object by object and joined; YAML is written in a 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -15,18 +15,17 @@ from aiohttp import web
 
 from apis.record import Media
 from apiserver.pace import paced
-from apiserver.request import JSON, PROTOBUF, YAML, Context
+from apiserver.request import JSON, PROTOBUF, Context
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render, table
+from apiserver.responses.datalist import DataList
 from apiserver.responses.framecache import SharedFrames
 from apiserver.responses.incremental import Long, Makers, steps_of
 from apiserver.storage.objects import Stored, metadata_of, versioned_metadata
 
 PIECE = 256 * 1024  # bytes of an answer that are encrypted at once
 PART = 64  # objects whose metadata are read at once
-MANY = 2000  # objects, from which on a list is put together in a thread: joining bytes releases the GIL
 
-_encode = msgspec.json.Encoder().encode
 _decode_outline = msgspec.json.Decoder(dict[str, Object | list[msgspec.Raw]]).decode
 
 
@@ -43,7 +42,8 @@ class Answers:
             return render.encoded_object(ctx, self._info, await self._body(_media(ctx), stored), 200)
         document = await self._document(ctx, stored)
         info = await self._with_columns(ctx, [stored])
-        return await _made(ctx, 1, partial(render.plain_object, ctx, info, document))
+        plain = partial(render.plain_object, ctx, info, document)
+        return await render.finished(ctx, plain, self._is_large(ctx, stored))
 
     async def many(
         self,
@@ -57,31 +57,34 @@ class Answers:
         """``node``: as that node sees the objects."""
         info, form = await self._with_columns(ctx, items), ctx.form
         metadata = render.list_metadata(str(version), token, remaining)
-        if not render.data_form(form):
-            media, bodies = _media(ctx), []
-            async for stored in paced(items):
-                view = node if node and stored.record.has_views else None
-                bodies.append(render.list_item(form, info, await self._body(media, stored, view)))
-            finish = partial(render.joined_list, ctx, info, bodies, metadata)
-        elif items and form.transform == "Table" and form.media == JSON and not form.pretty:
-            finish = partial(_joined_table, ctx, info, await self._rows(ctx, info, items), metadata)
-        else:
-            documents = [await self._document(ctx, stored) async for stored in paced(items)]
-            finish = partial(render.plain_list, ctx, info, documents, str(version), token, remaining)
-        return await _made(ctx, len(items), finish)
+        if render.data_form(form):
+            return await self._as_data(ctx, DataList(ctx, info, metadata), items)
+        media, bodies, size = _media(ctx), [], 0
+        async for stored in paced(items):
+            view = node if node and stored.record.has_views else None
+            bodies.append(render.list_item(form, info, await self._body(media, stored, view)))
+            size += len(bodies[-1])
+        joined = partial(render.joined_list, ctx, info, bodies, metadata)
+        return await render.finished(ctx, joined, size >= render.LONG)
 
-    async def _rows(self, ctx: Context, info: ResourceInfo, items: Sequence[Stored]) -> list[bytes]:
-        """The JSON text of a Table's rows; a piece may have several."""
-        include = table.include_object(ctx.query.get("includeObject", ""))
+    async def _as_data(self, ctx: Context, answer: DataList, items: Sequence[Stored]) -> web.Response:
         if render.metadata_suffices(ctx, self._info):
-            return [
-                _encode([table.row(info, versioned_metadata(stored), include) for stored in part])[1:-1]
-                async for part in _parts(items)
-            ]
-        return [
-            _encode(table.row(info, await self._document(ctx, stored), include))
-            async for stored in paced(items)
-        ]
+            async for part in _parts(items):
+                for stored in part:
+                    answer.add(versioned_metadata(stored))
+            return await answer.response()
+        async for stored in paced(items):
+            if self._is_large(ctx, stored):
+                await asyncio.to_thread(answer.add, await self._document(ctx, stored))
+            else:
+                answer.add(render.document_of(ctx, self._info, stored))
+        return await answer.response()
+
+    def _is_large(self, ctx: Context, stored: Stored) -> bool:
+        """Whether the answer shows the members of a group that has many."""
+        if render.metadata_suffices(ctx, self._info):
+            return False
+        return steps_of(stored.record, Media.JSON, None, 0) is not None
 
     async def _with_columns(self, ctx: Context, items: Sequence[Stored]) -> ResourceInfo:
         if ctx.form.transform == "Table" and (column := self._info.optional_column):
@@ -103,7 +106,7 @@ class Answers:
     async def _document(self, ctx: Context, stored: Stored) -> Object:
         """The object as data. The members of a large group stay text where the answer is JSON."""
         info = self._info
-        if render.metadata_suffices(ctx, info) or steps_of(stored.record, Media.JSON, None, 0) is None:
+        if not self._is_large(ctx, stored):
             return render.document_of(ctx, info, stored)
         outline: Object = _decode_outline(await self._body(Media.JSON, stored))
         await asyncio.sleep(0)
@@ -121,17 +124,6 @@ def _parts(items: Sequence[Stored]) -> AsyncIterator[Sequence[Stored]]:
 
 def _media(ctx: Context) -> Media:
     return Media.PROTOBUF if ctx.form.media == PROTOBUF else Media.JSON
-
-
-async def _made(ctx: Context, objects: int, finish: Callable[[], web.Response]) -> web.Response:
-    response = await asyncio.to_thread(finish) if objects >= MANY or ctx.form.media == YAML else finish()
-    return await render.compressed(ctx, response)
-
-
-def _joined_table(ctx: Context, info: ResourceInfo, rows: list[bytes], metadata: Object) -> web.Response:
-    head = table.table(info, (), "None", metadata, ctx.form.transform_version)
-    del head["rows"]
-    return render.respond(ctx, b"".join((_encode(head)[:-1], b',"rows":[', b",".join(rows), b"]}\n")), JSON)
 
 
 def send_in_pieces(response: web.StreamResponse) -> None:

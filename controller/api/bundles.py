@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from apis.record import Media, Record
 from apiserver.diagnostics import archive
 from apiserver.diagnostics.bundles import SupportBundles
+from apiserver.pace import paced
+from apiserver.resources import ResourceInfo
 from apiserver.stores import Stores
 from controller.api import resources
 from controller.infos.controller import ControllerInfo
@@ -24,7 +26,9 @@ KINDS = (
 def support_bundles(stores: Stores, info: ControllerInfo) -> SupportBundles:
     async def contents(oldest: float) -> archive.Members:
         # Taken at one moment; records do not change, so the thread may write them afterwards.
-        found = [(kind, [stored.record for _, stored in stores.sorted_items(kind.store)]) for kind in KINDS]
+        found: list[tuple[ResourceInfo, list[Record]]] = []
+        for kind, parts in [(kind, stores.sorted_parts(kind.store)) for kind in KINDS]:
+            found.append((kind, [stored.record async for part in paced(parts) for _, stored in part]))
         return {
             "controllerinfo": archive.text(json.dumps(info.document(), indent=2).encode()),
             **{

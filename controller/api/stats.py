@@ -5,6 +5,8 @@ Everything is in memory (controller.statistics.counters).
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from apis.controlplane.summaries import TOTALS
 from apiserver.endpoints import Answer, Endpoint, FunctionEndpoint, Functions
 from apiserver.errors import bad_request, not_found
@@ -59,8 +61,9 @@ def _policies(info: ResourceInfo, statistics: PolicyStatistics) -> Endpoint:
             raise not_found(info, name)
         return _typed(info, entry)
 
-    async def listing(ctx: Context, namespace: str) -> list[Object]:
-        return [_typed(info, entry) for entry in statistics.all(namespace)]
+    async def listing(ctx: Context, namespace: str) -> Iterable[Object]:
+        found = (statistics.get(*key) for key in await statistics.names(namespace))
+        return (_typed(info, entry) for entry in found if entry is not None)
 
     return FunctionEndpoint(info, Functions(get=get, list=listing))
 

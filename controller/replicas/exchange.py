@@ -53,7 +53,8 @@ class Word(msgspec.Struct, array_like=True, frozen=True):
 class Topic(Protocol):
     """A table of words."""
 
-    def keys(self) -> Iterable[Key]: ...
+    def keys(self) -> Iterable[Key]:
+        """At least those that are there now and stay: the table may change while they are read."""
 
     def word(self, key: Key) -> tuple[int, Any] | None:
         """Stamp and value, a JSON document."""
@@ -171,9 +172,9 @@ class Exchange:
             await write(self.name)
             position = self._told
             for name, topic in self.topics.items():
-                keys = list(topic.keys())
-                for start in range(0, len(keys), PART):
-                    await write(self._words((name, key) for key in keys[start : start + PART]))
+                keys = iter(topic.keys())
+                while some := list(islice(keys, PART)):
+                    await write(self._words((name, key) for key in some))
                     await asyncio.sleep(0)
             while self._told - position <= len(self._journal) and not self._closed:
                 news = self._news

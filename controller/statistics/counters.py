@@ -6,13 +6,14 @@ count. Each replica adds up what it is told itself, and knows the sums of the ot
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 import msgspec
 
 from apiserver.errors import bad_request
+from apiserver.pace import in_order
 from apiserver.resources import Object
 from controller.api.written import now_text
 from controller.replicas.exchange import Exchange, Key, Topic
@@ -157,21 +158,17 @@ class PolicyStatistics:
             else {key: value for key, value in policy.document().items() if key != "metadata"}
         )
 
-    def names(self) -> list[tuple[str, str]]:
-        return sorted(self._by_key)
-
-    def all(self, namespace: str) -> list[Object]:
-        return [
-            policy.document()
-            for (where, _), policy in sorted(self._by_key.items())
-            if namespace in ("", where)
-        ]
+    async def names(self, namespace: str = "") -> list[tuple[str, str]]:
+        """In order; of all namespaces, or of one."""
+        keys = self._by_key
+        return await in_order([key for key in keys if key[0] == namespace] if namespace else keys)
 
     # --- between replicas (controller.replicas.exchange.Topic): (policy, replica) has a sum, and (policy, "")
     # says since when there are any ---
 
-    def keys(self) -> list[Key]:
-        return [(uid, replica) for uid, policy in self._by_uid.items() for replica in ("", *policy.sums)]
+    def keys(self) -> Iterator[Key]:
+        for policy in list(self._by_uid.values()):
+            yield from [(policy.uid, replica) for replica in ("", *policy.sums)]
 
     def word(self, key: Key) -> tuple[int, Any] | None:
         uid, replica = key

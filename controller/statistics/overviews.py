@@ -5,7 +5,7 @@ Both list policies of several kinds, so a name begins with the kind's short name
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, Final
 
 from apis.schemas import definitions
@@ -15,6 +15,8 @@ from apiserver.request import Context
 from apiserver.resources import Column, Object, ResourceInfo
 from controller.api.resources import REACHABILITY, STATS_COLUMNS
 from controller.statistics.counters import Statistics
+
+Names = list[tuple[str, str]]
 
 
 def _resource(plural: str, kind: str, **more: Any) -> ResourceInfo:
@@ -58,8 +60,9 @@ def endpoints(statistics: Statistics) -> list[Endpoint]:
         found = statistics.cluster.get("", name.removeprefix("acnp:"))
         return found and {**found, "metadata": {**found["metadata"], "name": name}}
 
-    def names() -> list[tuple[str, str]]:
-        return [("", f"acnp:{name}") for _, name in statistics.cluster.names()] + statistics.others.names()
+    async def names(namespace: str) -> Names:
+        antrea = [("", f"acnp:{name}") for _, name in await statistics.cluster.names()]
+        return antrea + await statistics.others.names()
 
     return [
         _served(STAGED, statistics.would_drop.names, staged),
@@ -69,20 +72,18 @@ def endpoints(statistics: Statistics) -> list[Endpoint]:
 
 
 def _served(
-    info: ResourceInfo, names: Callable[[], list[tuple[str, str]]], find: Callable[[str, str], Object | None]
+    info: ResourceInfo, names: Callable[[str], Awaitable[Names]], find: Callable[[str, str], Object | None]
 ) -> Endpoint:
-    def typed(namespace: str, name: str) -> Object:
+    typed = {"kind": info.kind, "apiVersion": info.api_version}
+
+    async def get(ctx: Context, namespace: str, name: str) -> Answer:
         found = find(namespace, name)
         if found is None:
             raise not_found(info, name)
-        return {"kind": info.kind, "apiVersion": info.api_version, **found}
+        return typed | found
 
-    async def get(ctx: Context, namespace: str, name: str) -> Answer:
-        return typed(namespace, name)
-
-    async def listing(ctx: Context, namespace: str) -> list[Object]:
-        return [
-            typed(*key) for key in names() if bool(key[0]) == info.namespaced and namespace in ("", key[0])
-        ]
+    async def listing(ctx: Context, namespace: str) -> Iterable[Object]:
+        found = (find(*key) for key in await names(namespace) if bool(key[0]) == info.namespaced)
+        return (typed | each for each in found if each is not None)
 
     return FunctionEndpoint(info, Functions(get=get, list=listing))

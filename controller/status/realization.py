@@ -7,7 +7,7 @@ agents have told the others.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -92,8 +92,9 @@ class Realization:
 
     # --- between replicas (controller.replicas.exchange.Topic) ---
 
-    def keys(self) -> list[Key]:
-        return [(policy, node) for policy, reports in self._reports.items() for node in reports]
+    def keys(self) -> Iterator[Key]:
+        for policy in list(self._reports):
+            yield from [(policy, node) for node in self._reports.get(policy, ())]
 
     def word(self, key: Key) -> tuple[int, Any] | None:
         report = self._reports.get(key[0], {}).get(key[1])

@@ -8,15 +8,15 @@ import pytest
 import yaml
 
 from apis.record import Change, Media
-from apiserver import stores
+from apiserver import pace
 from apiserver.endpoints import StoreEndpoint
-from apiserver.responses import sliced
 from apiserver.server import ApiServer
 from controller.api.resources import ADDRESS_GROUPS
 from tests.apiserver.conftest import Serve, bare_server
 from tests.apiserver.responses.test_incremental import STORE, members, record
 
 PATH = "/apis/controlplane.antrea.io/v1beta2/addressgroups"
+MANY = 8000  # their table is long enough for a thread
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 
@@ -48,7 +48,7 @@ async def test_a_large_group_in_every_form(serve: Serve) -> None:
 @pytest.mark.parametrize(
     "client, accept, limit, expected",
     [
-        ("kubectl/v1.34.4", TABLE, 500, sliced.MANY),
+        ("kubectl/v1.34.4", TABLE, 500, MANY),
         ("kubectl/v1.34.4", TABLE, 499, 499),
         ("kubectl/v1.34.4", "application/json", 500, 500),
         ("dashboard/v7", TABLE, 500, 500),
@@ -57,7 +57,7 @@ async def test_a_large_group_in_every_form(serve: Serve) -> None:
 async def test_only_the_default_table_of_kubectl_comes_whole(
     serve: Serve, client: str, accept: str, limit: int, expected: int
 ) -> None:
-    names = [str(number) for number in range(sliced.MANY)]
+    names = [str(number) for number in range(MANY)]
     session = await serve(server_with(names))
     headers = {"User-Agent": client, "Accept": accept, "Accept-Encoding": "identity"}
     async with session.get(f"{PATH}?limit={limit}", headers=headers) as response:
@@ -69,11 +69,11 @@ async def test_only_the_default_table_of_kubectl_comes_whole(
 
 
 def test_what_is_sorted_in_steps_is_of_one_moment(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stores, "SORTED_AT_ONCE", 2)
+    monkeypatch.setattr(pace, "SORTED_AT_ONCE", 2)
     held = server_with(list("ecadb")).stores
     parts = held.sorted_parts(STORE)
     assert next(parts) == []
     held.publish([Change(STORE, record([], "c"), None), Change(STORE, None, record([], "f"))])
     assert [key[1] for part in parts for key, _ in part] == list("abcde")
     for _ in range(2):
-        assert [key[1] for key, _ in held.sorted_items(STORE)] == list("abdef")
+        assert [key[1] for part in held.sorted_parts(STORE) for key, _ in part] == list("abdef")

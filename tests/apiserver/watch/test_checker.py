@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from unittest import mock
 
 import pytest
 from hypothesis import given, settings
@@ -16,6 +17,7 @@ from hypothesis import strategies as st
 
 from apis.labels import parse
 from apis.record import Change, Media
+from apiserver import pace
 from apiserver.errors import StatusError
 from apiserver.storage import resourceversions as versions
 from apiserver.storage.resourceversions import Versions
@@ -212,11 +214,13 @@ def test_past_states_are_exact_or_expired(script: list[tuple], back: int, histor
     for store in STORES:
         if version < base or version < stores.history.floor:
             with pytest.raises(StatusError) as refused:
-                stores.items_at(store, version, everything)
+                stores.parts_at(store, version)
             assert (refused.value.code, refused.value.reason) == (410, "Expired")
             continue
-        found = {(store, key): s.record.value for key, s in stores.items_at(store, version, everything)}  # type: ignore[attr-defined]
-        assert found == model.state(version, (store,), everything)
+        with mock.patch.object(pace, "SORTED_AT_ONCE", 2):
+            items = [item for part in stores.parts_at(store, version) for item in part]
+        found = [((store, key), stored.record.value) for key, stored in items]  # type: ignore[attr-defined]
+        assert found == sorted(model.state(version, (store,), everything).items())
 
 
 def test_versions_are_decimal_below_two_to_the_63_and_grow_over_restarts() -> None:

@@ -398,7 +398,7 @@ def test_statistics_belong_to_policies_that_exist() -> None:
     assert found is not None
     assert found["trafficStats"] == {}, "a policy made anew counts anew"
     statistics.gone("shop", "np")
-    assert statistics.all("") == []
+    assert statistics.get("shop", "np") is None
 
 
 def test_realization_is_kept_per_generation_and_node() -> None:

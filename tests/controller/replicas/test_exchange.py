@@ -59,7 +59,7 @@ class Replica:
 
     def answer(self) -> Any:
         reports = self.realization.of(POLICY)
-        return {node: reports[node].generation for node in reports}, self.statistics.cluster.all("")
+        return {node: reports[node].generation for node in reports}, self.statistics.cluster.get("", POLICY)
 
 
 step = st.one_of(
@@ -102,7 +102,7 @@ def test_all_come_to_the_same_and_nothing_counts_twice(steps: list[Any]) -> None
                 hear(one, other)
     answers = [one.answer() for one in replicas]
     assert answers[0] == answers[1] == answers[2]
-    realized, [policy] = answers[0]
+    realized, policy = answers[0]
     assert realized == said
     assert policy["trafficStats"].get("packets", 0) == packets
 
@@ -115,6 +115,19 @@ def test_a_word_waits_for_the_policy_that_it_is_about() -> None:
     behind.policies.add(POLICY)
     behind.exchange.try_again()
     assert behind.answer()[0] == {"n1": 1}
+
+
+def test_policies_may_come_and_go_while_a_newcomer_is_told_everything() -> None:
+    replica = Replica("a", "b", "c")
+    for policy in "abc":
+        replica.realization.report(policy, [{"nodeName": "n1", "generation": 1}])
+    telling = [iter(topic.keys()) for topic in (replica.realization, replica.statistics.cluster)]
+    assert [next(keys)[0] for keys in telling] == ["a", "a"]
+    replica.policies.add("d")
+    replica.statistics.cluster.exists("", "d", "d")
+    for policy, node in (("d", "n1"), ("a", "n2")):
+        replica.realization.report(policy, [{"nodeName": node, "generation": 1}])
+    assert [[policy for policy, _ in keys] for keys in telling] == [["b", "c"], ["b", "c"]]
 
 
 def test_a_word_about_nothing_is_forgotten(monkeypatch: Any) -> None:

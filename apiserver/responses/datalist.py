@@ -1,0 +1,68 @@
+"""A list whose objects come as data, in any form that `render.plain_list` knows.
+
+Each object is encoded when it comes, and not kept: to encode 75,000 in one call, or only to free them, would
+hold the event loop. YAML alone is written at the end, by a library that lets other threads run.
+"""
+
+from __future__ import annotations
+
+import msgspec
+from aiohttp import web
+
+from apis.envelope import field, wrap
+from apis.meta import v1 as meta
+from apiserver.errors import not_acceptable
+from apiserver.request import JSON, PROTOBUF, YAML, Context
+from apiserver.resources import Object, ResourceInfo
+from apiserver.responses import render
+from apiserver.responses.indenting import STEP, indented
+
+_DEPTH = 2  # an object stands in a list, and that in the answer
+_encode = msgspec.json.Encoder().encode
+
+
+class DataList:
+    def __init__(self, ctx: Context, info: ResourceInfo, metadata: Object | None = None) -> None:
+        """Raises BadRequest and NotAcceptable."""
+        if ctx.form.media == PROTOBUF and not ctx.form.transform and info.codec is None:
+            raise not_acceptable((JSON, YAML))
+        self._ctx = ctx
+        self._info = info
+        self._metadata = metadata or {}
+        self._size = 0  # bytes of the texts
+        self._entry_of = render.list_entries(ctx, info)
+        self._entries: list[Object] = []
+        self._texts: list[bytes] = []
+
+    def add(self, document: Object) -> None:
+        """An object with kind and apiVersion."""
+        form, entry = self._ctx.form, self._entry_of(document)
+        if form.media == YAML:
+            self._entries.append(entry)
+            return
+        if form.media == JSON:
+            text = indented(entry, _DEPTH) if form.pretty else _encode(entry)
+        elif form.transform:
+            text = field(2, meta.encode_kind("PartialObjectMetadata", entry))
+        else:
+            assert self._info.codec is not None
+            text = field(2, self._info.codec.encode(self._info.kind, entry))
+        self._texts.append(text)
+        self._size += len(text)
+
+    async def response(self) -> web.Response:
+        return await render.finished(self._ctx, self._response, self._size >= render.LONG)
+
+    def _response(self) -> web.Response:
+        ctx, form = self._ctx, self._ctx.form
+        if form.media == JSON and self._texts:
+            # The entries are the last thing in the answer: they take the place of a 0.
+            around = render.text(render.list_document(ctx, self._info, [0], self._metadata), form)
+            before, _, after = around.rpartition(b"0")
+            comma = b",\n" + STEP * _DEPTH if form.pretty else b","
+            return render.respond(ctx, b"".join((before, comma.join(self._texts), after)), JSON)
+        made = render.list_document(ctx, self._info, self._entries, self._metadata)
+        if form.media != PROTOBUF:
+            return render.respond(ctx, render.text(made, form), form.media)
+        message = b"".join((render.list_message(ctx, self._info, made), *self._texts))
+        return render.respond(ctx, wrap(made["apiVersion"], made["kind"], message), PROTOBUF)

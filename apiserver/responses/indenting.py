@@ -1,0 +1,50 @@
+"""JSON for people. No other thread runs while msgspec works, so it gets long lists in parts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import msgspec
+
+PART = 512  # elements of a list
+STEP = b"  "
+
+_encode = msgspec.json.Encoder().encode
+
+
+def indented(value: Any, depth: int = 0) -> bytes:
+    """The text of a value that stands within so many objects and lists."""
+    return b"".join(_pieces(value, b"\n" + STEP * depth))
+
+
+def _pieces(value: Any, margin: bytes) -> Iterator[bytes]:
+    inner = margin + STEP
+    if not _has_long_list(value):
+        yield _whole(value, margin)
+    elif isinstance(value, dict):
+        for number, (name, each) in enumerate(value.items()):
+            yield (b"," if number else b"{") + inner + _encode(name) + b": "
+            yield from _pieces(each, inner)
+        yield margin + b"}"
+    elif len(value) <= PART:
+        for number, each in enumerate(value):
+            yield (b"," if number else b"[") + inner
+            yield from _pieces(each, inner)
+        yield margin + b"]"
+    else:
+        for start in range(0, len(value), PART):
+            elements = _whole(value[start : start + PART], margin)[1:].removesuffix(margin + b"]")
+            yield (b"," if start else b"[") + elements
+        yield margin + b"]"
+
+
+def _whole(value: Any, margin: bytes) -> bytes:
+    # Within a string, JSON has no line breaks.
+    return msgspec.json.format(_encode(value), indent=len(STEP)).replace(b"\n", margin)
+
+
+def _has_long_list(value: Any) -> bool:
+    if isinstance(value, dict):
+        return any(map(_has_long_list, value.values()))
+    return isinstance(value, list) and (len(value) > PART or any(map(_has_long_list, value)))
