@@ -6,7 +6,6 @@ import contextlib
 import os
 import ssl
 import tempfile
-from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from apiserver.connections.openssl import accept_any
+from runtime import memoryfile
 
 if TYPE_CHECKING:
     from cryptography import x509
@@ -56,13 +56,6 @@ def write_private(path: Path, data: bytes) -> None:
         raise
 
 
-@contextlib.contextmanager
-def _in_memory(data: bytes) -> Iterator[str]:
-    with open(os.memfd_create("tls"), "wb", buffering=0) as file:
-        file.write(data)
-        yield f"/proc/self/fd/{file.fileno()}"
-
-
 class ServingTLS:
     """A server's TLS context. ``reload`` changes the certificate for connections that come later; those that
     are open keep theirs.
@@ -87,8 +80,7 @@ class ServingTLS:
     def reload(self, pair: KeyPair) -> None:
         """Takes another certificate. Raises ssl.SSLError or OSError when the pair does not fit together; then
         the old one stays in use."""
-        # The ssl module reads certificates from files only. One in memory needs no room on a disk.
-        with _in_memory(pair.certificate) as certificate, _in_memory(pair.key) as key:
+        with memoryfile.holding(pair.certificate) as certificate, memoryfile.holding(pair.key) as key:
             # A context that refuses a key has taken the certificate by then, and serves nobody any more.
             ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key)
             self.context.load_cert_chain(certificate, key)

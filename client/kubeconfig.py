@@ -17,7 +17,7 @@ from urllib.parse import quote
 
 from client.endpoint import Endpoint, Headers, TokenFile, basic, bearer, no_headers, tls_context
 from client.kubeconfigfile import read
-from runtime import userfiles
+from runtime import memoryfile, userfiles
 from runtime.errors import ConfigurationError
 from runtime.userfiles import UserFileError
 
@@ -217,14 +217,9 @@ def _data(entry: dict[str, Any], key: str, path: str) -> str | None:
 
 
 def _load_certificate(tls: Any, certificate: str, key: str, path: str) -> None:
-    """OpenSSL takes client certificates from files only: one that vanishes at once."""
-    import tempfile  # not needed for a token, and antctl starts often
-
-    with tempfile.NamedTemporaryFile("w", suffix=".pem") as file:  # mode 0600
-        file.write(certificate + "\n" + key)
-        file.flush()
+    with memoryfile.holding(f"{certificate}\n{key}".encode()) as file:
         try:
-            tls.load_cert_chain(file.name)
+            tls.load_cert_chain(file)
         except ssl.SSLError as error:
             raise ConfigurationError(
                 f"The client certificate and key of the kubeconfig {path} do not load: {error}."

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import ssl
 import time
 from abc import ABC, abstractmethod
@@ -13,6 +12,7 @@ from dataclasses import dataclass, field
 
 from apis.flow.record import Flow
 from client.flowsenders.address import Address
+from runtime import memoryfile
 
 BATCH = 256  # records that are encoded in one step of the event loop
 
@@ -35,9 +35,8 @@ class ClientTLS:
         context = ssl.create_default_context(cadata=self.ca.decode() or None)
         context.minimum_version = self.minimum_version or ssl.TLSVersion.TLSv1_2
         if self.certificate:
-            with open(os.memfd_create("key"), "wb", buffering=0) as file:  # ssl reads keys from files only
-                file.write(self.certificate + b"\n" + self.key)
-                context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")
+            with memoryfile.holding(self.certificate + b"\n" + self.key) as file:
+                context.load_cert_chain(file, password="")
         return context
 
 
