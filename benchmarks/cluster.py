@@ -33,7 +33,8 @@ import sys
 import tempfile
 import time
 from argparse import Namespace
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -122,38 +123,38 @@ class Bench:
         progress: Progress,
     ) -> None:
         self._cluster = cluster
-        self._plane = plane
-        self._generator = generator
+        self.plane = plane
+        self.generator = generator
         self._content = filling.content(size)
         self._progress = progress
         self._administrator = load.administrator(cluster)
         self._programs = Path(sys.executable).parent
 
     @property
-    def _controller(self) -> Process:
-        return Process(self._plane.processes["controller"].pid)
+    def controller(self) -> Process:
+        return Process(self.plane.processes["controller"].pid)
 
     async def prepare(self) -> None:
-        await self._plane.start_api()
-        await self._plane.bootstrap()
+        await self.plane.start_api()
+        await self.plane.bootstrap()
 
     async def change_to(self, theirs: Path | None) -> None:
         """A new controller that has settled: that of a directory, or ours."""
-        if "controller" in self._plane.processes:
-            await self._plane.kill("controller")
+        if "controller" in self.plane.processes:
+            await self.plane.kill("controller")
         self._programs = theirs or Path(sys.executable).parent
         if theirs is None:
             await self._start()
         else:
-            self._plane.start_upstream(theirs / "antrea-controller")
+            self.plane.start_upstream(theirs / "antrea-controller")
         await self._running()
         # Upstream does not say when it has computed everything.
         await eventually(self._idle, "the controller is idle", PATIENCE)
 
     async def _idle(self) -> bool:
-        before = self._controller.cpu()
+        before = self.controller.cpu()
         await asyncio.sleep(2)
-        return self._controller.cpu() - before < 0.06
+        return self.controller.cpu() - before < 0.06
 
     async def measure(self, row: str, arguments: Namespace) -> common.Row:
         match row:
@@ -168,25 +169,25 @@ class Bench:
     # --- start ---
 
     async def _until_computed(self) -> None:
-        await eventually(lambda: COMPUTED in self._plane.log("controller"), "the state is computed", PATIENCE)
+        await eventually(lambda: COMPUTED in self.plane.log("controller"), "the state is computed", PATIENCE)
 
     async def _start(self) -> common.Row:
-        log = self._plane.directory / "controller.log"
+        log = self.plane.directory / "controller.log"
         log.unlink(missing_ok=True)
         api = Process(self._cluster.processes["apiserver"].pid)
         api_before = api.cpu()
         began = time.monotonic()
-        await self._plane.start_controller(wait=False)
+        await self.plane.start_controller(wait=False)
         text = ""
         while COMPUTED not in text:
-            if time.monotonic() - began > PATIENCE or self._plane.processes["controller"].poll() is not None:
+            if time.monotonic() - began > PATIENCE or self.plane.processes["controller"].poll() is not None:
                 raise RuntimeError(f"antrea-controller does not compute its state: {text[-2000:]}")
             await asyncio.sleep(0.01)
             text = log.read_text()
         return {
             "s": time.monotonic() - began,
-            "peak RSS MB": self._controller.megabytes("VmHWM"),
-            "controller CPU s": self._controller.cpu(),
+            "peak RSS MB": self.controller.megabytes("VmHWM"),
+            "controller CPU s": self.controller.cpu(),
             "API CPU s": api.cpu() - api_before,
         }
 
@@ -197,14 +198,14 @@ class Bench:
         alone, runs = [], []
         for number in range(repeat):
             self._progress(f"  {number + 1} of {repeat}")
-            drained = await self._generator(
+            drained = await self.generator(
                 "drain", target=self._administrator, paths=paths, accept=f"{PROTOBUF}, application/json"
             )
             alone.append(drained["seconds"])
-            if "controller" in self._plane.processes:
-                await self._plane.kill("controller")
+            if "controller" in self.plane.processes:
+                await self.plane.kill("controller")
             runs.append(await self._start())
-        row = _medians(runs)
+        row = medians(runs)
         row["sent MB"] = drained["bytes"] / 1e6
         row["API alone s"] = statistics.median(alone)
         row["API share %"] = 100 * row["API alone s"] / row["s"]
@@ -213,15 +214,15 @@ class Bench:
     # --- connect ---
 
     async def _running(self) -> None:
-        if "controller" not in self._plane.processes:
+        if "controller" not in self.plane.processes:
             self._progress("  starting the controller (not measured)")
             await self._start()
         await eventually(self._ready, "the controller is ready", PATIENCE)
 
     async def _ready(self) -> bool:
-        if self._plane.processes["controller"].poll() is not None:
-            raise RuntimeError(f"antrea-controller has ended: {self._plane.log('controller')[-2000:]}")
-        return await self._plane.ready()
+        if self.plane.processes["controller"].poll() is not None:
+            raise RuntimeError(f"antrea-controller has ended: {self.plane.log('controller')[-2000:]}")
+        return await self.plane.ready()
 
     async def _watches(self, nodes: int) -> list[dict[str, str]]:
         slots = asyncio.Semaphore(AT_ONCE)
@@ -242,9 +243,9 @@ class Bench:
         ]
 
     async def _connect(self, nodes: int) -> load.Answer:
-        return await self._generator(
+        return await self.generator(
             "watch",
-            target=load.bearer(self._plane.controller_port),
+            target=load.bearer(self.plane.controller_port),
             watches=await self._watches(nodes),
             accept=PROTOBUF,
             until="bookmark",
@@ -254,12 +255,12 @@ class Bench:
         await self._running()
         watches = await self._watches(self._content.nodes)
         await asyncio.sleep(2)
-        controller = self._controller
+        controller = self.controller
         controller.forget_peak()
         before, cpu = controller.megabytes("VmRSS"), controller.cpu()
-        found = await self._generator(
+        found = await self.generator(
             "watch",
-            target=load.bearer(self._plane.controller_port),
+            target=load.bearer(self.plane.controller_port),
             watches=watches,
             accept=PROTOBUF,
             until="bookmark",
@@ -271,7 +272,7 @@ class Bench:
             "controller CPU s": controller.cpu() - cpu,
             "retries": found["retries"],
         }
-        await self._generator("leave")
+        await self.generator("leave")
         await asyncio.sleep(2)
         return row
 
@@ -287,7 +288,7 @@ class Bench:
             for namespace, pods in self._content.namespaces.items()
             for key in sorted({key for key, node in pods if node in watching})
         ]
-        times, cpu = [], self._controller.cpu()
+        times, cpu = [], self.controller.cpu()
         for number in range(WARM_UP + samples):
             namespace, key = places[number % len(places)]
             name = f"measured-{number}"
@@ -307,15 +308,15 @@ class Bench:
             times.append((seen["first"] - seen["answer"]) * 1000)
             await self._change("DELETE", f"{path}/{name}", -1)
             await asyncio.sleep(0.02)
-        cpu = (self._controller.cpu() - cpu) / len(times)
-        await self._generator("leave")
+        cpu = (self.controller.cpu() - cpu) / len(times)
+        await self.generator("leave")
         cuts = statistics.quantiles(times[WARM_UP:], n=100)
         return {"p50 ms": cuts[49], "p99 ms": cuts[98], "controller CPU s": cpu}
 
     async def _change(
         self, method: str, path: str, expect: int, body: dict[str, Any] | None = None, needle: str = ""
     ) -> load.Answer:
-        return await self._generator(
+        return await self.generator(
             "change",
             target=self._administrator,
             method=method,
@@ -331,19 +332,19 @@ class Bench:
     async def command(self, line: str) -> common.Row:
         await self._running()
         for path in (AGGREGATED, "/apis/system.antrea.io/v1beta1/controllerinfos"):  # an APIService each
-            await eventually(partial(self._plane.json, path), "kube-apiserver passes requests on", PATIENCE)
+            await eventually(partial(self.plane.json, path), "kube-apiserver passes requests on", PATIENCE)
         runs = [await asyncio.to_thread(self._command, *line.split()) for _ in range(3)]
-        return _medians(runs)
+        return medians(runs)
 
     def _command(self, name: str, *arguments: str) -> common.Row:
         program = binaries.require(name) if name == "kubectl" else self._programs / name
-        environment = {"KUBECONFIG": str(self._cluster.kubeconfig), "HOME": str(self._plane.directory)}
-        began, own, controller = time.perf_counter(), _children_cpu(), self._controller.cpu()
+        environment = {"KUBECONFIG": str(self._cluster.kubeconfig), "HOME": str(self.plane.directory)}
+        began, own, controller = time.perf_counter(), _children_cpu(), self.controller.cpu()
         subprocess.run([program, *arguments], env=environment, stdout=subprocess.DEVNULL, check=True)
         return {
             "s": time.perf_counter() - began,
             "command CPU s": _children_cpu() - own,
-            "controller CPU s": self._controller.cpu() - controller,
+            "controller CPU s": self.controller.cpu() - controller,
         }
 
 
@@ -355,6 +356,7 @@ def _children_cpu() -> float:
 async def _by_turns(
     bench: Bench, rows: list[str], arguments: Namespace, progress: Progress
 ) -> list[common.Row]:
+    await bench.plane.kube.delete(OURS_ONLY)  # kubectl would ask upstream for it in vain
     sides = {"here": None, "upstream": arguments.upstream.resolve()}
     runs: dict[str, list[common.Row]] = {f"{row}, {side}": [] for row in rows for side in sides}
     for _ in range(arguments.repeat):
@@ -364,11 +366,26 @@ async def _by_turns(
                 found = await bench.measure(row, arguments)
                 progress(f"{row}, {side}: {'; '.join(map(common.text, found.values()))}")
                 runs[f"{row}, {side}"].append(found)
-    return [{"row": row, **_medians(found)} for row, found in runs.items()]
+    return [{"row": row, **medians(found)} for row, found in runs.items()]
 
 
-def _medians(runs: list[common.Row]) -> common.Row:
+def medians(runs: list[common.Row]) -> common.Row:
     return {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+
+
+@asynccontextmanager
+async def running(
+    size: filling.Size, keep: Path | None, scratch: Path, progress: Progress
+) -> AsyncIterator[Bench]:
+    """The filled cluster, without a controller yet."""
+    async with AsyncExitStack() as stack:
+        generator = await stack.enter_async_context(load.running())
+        cluster = await stack.enter_async_context(filling.filled(size, keep, scratch, generator, progress))
+        plane = InstalledPlane(scratch, cluster)
+        stack.push_async_callback(plane.end)
+        bench = Bench(cluster, plane, generator, size, progress)
+        await bench.prepare()
+        yield bench
 
 
 async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
@@ -377,17 +394,8 @@ async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
     size = filling.Size(arguments.scale, arguments.nodes)
     measured: list[common.Row] = []
     with tempfile.TemporaryDirectory(prefix="bench-cluster-") as directory:
-        scratch = Path(directory)
-        async with AsyncExitStack() as stack:
-            generator = await stack.enter_async_context(load.running())
-            filled = filling.filled(size, arguments.keep, scratch, generator, progress)
-            cluster = await stack.enter_async_context(filled)
-            plane = InstalledPlane(scratch, cluster)
-            stack.push_async_callback(plane.end)
-            bench = Bench(cluster, plane, generator, size, progress)
-            await bench.prepare()
+        async with running(size, arguments.keep, Path(directory), progress) as bench:
             if arguments.upstream:
-                await cluster.kube.delete(OURS_ONLY)  # kubectl would ask upstream for it in vain
                 measured = await _by_turns(bench, [row for row in rows if row != START], arguments, progress)
             else:
                 for row in rows:

@@ -35,6 +35,7 @@ NOISE = 1.05
 # These use only what every revision has, so that the checkout's version measures both sides.
 FROM_CHECKOUT = (
     "imports.py",
+    "answers.py",
     "cluster.py",
     "upstream.py",
     "filling.py",
@@ -84,6 +85,7 @@ BENCHMARKS = (
         options="--repeat 1 --scale 0.084 --nodes 200 --samples 100 --keep {data}",
         rounds=2,
     ),
+    Benchmark("answers", slow=("policies", "statistics"), options="--scale 0.2 --keep {data}", rounds=2),
     Benchmark("apiserver", slow=("list", "one change", "small gets"), options="--scale 0.2", rounds=2),
     Benchmark(
         "flows",
