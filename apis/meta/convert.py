@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
+import msgspec
 from google.protobuf.descriptor import FieldDescriptor as _FieldDescriptor
 from google.protobuf.message import DecodeError, Message
 
@@ -32,6 +33,22 @@ class ConvertError(ValueError):
     """The object does not fit the message; names the field."""
 
 
+class _Field(msgspec.Struct, frozen=True):
+    """What its descriptor and the rules say of a field."""
+
+    name: str
+    key: str  # in JSON
+    message: str  # the name of its type, if that is a message
+    default: Any  # of a scalar
+    is_repeated: bool
+    is_map: bool
+    is_bytes: bool
+    is_bool: bool
+    is_pointer: bool
+    always: bool
+    inlined: bool
+
+
 @dataclass(frozen=True)
 class Rules:
     """What the descriptors do not say. Entries are ``Message.field``, ``*.field`` stands for any message."""
@@ -40,10 +57,32 @@ class Rules:
     always: frozenset[str] = frozenset()  # in JSON also when empty
     names: dict[str, str] = field(default_factory=dict)  # JSON names that differ
     inlined: frozenset[str] = frozenset()  # messages whose fields stand in the parent in JSON
+    _fields: dict[Any, list[_Field]] = field(default_factory=dict, init=False, repr=False, compare=False)
 
-    def has(self, rules: frozenset[str], descriptor: Any) -> bool:
-        name = descriptor.name
-        return f"{descriptor.containing_type.name}.{name}" in rules or f"*.{name}" in rules
+    def fields(self, message: Message) -> list[_Field]:
+        """Found out once for each type: that takes far longer than to convert a message."""
+        descriptor = message.DESCRIPTOR
+        if descriptor not in self._fields:
+            self._fields[descriptor] = [self._field(each) for each in descriptor.fields]
+        return self._fields[descriptor]
+
+    def _field(self, descriptor: Any) -> _Field:
+        name, message = descriptor.name, descriptor.message_type
+        full_name = f"{descriptor.containing_type.name}.{name}"
+        names = {full_name, f"*.{name}"}
+        return _Field(
+            name=name,
+            key=self.names.get(full_name, name),
+            message="" if message is None else message.name,
+            default=descriptor.default_value,
+            is_repeated=descriptor.is_repeated,
+            is_map=message is not None and message.GetOptions().map_entry,
+            is_bytes=descriptor.type == FieldDescriptor.TYPE_BYTES,
+            is_bool=descriptor.type == FieldDescriptor.TYPE_BOOL,
+            is_pointer=bool(names & self.pointers),
+            always=bool(names & self.always),
+            inlined=bool(names & self.inlined),
+        )
 
 
 META_RULES = Rules(
@@ -114,43 +153,33 @@ _TO_JSON: dict[str, Callable[[Any], Any]] = {
 def to_json(message: Message, rules: Rules = META_RULES) -> Object:
     """The JSON form of a message, without kind and apiVersion, keys in field order."""
     out: Object = {}
-    for descriptor in message.DESCRIPTOR.fields:
-        name = descriptor.name
-        key = rules.names.get(f"{message.DESCRIPTOR.name}.{name}", name)
-        value = getattr(message, name)
-        always = rules.has(rules.always, descriptor)
-        if descriptor.is_repeated:
-            if descriptor.message_type is not None and descriptor.message_type.GetOptions().map_entry:
-                if value:
-                    out[key] = dict(value)
-            elif value:
-                out[key] = [_value_to_json(descriptor, item, rules) for item in value]
-            elif always:
-                out[key] = []
-            continue
-        present = message.HasField(name)
-        if rules.has(rules.pointers, descriptor):
-            if present:
-                out[key] = _value_to_json(descriptor, value, rules)
-            continue
-        if descriptor.type == FieldDescriptor.TYPE_MESSAGE:
-            inner = _value_to_json(descriptor, value, rules)
-            if rules.has(rules.inlined, descriptor):
+    for each in rules.fields(message):
+        value = getattr(message, each.name)
+        if each.is_map:
+            if value:
+                out[each.key] = dict(value)
+        elif each.is_repeated:
+            if value or each.always:
+                out[each.key] = [_value_to_json(each, item, rules) for item in value]
+        elif each.is_pointer:
+            if message.HasField(each.name):
+                out[each.key] = _value_to_json(each, value, rules)
+        elif each.message:
+            inner = _value_to_json(each, value, rules)
+            if each.inlined:
                 out.update(inner)
-            elif inner is not None or always:
-                out[key] = inner
-        elif value or always or (descriptor.type == FieldDescriptor.TYPE_BYTES and present):
-            out[key] = _value_to_json(descriptor, value, rules)
+            elif inner is not None or each.always:
+                out[each.key] = inner
+        elif value or each.always or (each.is_bytes and message.HasField(each.name)):
+            out[each.key] = _value_to_json(each, value, rules)
     return out
 
 
-def _value_to_json(descriptor: Any, value: Any, rules: Rules) -> Any:
-    if descriptor.type == FieldDescriptor.TYPE_MESSAGE:
-        special = _TO_JSON.get(descriptor.message_type.name)
+def _value_to_json(of: _Field, value: Any, rules: Rules) -> Any:
+    if of.message:
+        special = _TO_JSON.get(of.message)
         return special(value) if special else to_json(value, rules)
-    if descriptor.type == FieldDescriptor.TYPE_BYTES:
-        return base64.b64encode(value).decode()
-    return value
+    return base64.b64encode(value).decode() if of.is_bytes else value
 
 
 def parse_time(text: str) -> int:
@@ -189,14 +218,16 @@ def from_json(message: Message, document: Object, rules: Rules = META_RULES, pat
     """Fills an empty message from the JSON form; unknown keys are ignored. Raises ConvertError."""
     if not isinstance(document, dict):
         raise ConvertError(f"{path or message.DESCRIPTOR.name} must be an object")
-    for descriptor in message.DESCRIPTOR.fields:
-        name = descriptor.name
-        key = rules.names.get(f"{message.DESCRIPTOR.name}.{name}", name)
-        where = f"{path}.{key}" if path else key
-        inlined = rules.has(rules.inlined, descriptor)
-        value = document if inlined else document.get(key)
+    prefix = f"{path}." if path else ""
+    for each in rules.fields(message):
+        value = document if each.inlined else document.get(each.key)
+        if value is None and (each.is_repeated or each.is_pointer or each.is_bytes):
+            continue
         try:
-            _set_field(message, descriptor, value, rules, where)
+            if each.is_repeated or each.message:
+                _set_field(getattr(message, each.name), each, value, rules, prefix + each.key)
+            else:
+                setattr(message, each.name, each.default if value is None else _scalar(each, value))
         except ConvertError:
             raise
         except (
@@ -207,33 +238,24 @@ def from_json(message: Message, document: Object, rules: Rules = META_RULES, pat
             RecursionError,
             binascii.Error,
         ) as error:
-            raise ConvertError(f"{where}: {error}") from error
+            raise ConvertError(f"{prefix}{each.key}: {error}") from error
     return message
 
 
-def _set_field(message: Message, descriptor: Any, value: Any, rules: Rules, where: str) -> None:
-    name = descriptor.name
-    target = getattr(message, name)
-    if descriptor.is_repeated:
-        if descriptor.message_type is not None and descriptor.message_type.GetOptions().map_entry:
-            for key, item in sorted((value or {}).items()):
-                target[key] = item
-        elif descriptor.type == FieldDescriptor.TYPE_MESSAGE:
-            for index, item in enumerate(value or ()):
-                _fill(target.add(), item, rules, f"{where}[{index}]")
-        else:
-            target.extend(_scalar(descriptor, item) for item in value or ())
-        return
-    if value is None and (
-        rules.has(rules.pointers, descriptor) or descriptor.type == FieldDescriptor.TYPE_BYTES
-    ):
-        return
-    if descriptor.type == FieldDescriptor.TYPE_MESSAGE:
+def _set_field(target: Any, of: _Field, value: Any, rules: Rules, where: str) -> None:
+    """Of a field that is a map, a list or a message."""
+    if of.is_map:
+        for key, item in sorted((value or {}).items()):
+            target[key] = item
+    elif not of.is_repeated:
         target.SetInParent()
-        if value is not None or not _FROM_JSON.get(descriptor.message_type.name):
+        if value is not None or of.message not in _FROM_JSON:
             _fill(target, value if value is not None else {}, rules, where)
+    elif of.message:
+        for index, item in enumerate(value or ()):
+            _fill(target.add(), item, rules, f"{where}[{index}]")
     else:
-        setattr(message, name, descriptor.default_value if value is None else _scalar(descriptor, value))
+        target.extend(_scalar(of, item) for item in value or ())
 
 
 def _fill(message: Message, value: Any, rules: Rules, where: str) -> None:
@@ -244,11 +266,11 @@ def _fill(message: Message, value: Any, rules: Rules, where: str) -> None:
         from_json(message, value, rules, where)
 
 
-def _scalar(descriptor: Any, value: Any) -> Any:
-    if descriptor.type == FieldDescriptor.TYPE_BYTES:
+def _scalar(of: _Field, value: Any) -> Any:
+    if of.is_bytes:
         return base64.b64decode(value, validate=True)
-    if isinstance(value, bool) and descriptor.type != FieldDescriptor.TYPE_BOOL:
-        raise ConvertError(f"{descriptor.name}: {value!r} is not a {descriptor.name}")
+    if isinstance(value, bool) and not of.is_bool:
+        raise ConvertError(f"{of.name}: {value!r} is not a {of.name}")
     return value
 
 
