@@ -31,6 +31,7 @@ ROWS = {
     "policies, at a version": (POLICIES + "?resourceVersionMatch=Exact&resourceVersion={version}", PROTOBUF),
     "statistics": (STATISTICS, JSON),
     "statistics, Table": (STATISTICS, TABLE),
+    "statistics, YAML": (STATISTICS, "application/yaml"),
     "statistics, protobuf": (STATISTICS, PROTOBUF),
 }
 COLUMNS = ("row", "s", "sent MB", "RSS growth MB", "longest wait ms")

@@ -13,7 +13,9 @@ _Base: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
 class _Dumper(_Base):  # type: ignore[misc]
-    pass
+    def ignore_aliases(self, data: Any) -> bool:
+        """As Kubernetes: what stands twice is written twice. Texts can then be joined."""
+        return True
 
 
 def _text(dumper: Any, value: str) -> Any:

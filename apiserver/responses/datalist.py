@@ -1,7 +1,7 @@
 """A list whose objects come as data, in any form that `render.plain_list` knows.
 
 Each object is encoded when it comes, and not kept: to encode 75,000 in one call, or only to free them, would
-hold the event loop. YAML alone is written at the end, by a library that lets other threads run.
+hold the event loop.
 """
 
 from __future__ import annotations
@@ -31,16 +31,14 @@ class DataList:
         self._metadata = metadata or {}
         self._size = 0  # bytes of the texts
         self._entry_of = render.list_entries(ctx, info)
-        self._entries: list[Object] = []
         self._texts: list[bytes] = []
 
     def add(self, document: Object) -> None:
         """An object with kind and apiVersion."""
         form, entry = self._ctx.form, self._entry_of(document)
         if form.media == YAML:
-            self._entries.append(entry)
-            return
-        if form.media == JSON:
+            text = render.text([entry], form)  # a list in a mapping is not indented
+        elif form.media == JSON:
             text = indented(entry, _DEPTH) if form.pretty else _encode(entry)
         elif form.transform:
             text = field(2, meta.encode_kind("PartialObjectMetadata", entry))
@@ -55,14 +53,15 @@ class DataList:
 
     def _response(self) -> web.Response:
         ctx, form = self._ctx, self._ctx.form
-        if form.media == JSON and self._texts:
-            # The entries are the last thing in the answer: they take the place of a 0.
-            around = render.text(render.list_document(ctx, self._info, [0], self._metadata), form)
-            before, _, after = around.rpartition(b"0")
-            comma = b",\n" + STEP * _DEPTH if form.pretty else b","
-            return render.respond(ctx, b"".join((before, comma.join(self._texts), after)), JSON)
-        made = render.list_document(ctx, self._info, self._entries, self._metadata)
-        if form.media != PROTOBUF:
-            return render.respond(ctx, render.text(made, form), form.media)
-        message = b"".join((render.list_message(ctx, self._info, made), *self._texts))
-        return render.respond(ctx, wrap(made["apiVersion"], made["kind"], message), PROTOBUF)
+        if form.media == PROTOBUF:
+            made = render.list_document(ctx, self._info, [], self._metadata)
+            message = b"".join((render.list_message(ctx, self._info, made), *self._texts))
+            return render.respond(ctx, wrap(made["apiVersion"], made["kind"], message), PROTOBUF)
+        # The texts take the place of a 0, which is the last one in JSON and a line of its own in YAML.
+        around = render.list_document(ctx, self._info, [0] if self._texts else [], self._metadata)
+        body = render.text(around, form)
+        if self._texts:
+            before, _, after = body.rpartition(b"- 0\n" if form.media == YAML else b"0")
+            between = b"" if form.media == YAML else b",\n" + STEP * _DEPTH if form.pretty else b","
+            body = b"".join((before, between.join(self._texts), after))
+        return render.respond(ctx, body, form.media)

@@ -24,7 +24,7 @@ from apiserver.responses.incremental import Long, Makers, steps_of
 from apiserver.storage.objects import Stored, metadata_of, versioned_metadata
 
 PIECE = 256 * 1024  # bytes of an answer that are encrypted at once
-PART = 64  # objects whose metadata are read at once
+PART = 16  # objects whose metadata are read at once
 
 _decode_outline = msgspec.json.Decoder(dict[str, Object | list[msgspec.Raw]]).decode
 

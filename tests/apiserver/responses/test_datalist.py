@@ -40,11 +40,12 @@ def test_what_is_indented_in_parts_is_indented_as_a_whole(value, depth):
 
 @pytest.mark.parametrize("count", [0, 1, 3])
 async def test_every_form_has_the_bytes_of_a_list_made_at_once(serve, count):
+    texts = {"lines": "one\n- 0\n\n", "long": "a word " * 30}
     documents = [
         {
             "kind": INFO.kind,
             "apiVersion": INFO.api_version,
-            "metadata": {"name": f"p{number}", "namespace": "n0", "annotations": {"two": "li\nnes"}},
+            "metadata": {"name": f"p{number}", "namespace": "n0", "annotations": texts, "labels": texts},
             "trafficStats": {"packets": 10 + number},
         }
         for number in range(count)
