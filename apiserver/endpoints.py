@@ -302,9 +302,8 @@ class FunctionEndpoint(Endpoint):
             raise errors.method_not_allowed()
         options = read_options(self.info, ctx.query, ctx.info.namespace, watch=False)
         answer = DataList(ctx, self.info)
-        async for document in paced(await self._functions.list(ctx, ctx.info.namespace)):
-            if options.selection.chooses(document):
-                answer.add(document)
+        documents = await self._functions.list(ctx, ctx.info.namespace)
+        await answer.extend(each if options.selection.chooses(each) else None for each in documents)
         return await answer.response()
 
     async def create(self, ctx: Context) -> web.StreamResponse:

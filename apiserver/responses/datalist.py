@@ -6,17 +6,23 @@ hold the event loop.
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Iterable
+from itertools import islice
+
 import msgspec
 from aiohttp import web
 
 from apis.envelope import field, wrap
 from apis.meta import v1 as meta
 from apiserver.errors import not_acceptable
+from apiserver.pace import Pace
 from apiserver.request import JSON, PROTOBUF, YAML, Context
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render
 from apiserver.responses.indenting import STEP, indented
 
+_IN_YAML = 128  # objects that go to a thread at once
 _DEPTH = 2  # an object stands in a list, and that in the answer
 _encode = msgspec.json.Encoder().encode
 
@@ -33,8 +39,30 @@ class DataList:
         self._entry_of = render.list_entries(ctx, info)
         self._texts: list[bytes] = []
 
-    def add(self, document: Object) -> None:
-        """An object with kind and apiVersion."""
+    async def extend(self, documents: Iterable[Object | None]) -> None:
+        """Objects with kind and apiVersion; None stands for one that is left out. Others run meanwhile."""
+        if self._ctx.form.media == YAML:  # a single one may take seconds
+            rest = iter(documents)
+            while part := list(islice(rest, _IN_YAML)):
+                await self.extend_slowly(part)
+            return
+        pace = Pace()
+        for document in documents:
+            if document is not None:
+                self._add(document)
+            if pace.due():
+                await pace.rest()
+
+    async def extend_slowly(self, documents: list[Object | None]) -> None:
+        """The same for objects that take long, in a thread."""
+
+        def add() -> None:
+            for document in filter(None, documents):
+                self._add(document)
+
+        await asyncio.to_thread(add)
+
+    def _add(self, document: Object) -> None:
         form, entry = self._ctx.form, self._entry_of(document)
         if form.media == YAML:
             text = render.text([entry], form)  # a list in a mapping is not indented

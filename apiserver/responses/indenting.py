@@ -9,6 +9,7 @@ import msgspec
 
 PART = 512  # elements of a list
 STEP = b"  "
+_LEVELS = 4  # the deepest are the members of a group in a row of a Table
 
 _encode = msgspec.json.Encoder().encode
 
@@ -44,7 +45,10 @@ def _whole(value: Any, margin: bytes) -> bytes:
     return msgspec.json.format(_encode(value), indent=len(STEP)).replace(b"\n", margin)
 
 
-def _has_long_list(value: Any) -> bool:
-    if isinstance(value, dict):
-        return any(map(_has_long_list, value.values()))
-    return isinstance(value, list) and (len(value) > PART or any(map(_has_long_list, value)))
+def _has_long_list(value: Any, levels: int = _LEVELS) -> bool:
+    if isinstance(value, list) and len(value) > PART:
+        return True
+    if not levels or not isinstance(value, (dict, list)):
+        return False
+    inner = value.values() if isinstance(value, dict) else value
+    return any(_has_long_list(each, levels - 1) for each in inner)

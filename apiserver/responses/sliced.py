@@ -1,6 +1,6 @@
 """Answers of any length from the stores, made and sent without holding the event loop.
 
-JSON and protobuf are encoded object by object and joined; YAML is written in a thread.
+They are encoded object by object, and joined. A large object is done in steps, or in a thread.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import groupby
 
 import msgspec
 from aiohttp import web
@@ -24,7 +25,7 @@ from apiserver.responses.incremental import Long, Makers, steps_of
 from apiserver.storage.objects import Stored, metadata_of, versioned_metadata
 
 PIECE = 256 * 1024  # bytes of an answer that are encrypted at once
-PART = 16  # objects whose metadata are read at once
+PART = 256  # objects whose metadata are read at once
 
 _decode_outline = msgspec.json.Decoder(dict[str, Object | list[msgspec.Raw]]).decode
 
@@ -69,15 +70,14 @@ class Answers:
 
     async def _as_data(self, ctx: Context, answer: DataList, items: Sequence[Stored]) -> web.Response:
         if render.metadata_suffices(ctx, self._info):
-            async for part in _parts(items):
-                for stored in part:
-                    answer.add(versioned_metadata(stored))
+            await answer.extend(map(versioned_metadata, items))
             return await answer.response()
-        async for stored in paced(items):
-            if self._is_large(ctx, stored):
-                await asyncio.to_thread(answer.add, await self._document(ctx, stored))
+        async for is_large, run in paced(groupby(items, partial(self._is_large, ctx))):
+            if is_large:
+                for stored in run:
+                    await answer.extend_slowly([await self._document(ctx, stored)])
             else:
-                answer.add(render.document_of(ctx, self._info, stored))
+                await answer.extend(render.document_of(ctx, self._info, stored) for stored in run)
         return await answer.response()
 
     def _is_large(self, ctx: Context, stored: Stored) -> bool:
@@ -88,8 +88,8 @@ class Answers:
 
     async def _with_columns(self, ctx: Context, items: Sequence[Stored]) -> ResourceInfo:
         if ctx.form.transform == "Table" and (column := self._info.optional_column):
-            async for part in _parts(items):
-                if any(column.value(metadata_of(stored.record)) for stored in part):
+            async for start in paced(range(0, len(items), PART)):
+                if any(column.value(metadata_of(stored.record)) for stored in items[start : start + PART]):
                     return replace(self._info, columns=(*table.DEFAULT_COLUMNS, column))
         return self._info
 
@@ -115,11 +115,6 @@ class Answers:
                 if isinstance(value, list):
                     outline[name] = [msgspec.json.decode(each) async for each in paced(value)]
         return {"kind": info.kind, "apiVersion": info.api_version, **outline}
-
-
-def _parts(items: Sequence[Stored]) -> AsyncIterator[Sequence[Stored]]:
-    """For work that takes less for each than a look at the clock."""
-    return paced(items[start : start + PART] for start in range(0, len(items), PART))
 
 
 def _media(ctx: Context) -> Media:

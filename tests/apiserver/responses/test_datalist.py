@@ -38,6 +38,11 @@ def test_what_is_indented_in_parts_is_indented_as_a_whole(value, depth):
         assert indenting.indented(value, depth).decode() == whole
 
 
+def test_what_is_nested_deeply_is_indented_too():
+    text = "[" * 600 + "]" * 600
+    assert "".join(indenting.indented(json.loads(text)).decode().split()) == text
+
+
 @pytest.mark.parametrize("count", [0, 1, 3])
 async def test_every_form_has_the_bytes_of_a_list_made_at_once(serve, count):
     texts = {"lines": "one\n- 0\n\n", "long": "a word " * 30}

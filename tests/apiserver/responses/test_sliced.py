@@ -45,6 +45,16 @@ async def test_a_large_group_in_every_form(serve: Serve) -> None:
     assert json.loads(await text("", TABLE))["rows"][0]["object"]["metadata"] == whole["metadata"]
 
 
+@pytest.mark.parametrize("accept", ["application/json", "application/yaml"])
+async def test_large_and_small_groups_keep_their_order(serve: Serve, accept: str) -> None:
+    sizes = {"a": 1, "b": 600, "c": 601, "d": 2, "e": 3, "f": 602}
+    server = server_with([])
+    server.stores.publish([Change(STORE, None, record(members(size), name)) for name, size in sizes.items()])
+    async with (await serve(server)).get(PATH + "?pretty=true", headers={"Accept": accept}) as response:
+        items = yaml.load(await response.text(), yaml.CSafeLoader)["items"]
+    assert [(each["metadata"]["name"], len(each["groupMembers"])) for each in items] == list(sizes.items())
+
+
 @pytest.mark.parametrize(
     "client, accept, limit, expected",
     [
