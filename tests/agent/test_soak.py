@@ -17,6 +17,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -114,6 +115,20 @@ def pods() -> Iterator[Pods]:
         shutil.rmtree(directory, ignore_errors=True)
 
 
+def lasting_descriptors(pid: int) -> set[tuple[str, str]]:
+    """Those that are open now and a while later. Each attempt to reach the Kubernetes API has a socket for a
+    moment, and each run of ``nft`` pipes."""
+
+    def look() -> Iterator[tuple[str, str]]:
+        for link in Path("/proc", str(pid), "fd").iterdir():
+            with suppress(FileNotFoundError):
+                yield link.name, os.readlink(link)
+
+    first = set(look())
+    time.sleep(stretched(2))
+    return first & set(look())
+
+
 def footprint(node: Node) -> dict[str, Any]:
     """All that a pod's life could leave behind."""
     namespace = node.ovs.namespace
@@ -133,7 +148,7 @@ def footprint(node: Node) -> dict[str, Any]:
         "flows": len(node.ovs.ofctl("dump-flows", node.ovs.bridge("br-int")).splitlines()),
         "podinterfaces": len(json.loads(node.get("podinterfaces"))),
         "threads": len(os.listdir(process / "task")),
-        "descriptors": len(os.listdir(process / "fd")),
+        "descriptors": len(lasting_descriptors(node.process.pid)),
     }
 
 
