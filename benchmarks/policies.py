@@ -197,6 +197,7 @@ ROWS: dict[str, Callable[[], common.Row]] = {
     "1,000 rules": shape(rules, 1_000),
     "10,000 rules": shape(rules, 10_000),
     "10,000 priorities": shape(rules, 10_000, ordered=True),
+    "50,000 priorities": shape(rules, 50_000, ordered=True),
     "one rule, 5,000 CIDRs": shape(cidrs, 5_000),
     "one rule, 50,000 CIDRs": shape(cidrs, 50_000),
     "one rule, 50,000 pods": shape(members, 50_000),

@@ -29,7 +29,7 @@ class ConjunctionIds:
         self._ids: dict[str, int] = {}
         self._free: collections.deque[int] = collections.deque()  # the longest unused first
         self._next = self.numbers.start
-        self._journal = Journal(path, self.subject, self._ids, self._everything)
+        self._journal = Journal(path, self.subject)
         self._load()
 
     def __len__(self) -> int:
@@ -54,7 +54,7 @@ class ConjunctionIds:
             else:
                 raise OverflowError(f"all {self.numbers.stop - 1} {self.subject} are in use")
             self._ids[rule_id] = number
-            self._journal.note(f"+{number} {rule_id}")
+            self._journal.note(number, f"+{number} {rule_id}")
         return number
 
     def items(self) -> Iterable[tuple[str, int]]:
@@ -70,7 +70,7 @@ class ConjunctionIds:
         number = self._ids.pop(rule_id, None)
         if number is not None:
             self._free.append(number)
-            self._journal.note(f"-{number}")
+            self._journal.end(number, f"-{number}")
 
     def reserve(self, numbers: set[int]) -> None:
         """Flows that nobody knows have these ids: no rule gets one of them while this process runs."""
@@ -89,14 +89,12 @@ class ConjunctionIds:
     def close(self) -> None:
         self._journal.close()
 
-    def _everything(self) -> list[str]:
-        return [f"+{number} {rule_id}" for rule_id, number in self._ids.items()]
-
     def _load(self) -> None:
         rules: dict[int, str] = {}
         self._journal.load(lambda change: _replay(change, rules, self.numbers))
         for value, rule_id in rules.items():
-            self._ids.setdefault(rule_id, value)
+            if self._ids.setdefault(rule_id, value) != value:  # the end of its first id could not be read
+                self._journal.end(value, f"-{value}")
         used = set(self._ids.values())
         first = self.numbers.start
         self._next = max(used, default=first - 1) + 1
@@ -114,7 +112,7 @@ class GroupNumbers(ConjunctionIds):
     resting = 0
 
 
-def _replay(change: str, rules: dict[int, str], numbers: range) -> None:
+def _replay(change: str, rules: dict[int, str], numbers: range) -> tuple[int, bool]:
     """One change of the journal. Raises ValueError and KeyError."""
     number, _, rule_id = change[1:].partition(" ")
     value = int(number)
@@ -124,3 +122,4 @@ def _replay(change: str, rules: dict[int, str], numbers: range) -> None:
         del rules[value]
     else:
         raise ValueError("it is no change")
+    return value, value in rules

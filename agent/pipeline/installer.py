@@ -32,6 +32,8 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
+FREED_AT_ONCE = 4096
+
 
 class Installer:
     """The switch as it is known here. The caller makes sure that only one of the methods runs at a time."""
@@ -170,7 +172,13 @@ class Installer:
             raise
         finally:
             self._desired.taken_over()
-        return self._report(keys, left_out, result)
+        result = self._report(keys, left_out, result)
+        while len(keys) > FREED_AT_ONCE:  # 300,000 would be a long step
+            for _ in range(FREED_AT_ONCE):
+                keys.pop()
+            if pace.due():
+                await pace.rest()
+        return result
 
     async def _send_bundle(
         self,

@@ -14,7 +14,7 @@ import contextlib
 import logging
 import time
 import zlib
-from collections.abc import Callable, Sized
+from collections.abc import Callable, Hashable
 from io import FileIO
 from pathlib import Path
 
@@ -28,25 +28,23 @@ _MAX_FILE = 256 << 20  # bytes
 
 
 class Journal:
-    """``subject`` says in messages what is remembered, ``held`` is as long as the changes that lead from
-    nothing to the present, which ``everything`` gives. ``path`` None keeps nothing."""
+    """``subject`` says in messages what is remembered. ``path`` None keeps nothing."""
 
-    def __init__(
-        self, path: Path | None, subject: str, held: Sized, everything: Callable[[], list[str]]
-    ) -> None:
+    def __init__(self, path: Path | None, subject: str) -> None:
         self._path = path
         self._subject = subject
-        self._held = held
-        self._everything = everything
+        # The last line about each thing that has not ended: a rewrite only has to join them.
+        self._present: dict[Hashable, bytes] = {}
         self._lines = 0  # in the file
         self._file: FileIO | None = None
         self._failed_at: float | None = None  # monotonic; None while the disk takes what it is given
-        self._pending: list[str] = []
+        self._pending: list[bytes] = []
         self.trusted = True  # all that the last process used is known
 
-    def load(self, replay: Callable[[str], None]) -> None:
-        """Hands the changes to ``replay``, which raises ValueError or KeyError for one that makes no sense.
-        What cannot be read, such as a last line cut short, is left out. Call ``begin`` after damage."""
+    def load(self, replay: Callable[[str], tuple[Hashable, bool]]) -> None:
+        """Hands the changes to ``replay``, which says what each is about and whether that goes on, and raises
+        ValueError or KeyError for one that makes no sense. What cannot be read, such as a last line cut
+        short, is left out. Call ``begin`` after damage."""
         if self._path is None:
             return
         try:
@@ -64,15 +62,21 @@ class Journal:
         self._lines = len(lines)
         for line in lines:
             try:
-                replay(_unsealed(line))
+                thing, goes_on = replay(_unsealed(line))
+                if goes_on:
+                    self._present[thing] = line + b"\n"
+                else:
+                    del self._present[thing]
             except (ValueError, KeyError):
                 unread += 1
         if unread:
             self.trusted = False
             log.warning("%s: %d lines cannot be read and are left out", self._path, unread)
 
-    def begin(self) -> None:
-        """A file that can be trusted from now on, be it empty."""
+    def begin(self, *, empty: bool = False) -> None:
+        """A file that can be trusted from now on, with what could be read or ``empty``."""
+        if empty:
+            self._present.clear()
         if self._path is None:
             return
         try:
@@ -80,8 +84,15 @@ class Journal:
         except OSError as error:
             self._give_up(error)
 
-    def note(self, change: str) -> None:
-        self._pending.append(change)
+    def note(self, thing: Hashable, change: str) -> None:
+        """``change`` says all about the thing from now on."""
+        self._present[thing] = line = _sealed(change)
+        self._pending.append(line)
+
+    def end(self, thing: Hashable, change: str) -> None:
+        """Nothing is written about a thing that was never noted."""
+        if self._present.pop(thing, None) is not None:
+            self._pending.append(_sealed(change))
 
     def save(self) -> None:
         """Writes what has changed. Call it before flows with new numbers are sent."""
@@ -97,13 +108,13 @@ class Journal:
             return
         try:
             self._lines += len(self._pending)
-            if self._lines > _COMPACT_AT + 2 * len(self._held):
+            if self._lines > _COMPACT_AT + 2 * len(self._present):
                 self._rewrite()
                 return
             if self._file is None:
                 self._path.parent.mkdir(parents=True, exist_ok=True)
                 self._file = self._path.open("ab", buffering=0)
-            data = "".join(map(_sealed, self._pending)).encode()
+            data = b"".join(self._pending)
             if self._file.write(data) != len(data):
                 raise OSError("only a part could be written")
             self._pending.clear()
@@ -150,14 +161,14 @@ class Journal:
     def _rewrite(self) -> None:
         assert self._path is not None
         self._close_file()
-        changes = self._everything()
-        write_atomically(self._path, "".join(map(_sealed, changes)).encode())
-        self._lines = len(changes)
+        write_atomically(self._path, b"".join(self._present.values()))
+        self._lines = len(self._present)
         self._pending.clear()
 
 
-def _sealed(change: str) -> str:
-    return f"{zlib.crc32(change.encode()):08x} {change}\n"
+def _sealed(change: str) -> bytes:
+    text = change.encode()
+    return b"%08x %b\n" % (zlib.crc32(text), text)
 
 
 def _unsealed(line: bytes) -> str:

@@ -15,7 +15,7 @@ from __future__ import annotations
 import bisect
 import itertools
 import math
-from collections.abc import Iterable, Set
+from collections.abc import Iterable, Iterator, Set
 from pathlib import Path
 
 import msgspec
@@ -25,6 +25,7 @@ from agent.pipeline.journal import Journal
 
 ESTABLISHED = 64990  # connections that policies no longer decide on; above the rules
 _WIDE_TIER = 250  # Antrea's default tier, in which a guess leaves more room between policies
+_NONE = 0  # in place of a priority
 
 
 class NoRoom(ValueError):
@@ -60,19 +61,27 @@ class Order:
     def __init__(self, range_: Range) -> None:
         self._range = range_
         self._places: list[Precedence] = []
-        self._priorities: list[int] = []  # descending
+        self._priorities: list[int] = []  # descending, but for _NONE
         self.waiting: dict[Precedence, None] = {}
-        self._queue: list[Precedence] = []  # the same, sorted: all at once would take too long
+        # Of the places that were last spread: those that `make_room` has yet to look at, each with its
+        # priority before and after; and those that were removed since.
+        self._spread: Iterator[tuple[Precedence, int, int]] | None = None
+        self._removed: set[Precedence] = set()
 
     def __len__(self) -> int:
-        return len(self._places) + len(self.waiting)
+        return len(self._places)
 
     def __getitem__(self, place: Precedence) -> int:
-        return self._range.lowest if place in self.waiting else self._priorities[self._index(place)]
+        return self._priorities[self._index(place)] or self._range.lowest
 
     def items(self) -> Iterable[tuple[Precedence, int]]:
         """Without those that wait."""
-        return zip(self._places, self._priorities, strict=True)
+        return (each for each in zip(self._places, self._priorities, strict=True) if each[1] != _NONE)
+
+    @property
+    def crowded(self) -> bool:
+        """Whether `make_room` has something to do."""
+        return bool(self.waiting) or self._spread is not None
 
     def insert(self, place: Precedence) -> None:
         """Gives a new place its priority, or lets it wait. Raises NoRoom."""
@@ -85,19 +94,18 @@ class Order:
             )
         index = bisect.bisect_left(self._places, place)
         above, below = self._limits(index, index)
-        if above - below > 1:
-            self._places.insert(index, place)
-            self._priorities.insert(index, _choose(guess, above, below))
-        else:
+        has_room = _NONE not in (above, below) and above - below > 1
+        self._places.insert(index, place)
+        self._priorities.insert(index, _choose(guess, above, below) if has_room else _NONE)
+        if not has_room:
             self.waiting[place] = None
-            bisect.insort(self._queue, place)
 
     def remove(self, place: Precedence) -> None:
-        if place in self.waiting:
-            del self.waiting[place], self._queue[bisect.bisect_left(self._queue, place)]
-            return
         index = self._index(place)
         del self._places[index], self._priorities[index]
+        self.waiting.pop(place, None)
+        if self._spread is not None:
+            self._removed.add(place)
 
     def restore(self, known: dict[Precedence, int]) -> bool:
         """Takes up what was remembered. Says whether it makes an order; else nothing is taken."""
@@ -112,47 +120,59 @@ class Order:
     def make_room(self, most: float = math.inf) -> dict[Precedence, int]:
         """Seats those that wait, until about ``most`` places were looked at. Returns their priorities, and
         those of others that have changed."""
-        waiting = self._queue
-        before: dict[Precedence, int | None] = {}
+        before: dict[Precedence, int] = {}
         after: dict[Precedence, int] = {}
-        seated = 0
-        while seated < len(waiting) and most > 0:
-            first, last, end = self._surroundings(waiting, seated)
-            most -= last - first + end - seated
-            for place in waiting[seated:end]:
-                before[place] = self.waiting.pop(place)
-            for place, priority in zip(self._places[first:last], self._priorities[first:last], strict=True):
-                before.setdefault(place, priority)
-            above, below = self._limits(first, last)
-            together = sorted(self._places[first:last] + waiting[seated:end])
-            free, needed = above - below - 1, len(together)
-            spread = [above - 1 - (2 * step + 1) * free // (2 * needed) for step in range(needed)]
-            self._places[first:last], self._priorities[first:last] = together, spread
-            after.update(zip(together, spread, strict=True))
-            seated = end
-        del waiting[:seated]
+        while self.crowded and most > 0:
+            if self._spread is None:
+                self._spread = self._spread_around(self._index(self.waiting.popitem()[0]))
+            for place, old, new in self._spread:
+                if place not in self._removed:
+                    self.waiting.pop(place, None)
+                    before.setdefault(place, old)
+                    after[place] = new
+                if (most := most - 1) <= 0:
+                    break
+            else:
+                self._spread = None
+                self._removed.clear()
         return {place: priority for place, priority in after.items() if before[place] != priority}
 
-    def _surroundings(self, waiting: list[Precedence], seated: int) -> tuple[int, int, int]:
-        """Whom to spread evenly, so that the next of those that wait finds room: the places from one index up
-        to another, and those that wait up to a third.
+    def _spread_around(self, index: int) -> Iterator[tuple[Precedence, int, int]]:
+        """Gives even distances to the surroundings of a place that waits. Only numbers are touched here, so
+        that a whole table takes a few milliseconds."""
+        first, last = self._surroundings(index)
+        above, below = self._limits(first, last)
+        free, twice = above - below - 1, 2 * (last - first)
+        old = self._priorities[first:last]
+        new = self._priorities[first:last] = [above - 1 - odd * free // twice for odd in range(1, twice, 2)]
+        return zip(self._places[first:last], old, new, strict=True)
+
+    def _surroundings(self, index: int) -> tuple[int, int]:
+        """Whom to spread, so that a place that waits finds room: those from one index up to another.
 
         The wider the surroundings, the emptier they have to be: so the room that is made lasts, and many that
         arrive at one point, one after the other, move few others each.
         """
         size = self._range.highest - self._range.lowest + 1
         count = len(self._places)
-        index = bisect.bisect_left(self._places, waiting[seated])
-        width = 1
+        first, last = self._with_waiting(index, index)
+        more, taken = 1, 0  # on each side
         while True:
-            first, last = max(0, index - width), min(count, index + width)
-            end = bisect.bisect_left(waiting, self._places[last]) if last < count else len(waiting)
+            first, last = self._with_waiting(max(0, first - more), min(count, last + more))
             above, below = self._limits(first, last)
-            needed = last - first + end - seated
-            full = 1 - 0.5 * math.log2(needed) / math.log2(size)
-            if needed <= (above - below - 1) * full or (first == 0 and last == count):
-                return first, last, end
-            width *= 2
+            full = 1 - 0.5 * math.log2(last - first) / math.log2(size)
+            if last - first <= (above - below - 1) * full or last - first == count:
+                return first, last
+            more = taken = taken + more
+
+    def _with_waiting(self, first: int, last: int) -> tuple[int, int]:
+        """Widened until those next to them have priorities."""
+        priorities, count = self._priorities, len(self._priorities)
+        while first and priorities[first - 1] == _NONE:
+            first -= 1
+        while last < count and priorities[last] == _NONE:
+            last += 1
+        return first, last
 
     def _limits(self, first: int, last: int) -> tuple[int, int]:
         """The priorities next to those of the places from one index up to another."""
@@ -187,7 +207,7 @@ class RulePriorities:
         ] = {}  # empty: remembered, not used since the start
         self._crowded: set[str] = set()  # tables in which places wait
         self._moved: dict[str, dict[Precedence, int]] = {}  # by table; not in the journal yet
-        self._journal = Journal(path, "priorities of rules", self._rules, self._everything)
+        self._journal = Journal(path, "priorities of rules")
         self._load()
 
     @property
@@ -215,7 +235,7 @@ class RulePriorities:
             if place in order.waiting:
                 self._crowded.add(table)
             else:
-                self._journal.note(f"{order[place]} {_words(table, place)}")
+                self._note(held, order[place])
         self.release(rule_id)
         self._held[rule_id] = held
         self._rules[held].add(rule_id)
@@ -227,7 +247,7 @@ class RulePriorities:
         table = self._crowded.pop()
         order = self._orders[table]
         self._moved.setdefault(table, {}).update(order.make_room(most))
-        if order.waiting:
+        if order.crowded:
             self._crowded.add(table)
         return True
 
@@ -240,7 +260,7 @@ class RulePriorities:
         for table, moved in self._moved.items():
             while moved and len(rules) < most:
                 place, priority = moved.popitem()
-                self._journal.note(f"{priority} {_words(table, place)}")
+                self._note((table, place), priority)
                 rules |= self._rules[table, place]
         return rules
 
@@ -264,21 +284,14 @@ class RulePriorities:
     def close(self) -> None:
         self._journal.close()
 
+    def _note(self, held: tuple[str, Precedence], priority: int) -> None:
+        self._journal.note(held, f"{priority} {_words(*held)}")
+
     def _forget(self, table: str, place: Precedence) -> None:
         del self._rules[table, place]
-        order = self._orders[table]
-        if priority := self._moved.get(table, {}).pop(place, 0):  # nothing ends there that has not begun
-            self._journal.note(f"{priority} {_words(table, place)}")
-        if place not in order.waiting:
-            self._journal.note(f"- {_words(table, place)}")
-        order.remove(place)
-
-    def _everything(self) -> list[str]:
-        return [
-            f"{priority} {_words(table, place)}"
-            for table, order in self._orders.items()
-            for place, priority in order.items()
-        ]
+        self._moved.get(table, {}).pop(place, None)
+        self._journal.end((table, place), f"- {_words(table, place)}")
+        self._orders[table].remove(place)
 
     def _load(self) -> None:
         known: dict[str, dict[Precedence, int]] = {}
@@ -292,7 +305,7 @@ class RulePriorities:
                 self._orders[table] = order
         if not self.trusted:
             self._orders.clear()  # half of an order is none
-            self._journal.begin()
+            self._journal.begin(empty=True)
         self._rules.update(
             ((table, place), set()) for table, order in self._orders.items() for place, _ in order.items()
         )
@@ -302,7 +315,7 @@ def _words(table: str, place: Precedence) -> str:
     return f"{table} {place.tier} {place.policy!r} {place.rule}"
 
 
-def _replay(change: str, known: dict[str, dict[Precedence, int]]) -> None:
+def _replay(change: str, known: dict[str, dict[Precedence, int]]) -> tuple[tuple[str, Precedence], bool]:
     """One change of the journal. Raises ValueError and KeyError."""
     priority, table, tier, policy, rule = change.split(" ")
     place = Precedence(int(tier), float(policy), int(rule))
@@ -310,3 +323,4 @@ def _replay(change: str, known: dict[str, dict[Precedence, int]]) -> None:
         del known[table][place]
     else:
         known.setdefault(table, {})[place] = int(priority)
+    return (table, place), priority != "-"

@@ -84,9 +84,9 @@ class RuleCache:
 
     # --- what the reconciler asks ---
 
-    def take_dirty(self) -> tuple[dict[str, str], set[str]]:
+    def take_dirty(self) -> tuple[dict[str, str], dict[str, None]]:
         """The rules (id → policy) and policies that changed since the last call; they are clean now."""
-        rules, policies = self._dirty_rules, set(self._dirty_policies)
+        rules, policies = self._dirty_rules, self._dirty_policies
         self._dirty_rules, self._dirty_policies = {}, {}
         return rules, policies
 

@@ -29,7 +29,7 @@ from agent.policies.report import Reporter
 from agent.policies.resolve import Families
 from agent.policies.stream import Deleted, Item, Marker, Patched, Put, Snapshot
 from agent.policies.watch import LARGE, Watcher
-from apiserver.pace import Pace
+from apiserver.pace import Pace, paced
 from client.rest import RestClient
 from runtime import log
 from runtime.backoff import Backoff
@@ -327,7 +327,9 @@ class PolicyController:
                     continue
                 backoff.reset()
                 self.rounds += 1
-                self.reporter.put(outcome.realized)
+                async for realization in paced(outcome.realized):
+                    if realization.policy in self.cache.policies:  # else it has ended meanwhile
+                        self.reporter.put((realization,))
                 self.reconciler.forget_unused_groups()
                 logger.log(log.V(2), "A round set %d rules and deleted %d", outcome.set, outcome.deleted)
             self.readiness.note_realized(received)

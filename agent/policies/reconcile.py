@@ -100,7 +100,7 @@ class Reconciler:
             self._cache.mark(rules, policies)
             raise
         pace = Pace()
-        for policy in policies.union(rules.values()):
+        for policy in policies:
             if not self._cache.is_dirty(policy):  # else it is another by now, and the next round tells
                 outcome.realized += self._realized((policy,))
             if pace.due():
@@ -112,13 +112,14 @@ class Reconciler:
         rules, policies = self._cache.take_dirty()
         return await self._stage(rules, policies)
 
-    async def _stage(self, rules: dict[str, str], policies: set[str]) -> Round:
+    async def _stage(self, rules: dict[str, str], policies: dict[str, None]) -> Round:
         try:
             return await self._declare(rules, policies)
         finally:
             self.whole.set()
 
-    async def _declare(self, rules: dict[str, str], policies: set[str]) -> Round:
+    async def _declare(self, rules: dict[str, str], policies: dict[str, None]) -> Round:
+        """``policies`` gains those of the rules."""
         outcome = Round()
         gone: list[str] = []
         pace, last = Pace(), ""
@@ -126,7 +127,7 @@ class Reconciler:
             if pace.due() or (policy != last and not self.whole.is_set()):
                 self.whole.clear() if policy == last else self.whole.set()
                 await pace.rest()
-            last = policy
+            last, policies[policy] = policy, None
             rule = self._cache.rule(rule_id)
             if rule is None:
                 if rule_id in self._installed:
@@ -138,13 +139,13 @@ class Reconciler:
         self.whole.clear()
         if pace.due():
             await pace.rest()
-        await self._delete(gone, policies.union(rules.values()), outcome)
+        await self._delete(gone, policies, outcome)
         return outcome
 
-    async def _delete(self, gone: list[str], policies: set[str], outcome: Round) -> None:
+    async def _delete(self, gone: list[str], policies: dict[str, None], outcome: Round) -> None:
         """These rules, and those that these policies no longer have."""
         pace = Pace()
-        for policy in policies & self._lingering.keys():
+        for policy in policies.keys() & self._lingering.keys():
             # One that has changed again meanwhile has rules that are not set yet.
             if not self._cache.is_dirty(policy) and all(map(self._is_settled, self._rules_of(policy))):
                 gone.extend(self._lingering.pop(policy))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import pytest
@@ -113,13 +114,77 @@ def test_room_that_is_made_in_steps_is_the_same(most: int) -> None:
         for order in (at_once, in_steps):
             order.insert(Precedence(250, number // 100 + number % 100 / 1000, 0))
     moved, steps = {}, 0
-    while in_steps.waiting:
+    while in_steps.crowded:
         moved |= in_steps.make_room(most)
         steps += 1
         assert len(in_steps) == 3000
     assert steps > 3
     assert moved.items() >= at_once.make_room().items()
     assert list(in_steps.items()) == list(at_once.items())
+
+
+def test_a_table_that_is_spread_as_a_whole_is_told_in_steps() -> None:
+    order = Order(RULES)
+    for place in arrivals("anyhow", 40_000):
+        order.insert(place)
+    told = []
+    while order.crowded:
+        told.append(len(order.make_room(500)))
+    assert max(told) <= 500
+    assert sum(told) > 39_000
+    assert in_order(order)
+
+
+@settings(max_examples=200, deadline=None)
+@given(st.lists(st.one_of(st.integers(0, 60), st.tuples(st.integers(1, 8))), min_size=30, max_size=200))
+def test_rules_may_come_and_go_between_the_steps_of_a_move(
+    tmp_path_factory: pytest.TempPathFactory, happenings: list[int | tuple[int]]
+) -> None:
+    """Whoever declares a rule when it is set and when it is named has the right priorities, and so has the
+    next process."""
+    path = tmp_path_factory.mktemp("moves") / "priorities"
+    priorities = RulePriorities(path)
+    declared: dict[str, int] = {}
+
+    def place_of(rule: str) -> Precedence:
+        return Precedence(253, 1 + int(rule) // 2 / 100, 0)  # two rules each, all with the same guess
+
+    def declare(rules: Iterable[str]) -> None:
+        declared.update({rule: priorities.of(rule) for rule in rules})
+
+    for happening in happenings:
+        if isinstance(happening, tuple):
+            if not priorities.make_room(*happening):
+                declare(priorities.settle(*happening))
+        elif declared.pop(rule := str(happening), None):
+            priorities.release(rule)
+        else:
+            priorities.set(rule, TABLE, place_of(rule))
+            declare([rule])
+    declare(priorities.settle())
+    priorities.close()
+    for one, other in itertools.product(declared, repeat=2):
+        assert (declared[one] > declared[other]) == (place_of(one) < place_of(other))
+
+    successor = RulePriorities(path)
+    for rule in declared:
+        successor.set(rule, TABLE, place_of(rule))
+    assert {rule: successor.of(rule) for rule in declared} == declared
+
+
+def test_a_file_with_much_history_is_written_anew_with_what_holds(tmp_path: Path) -> None:
+    path = tmp_path / "priorities"
+    first = RulePriorities(path)
+    first.set("old", TABLE, Precedence(250, 5.0, 0))
+    first.close()
+    second = RulePriorities(path)
+    for number in range(2000):
+        second.set("restless", TABLE, Precedence(100, 1.0, number))
+    second.close()
+    assert [line.split()[1:] for line in path.read_text().splitlines()] == [
+        ["14500", TABLE, "250", "5.0", "0"],
+        [str(second.of("restless")), TABLE, "100", "1.0", "1999"],
+    ]
 
 
 def test_what_many_policies_cost_grows_with_their_number() -> None:
