@@ -8,7 +8,6 @@ certificate, user name and password. For exec plugins and auth providers kuberne
 from __future__ import annotations
 
 import base64
-import binascii
 import os
 import ssl
 from pathlib import Path
@@ -22,6 +21,7 @@ from runtime.errors import ConfigurationError
 from runtime.userfiles import UserFileError
 
 _HEADER_NAME = "!#$&'*+-.^_`|~"  # beside letters and digits; all else is escaped
+_OTHER_CREDENTIALS = ("token", "tokenFile", "username", "exec", "auth-provider")
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
@@ -73,10 +73,7 @@ def namespace(path: str, context: str | None = None) -> str:
 def present_certificate(path: str, tls: ssl.SSLContext, context: str | None = None) -> None:
     """Load the client certificate of a kubeconfig's user, if it has one, into the context for another server
     than the kubeconfig's. Raises ConfigurationError."""
-    user = _user(read(path), context, path)
-    certificate, key = _data(user, "client-certificate", path), _data(user, "client-key", path)
-    if certificate and key:
-        _load_certificate(tls, certificate, key, path)
+    _load_certificate(tls, _user(read(path), context, path), path)
 
 
 def _trust(ca: str | None, cluster: dict[str, Any], path: str) -> ssl.SSLContext:
@@ -116,9 +113,7 @@ def from_document(
     if url.startswith("https://"):
         ca = _data(cluster, "certificate-authority", path)
         tls = _trust(ca, cluster, path)
-        certificate, key = _data(user, "client-certificate", path), _data(user, "client-key", path)
-        if certificate and key:
-            _load_certificate(tls, certificate, key, path)
+        _load_certificate(tls, user, path)
     return Endpoint(
         url,
         tls,
@@ -211,16 +206,29 @@ def _data(entry: dict[str, Any], key: str, path: str) -> str | None:
             return base64.b64decode(text, validate=True).decode("ascii")
         if entry.get(key):
             return userfiles.read(str(entry[key]))
-    except (binascii.Error, UnicodeDecodeError, UserFileError) as error:
+    except (ValueError, UserFileError) as error:
         raise ConfigurationError(f"The {key} of the kubeconfig {path} cannot be read: {error}.") from error
     return None
 
 
-def _load_certificate(tls: Any, certificate: str, key: str, path: str) -> None:
+def _load_certificate(tls: ssl.SSLContext, user: dict[str, Any], path: str) -> None:
+    certificate, key = _data(user, "client-certificate", path), _data(user, "client-key", path)
+    if certificate and not key and not any(map(user.get, _OTHER_CREDENTIALS)):
+        raise ConfigurationError(
+            f"The kubeconfig {path} has a client certificate without its key: add client-key or "
+            "client-key-data."
+        )
+    if not certificate or not key:
+        return
     with memoryfile.holding(f"{certificate}\n{key}".encode()) as file:
         try:
             tls.load_cert_chain(file)
-        except ssl.SSLError as error:
+        except OSError as error:
+            if "ENCRYPTED" in key:  # OpenSSL has asked at the terminal, if there is one
+                raise ConfigurationError(
+                    f"The client key of the kubeconfig {path} is encrypted, and its passphrase was not "
+                    "given: decrypt it with `openssl pkey`."
+                ) from error
             raise ConfigurationError(
                 f"The client certificate and key of the kubeconfig {path} do not load: {error}."
             ) from error

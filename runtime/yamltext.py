@@ -10,7 +10,6 @@ loader. Scalars mean what they mean to Kubernetes' YAML library (sigs.k8s.io/yam
 from __future__ import annotations
 
 import base64
-import binascii
 import copy
 import math
 import re
@@ -228,7 +227,7 @@ def _scalar(event: yaml.ScalarEvent) -> Any:
     if tag == f"{_TAG}binary":
         try:
             return base64.b64decode("".join(text.split()), validate=True).decode(errors="replace")
-        except binascii.Error as error:
+        except ValueError as error:
             raise YAMLError(f"{_line(event)}: !!binary without base64: {error}") from error
     if tag is not None and tag not in _PLAIN_TAGS:
         raise YAMLError(f"{_line(event)}: the tag {tag} has no JSON form")

@@ -7,7 +7,6 @@ The words are those of Go's decoder, in which the API machinery's clients know s
 from __future__ import annotations
 
 import base64
-import binascii
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -118,7 +117,7 @@ def _string(validator: Validator, schema: Schema, value: Any, place: _Place) -> 
     if kind == "byte":
         try:
             base64.b64decode(value, validate=True)
-        except binascii.Error:
+        except ValueError:
             raise WrongType(f"illegal base64 data in {place.struct}.{place.path}") from None
     elif kind == "date-time" and value:
         try:

@@ -57,6 +57,7 @@ LAUGHS = "a0: &a0 [x,x,x,x,x,x,x,x,x]\n" + "".join(
         "a: [b",
         "\x00",
         "a: .inf",
+        "a: !!binary aGk…",
     ],
     ids=lambda text: text[:12],
 )

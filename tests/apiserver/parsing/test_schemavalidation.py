@@ -59,3 +59,9 @@ def test_wrong_types_are_told_in_gos_words(change: dict[str, Any], what: str) ->
     with pytest.raises(WrongType) as refused:
         check({**FITS, **change})
     assert str(refused.value) == f"json: cannot unmarshal {what}"
+
+
+@pytest.mark.parametrize("text", ["AAA", "AAA…"])
+def test_bytes_have_to_be_base64(text: str) -> None:
+    with pytest.raises(WrongType, match="illegal base64 data"):
+        check({**FITS, "rules": [{"from": {"ipBlocks": [{"cidr": {"ip": text}}]}}]})
