@@ -6,9 +6,8 @@ hold the event loop.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable
-from itertools import islice
+from functools import partial
 
 import msgspec
 from aiohttp import web
@@ -22,7 +21,6 @@ from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render
 from apiserver.responses.indenting import STEP, indented
 
-_IN_YAML = 128  # objects that go to a thread at once
 _DEPTH = 2  # an object stands in a list, and that in the answer
 _encode = msgspec.json.Encoder().encode
 
@@ -41,26 +39,19 @@ class DataList:
 
     async def extend(self, documents: Iterable[Object | None]) -> None:
         """Objects with kind and apiVersion; None stands for one that is left out. Others run meanwhile."""
-        if self._ctx.form.media == YAML:  # a single one may take seconds
-            rest = iter(documents)
-            while part := list(islice(rest, _IN_YAML)):
-                await self.extend_slowly(part)
-            return
-        pace = Pace()
+        pace, form = Pace(), self._ctx.form
         for document in documents:
-            if document is not None:
+            if document is None:
+                pass
+            elif render.takes_long(document, form):
+                await self.add_large(document)
+            else:
                 self._add(document)
             if pace.due():
                 await pace.rest()
 
-    async def extend_slowly(self, documents: list[Object | None]) -> None:
-        """The same for objects that take long, in a thread."""
-
-        def add() -> None:
-            for document in filter(None, documents):
-                self._add(document)
-
-        await asyncio.to_thread(add)
+    async def add_large(self, document: Object) -> None:
+        await render.aside(self._ctx.form, partial(self._add, document))
 
     def _add(self, document: Object) -> None:
         form, entry = self._ctx.form, self._entry_of(document)

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import zlib
 from collections.abc import Callable, Sequence
-from typing import Any
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, TypeVar
 
 import msgspec
 from aiohttp import web
@@ -29,7 +30,12 @@ HEADERS = {"Cache-Control": "no-cache, private"}
 _WARNING_LIMIT, _MAX_WARNINGS = 256, 64  # names in them are the client's, and the head is bounded
 GZIP_FROM = 128 * 1024
 LONG = 1 << 20  # bytes, from which on a list is put together in a thread: joining bytes releases the GIL
+LONG_IN_YAML = 4096  # bytes of JSON: some milliseconds
 _encode = msgspec.json.Encoder().encode
+# Not the loop's executor, whose few threads as many large groups would take for seconds.
+_YAML_WRITERS = ThreadPoolExecutor(2, "yaml")
+
+T = TypeVar("T")
 
 
 def text(document: Any, form: Form) -> bytes:
@@ -51,10 +57,20 @@ def respond(ctx: Context | None, body: bytes, content_type: str, code: int = 200
     return response
 
 
+def takes_long(document: Object, form: Form) -> bool:
+    """Whether an object that is small as JSON has to be written `aside` all the same."""
+    return form.media == YAML and len(_encode(document)) > LONG_IN_YAML
+
+
+async def aside(form: Form, write: Callable[[], T]) -> T:
+    """In a thread. What has not begun when the client leaves is not done."""
+    threads = _YAML_WRITERS if form.media == YAML else None
+    return await asyncio.get_running_loop().run_in_executor(threads, write)
+
+
 async def finished(ctx: Context, make: Callable[[], web.Response], is_long: bool) -> web.Response:
     """The answer, made off the loop where that may take long, and compressed."""
-    response = await asyncio.to_thread(make) if is_long or ctx.form.media == YAML else make()
-    return await compressed(ctx, response)
+    return await compressed(ctx, await aside(ctx.form, make) if is_long else make())
 
 
 async def compressed(ctx: Context, response: web.Response) -> web.Response:
@@ -101,11 +117,12 @@ def typed_json(info: ResourceInfo, body: bytes) -> bytes:
     return head + (b"}" if body == b"{}" else b"," + body[1:])
 
 
-def document_of(ctx: Context, info: ResourceInfo, stored: Stored) -> Object:
+def document_of(ctx: Context, info: ResourceInfo, stored: Stored, node: str = "") -> Object:
     """The stored object as JSON data with kind, apiVersion and version; of one that has it encoded, only
-    what the answer shows is decoded."""
-    read = metadata_of if metadata_suffices(ctx, info) else object_of
-    return full_object(info, read(stored.record), stored.version)
+    what the answer shows is decoded. ``node``: as that node sees it."""
+    record = stored.record
+    read = metadata_of(record) if metadata_suffices(ctx, info) else object_of(record, node)
+    return full_object(info, read, stored.version)
 
 
 def metadata_suffices(ctx: Context, info: ResourceInfo) -> bool:

@@ -22,7 +22,7 @@ from apiserver.responses import render, table
 from apiserver.responses.datalist import DataList
 from apiserver.responses.framecache import SharedFrames
 from apiserver.responses.incremental import Long, Makers, steps_of
-from apiserver.storage.objects import Stored, metadata_of, versioned_metadata
+from apiserver.storage.objects import Stored, metadata_of, versioned_metadata, view_of
 
 PIECE = 256 * 1024  # bytes of an answer that are encrypted at once
 PART = 256  # objects whose metadata are read at once
@@ -44,7 +44,8 @@ class Answers:
         document = await self._document(ctx, stored)
         info = await self._with_columns(ctx, [stored])
         plain = partial(render.plain_object, ctx, info, document)
-        return await render.finished(ctx, plain, self._is_large(ctx, stored))
+        is_long = self._is_large(ctx, stored) or render.takes_long(document, ctx.form)
+        return await render.finished(ctx, plain, is_long)
 
     async def many(
         self,
@@ -59,32 +60,34 @@ class Answers:
         info, form = await self._with_columns(ctx, items), ctx.form
         metadata = render.list_metadata(str(version), token, remaining)
         if render.data_form(form):
-            return await self._as_data(ctx, DataList(ctx, info, metadata), items)
+            return await self._as_data(ctx, DataList(ctx, info, metadata), items, node)
         media, bodies, size = _media(ctx), [], 0
         async for stored in paced(items):
-            view = node if node and stored.record.has_views else None
+            view = view_of(stored.record, node)
             bodies.append(render.list_item(form, info, await self._body(media, stored, view)))
             size += len(bodies[-1])
         joined = partial(render.joined_list, ctx, info, bodies, metadata)
         return await render.finished(ctx, joined, size >= render.LONG)
 
-    async def _as_data(self, ctx: Context, answer: DataList, items: Sequence[Stored]) -> web.Response:
+    async def _as_data(
+        self, ctx: Context, answer: DataList, items: Sequence[Stored], node: str
+    ) -> web.Response:
         if render.metadata_suffices(ctx, self._info):
             await answer.extend(map(versioned_metadata, items))
             return await answer.response()
-        async for is_large, run in paced(groupby(items, partial(self._is_large, ctx))):
+        async for is_large, run in paced(groupby(items, partial(self._is_large, ctx, node=node))):
             if is_large:
                 for stored in run:
-                    await answer.extend_slowly([await self._document(ctx, stored)])
+                    await answer.add_large(await self._document(ctx, stored))
             else:
-                await answer.extend(render.document_of(ctx, self._info, stored) for stored in run)
+                await answer.extend(render.document_of(ctx, self._info, stored, node) for stored in run)
         return await answer.response()
 
-    def _is_large(self, ctx: Context, stored: Stored) -> bool:
+    def _is_large(self, ctx: Context, stored: Stored, node: str = "") -> bool:
         """Whether the answer shows the members of a group that has many."""
         if render.metadata_suffices(ctx, self._info):
             return False
-        return steps_of(stored.record, Media.JSON, None, 0) is not None
+        return steps_of(stored.record, Media.JSON, view_of(stored.record, node), 0) is not None
 
     async def _with_columns(self, ctx: Context, items: Sequence[Stored]) -> ResourceInfo:
         if ctx.form.transform == "Table" and (column := self._info.optional_column):

@@ -18,11 +18,16 @@ class Stored(msgspec.Struct, frozen=True):
     version: int
 
 
-def object_of(record: Record) -> Object:
+def view_of(record: Record, node: str) -> str | None:
+    """The node, if one is named and sees only its own part of the record."""
+    return node if node and record.has_views else None
+
+
+def object_of(record: Record, node: str = "") -> Object:
     """The record as JSON data, not to be changed. Documents have it at hand, others are decoded."""
     document: Object | None = getattr(record, "document", None)
     if document is None:
-        document = msgspec.json.decode(record.encode(Media.JSON, None, ""))
+        document = msgspec.json.decode(record.encode(Media.JSON, view_of(record, node), ""))
     assert document is not None
     return document
 

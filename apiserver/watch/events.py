@@ -22,13 +22,13 @@ from apis.envelope import (
 )
 from apis.joining import join_in_steps
 from apis.meta import v1 as meta
-from apis.record import Media
+from apis.record import Media, Record
 from apiserver.request import JSON, PROTOBUF, Form, truthy
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import table
 from apiserver.responses.framecache import SharedFrames
 from apiserver.responses.incremental import Long, Steps, steps_of
-from apiserver.storage.objects import Stored, full_object, metadata_of, object_of
+from apiserver.storage.objects import Stored, full_object, metadata_of, object_of, view_of
 from apiserver.watch.history import Entry
 from apiserver.watch.watcher import ADDED, BOOKMARK, DELETED, MARKER, MODIFIED, Due, Marker
 
@@ -273,23 +273,46 @@ class TransformEncoder:
         self._node = node
         self._include = include
         self._with_columns = True
-        rows = form.transform == "Table" and (info.columns is not None or include == "Object")
-        self._read = object_of if rows else metadata_of
+        self._shows_all = form.transform == "Table" and (info.columns is not None or include == "Object")
 
-    def initial(self, store: str, stored: Stored) -> bytes:
-        return self._event(ADDED, full_object(self._info, self._read(stored.record), stored.version))
+    def initial(self, store: str, stored: Stored) -> bytes | Long:
+        record, version = stored.record, stored.version
+        return self._long(ADDED, record, version) or self._short(ADDED, record, version)
 
     def long_change(self, event: str, entry: Entry) -> Long | None:
-        return None
+        record = entry.old if event == DELETED else entry.new
+        assert record is not None
+        long = self._long(event, record, entry.version)
+        return None if long is None or self._is_silent(event, entry, record) else long
 
     def change(self, event: str, entry: Entry) -> bytes:
         record = entry.old if event == DELETED else entry.new
         assert record is not None
-        if event == MODIFIED and entry.delta is not None:
-            view = self._node if self._node and record.has_views else None
-            if _silent(entry, Media.JSON, view):
-                return b""
-        return self._event(event, full_object(self._info, self._read(record), entry.version))
+        return b"" if self._is_silent(event, entry, record) else self._short(event, record, entry.version)
+
+    def _is_silent(self, event: str, entry: Entry, record: Record) -> bool:
+        return event == MODIFIED and _silent(entry, Media.JSON, view_of(record, self._node))
+
+    def _short(self, event: str, record: Record, version: int) -> bytes:
+        read = object_of(record, self._node) if self._shows_all else metadata_of(record)
+        return self._event(event, full_object(self._info, read, version))
+
+    def _long(self, event: str, record: Record, version: int) -> Long | None:
+        """The row of a large group with its members, which stay text. Its cells need the metadata only."""
+        if not self._shows_all or self._info.columns is not None:
+            return None
+        steps = steps_of(record, Media.JSON, view_of(record, self._node), version)
+        if steps is None:
+            return None
+
+        def make() -> Steps:
+            body = yield from steps
+            document = full_object(self._info, metadata_of(record), version)
+            before, _, after = self._event(event, document).rpartition(_encode(document))
+            typed = _encode({"kind": self._info.kind, "apiVersion": self._info.api_version})[:-1]
+            return (yield from join_in_steps((before, typed, b",", memoryview(body)[1:], after)))
+
+        return Long(("row", version), lambda: None, make)
 
     def _event(self, event: str, document: Object) -> bytes:
         version = self._form.transform_version

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
 
+from apis.controlplane.records import AppliedToGroupRecord, FixedMembers
 from apis.record import Change, Media
 from apiserver import pace
 from apiserver.endpoints import StoreEndpoint
+from apiserver.responses import render
 from apiserver.server import ApiServer
-from controller.api.resources import ADDRESS_GROUPS
+from controller.api.resources import ADDRESS_GROUPS, APPLIED_TO_GROUPS
 from tests.apiserver.conftest import Serve, bare_server
 from tests.apiserver.responses.test_incremental import STORE, members, record
 
@@ -53,6 +58,82 @@ async def test_large_and_small_groups_keep_their_order(serve: Serve, accept: str
     async with (await serve(server)).get(PATH + "?pretty=true", headers={"Accept": accept}) as response:
         items = yaml.load(await response.text(), yaml.CSafeLoader)["items"]
     assert [(each["metadata"]["name"], len(each["groupMembers"])) for each in items] == list(sizes.items())
+
+
+@pytest.mark.parametrize("size", [2, 600])
+async def test_a_node_sees_its_own_members_in_every_form(serve: Serve, size: int) -> None:
+    server = bare_server()
+    server.register(StoreEndpoint(APPLIED_TO_GROUPS, server.stores))
+    held = FixedMembers(members(size), ["n1"] + ["n2"] * (size - 1))
+    group = AppliedToGroupRecord("g", frozenset(["n1", "n2"]), held)
+    server.stores.publish([Change("appliedtogroups", None, group)])
+    session = await serve(server)
+    path = PATH.replace("addressgroups", "appliedtogroups") + "?fieldSelector=nodeName=n1"
+    for query, accept, find in (
+        ("", "application/json", lambda answer: answer["items"][0]),
+        ("&pretty=1", "application/json", lambda answer: answer["items"][0]),
+        ("", "application/yaml", lambda answer: answer["items"][0]),
+        ("&includeObject=Object", TABLE, lambda answer: answer["rows"][0]["object"]),
+        ("&includeObject=Object&watch=1", TABLE, lambda answer: answer["object"]["rows"][0]["object"]),
+    ):
+        async with session.get(path + query, headers={"Accept": accept}) as response:
+            text = await (response.content.readline() if "watch" in query else response.read())
+        assert [each["pod"]["name"] for each in find(yaml.safe_load(text))["groupMembers"]] == ["pod-0"]
+
+
+async def test_the_watched_row_of_a_large_group_is_that_of_its_list(serve: Serve) -> None:
+    server = server_with(["g"], 600)
+    session = await serve(server)
+
+    async def listed() -> object:
+        async with session.get(PATH + "?includeObject=Object", headers={"Accept": TABLE}) as response:
+            return (await response.json())["rows"]
+
+    async with session.get(PATH + "?includeObject=Object&watch=1", headers={"Accept": TABLE}) as watch:
+        first = json.loads(await watch.content.readline())
+        assert (first["type"], first["object"]["rows"]) == ("ADDED", await listed())
+        assert first["object"]["columnDefinitions"]
+        server.stores.publish([Change(STORE, record(members(600)), record(members(700)))])
+        second = json.loads(await watch.content.readline())
+        assert (second["type"], second["object"]["rows"]) == ("MODIFIED", await listed())
+        assert second["object"]["columnDefinitions"] is None
+        server.stores.publish([Change(STORE, record(members(700)), None)])
+        last = json.loads(await watch.content.readline())
+        assert (last["type"], len(last["object"]["rows"][0]["object"]["groupMembers"])) == ("DELETED", 700)
+
+
+async def test_long_yaml_keeps_neither_short_yaml_nor_other_threads_waiting(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server = server_with(["short"], 1)
+    server.stores.publish([Change(STORE, None, record(members(300), "long"))])
+    session, write = await serve(server), render.text
+    begun, may_end = threading.Event(), threading.Event()
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+
+    def text(document, form):
+        if "pod-299" in str(document):
+            assert threading.current_thread() is not threading.main_thread()
+            begun.set()
+            may_end.wait()
+        return write(document, form)
+
+    async def get(rest: str) -> int:
+        async with session.get(PATH + rest, headers={"Accept": "application/yaml"}) as response:
+            await response.read()
+            return response.status
+
+    monkeypatch.setattr(render, "text", text)
+    long = asyncio.gather(*map(get, ["/long", "", "/long", ""]))
+    try:
+        async with asyncio.timeout(60):
+            while not begun.is_set() and not long.done():
+                await asyncio.sleep(0.01)
+            assert await get("/short") == await get("?fieldSelector=metadata.name=short") == 200
+            assert await asyncio.to_thread(len, "free") == 4
+    finally:
+        may_end.set()
+    assert await long == [200] * 4
 
 
 @pytest.mark.parametrize(
