@@ -16,8 +16,8 @@ from apis.controlplane import wire
 from apis.controlplane.records import SPAN_ONLY, GroupDelta, GroupRecord
 from apis.record import Change
 from computation import steps
-from computation.groups import NO_NODES, AddressGroup, AppliedToGroup
-from computation.namespaces import Namespace
+from computation.groups import NO_NODES, AddressGroup, AppliedToGroup, Notes
+from computation.namespaces import LabelSet, Namespace
 from computation.pods import Endpoint
 from computation.policies import Policy
 from computation.scopes import Selection
@@ -65,6 +65,25 @@ class Pending:
                 self.addresses[addresses] = None
             if applied_to is not None and applied_to.touch(key, before, after):
                 self.applied_to[applied_to] = None
+
+    def touch_all(
+        self, selection: Selection, label_set: LabelSet, work: Work, leaving: bool
+    ) -> Iterator[None]:
+        """The same for all pods of a label set, which enter or leave. They are noted in the last step."""
+        addresses, applied_to = selection.addresses, selection.applied_to
+        of_addresses: Notes = {}
+        of_applied_to: Notes = {}
+        for part in chunks(label_set.pods.items()):
+            if work.done(len(part)):
+                yield
+            if addresses is not None:
+                addresses.draft(of_addresses, label_set.namespace.name, part, leaving)
+            if applied_to is not None:
+                applied_to.draft(of_applied_to, label_set.namespace.name, part, leaving)
+        if addresses is not None and addresses.note(of_addresses):
+            self.addresses[addresses] = None
+        if applied_to is not None and applied_to.note(of_applied_to):
+            self.applied_to[applied_to] = None
 
     def moved(self, policy: Policy) -> None:
         """The policy may be in force on other nodes."""

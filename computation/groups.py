@@ -37,6 +37,7 @@ APPLIED_TO_GROUPS: Final = "appliedtogroups"
 
 PodKey = tuple[str, str]  # namespace, name
 Replacement = tuple["Member | None", "Member | None"]  # what is published of a pod, and what is now
+Notes = dict[PodKey, Replacement]
 NO_NODES: Final[frozenset[str]] = frozenset()
 
 # Up to so many members, those of one node are looked for; above, they are counted and kept by node.
@@ -52,7 +53,7 @@ class Group(msgspec.Struct, eq=False):
     selection: Selection
     name: str  # the selection's
     # Pods whose membership is not the published one: what is published, and what is now.
-    pending: dict[PodKey, Replacement] | None = None
+    pending: Notes | None = None
     record: GroupRecord | None = None
 
     @abstractmethod
@@ -94,6 +95,25 @@ class Group(msgspec.Struct, eq=False):
             first = self.pending.get(key)
             self.pending[key] = (old if first is None else first[0], new)
         return True
+
+    def draft(self, notes: Notes, namespace: str, pods: list[tuple[str, Endpoint]], leaving: bool) -> None:
+        """Add to ``notes`` what `touch` would note of pods that enter or leave."""
+        if self.record is None:
+            return
+        pending = self.pending or {}
+        for name, endpoint in pods:
+            if (member := self.member(endpoint)) is not None:
+                old, new = (member, None) if leaving else (None, member)
+                first = pending.get(key := (namespace, name))
+                notes[key] = (old if first is None else first[0], new)
+
+    def note(self, notes: Notes) -> bool:
+        """Take over a draft. False where it is empty."""
+        if self.pending is None:
+            self.pending = notes or None
+        else:
+            self.pending.update(notes)
+        return bool(notes)
 
     @abstractmethod
     def last_members(self) -> Generator[None, None, FixedMembers]:

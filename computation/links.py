@@ -2,13 +2,13 @@
 
 A new selection may match every label set of the cluster, and a namespace with other labels may move 100,000
 pods from one group to another. Inputs only note such work; a flush does it before it tells anything, in
-steps. Between two steps each group can be read as it was last told: pods are first noted as changed, then
-linked or unlinked, and a reader undoes what is noted.
+steps. Between two steps each group can be read as it was last told: a reader undoes what is noted, so pods
+are noted as changed in the very step in which they are linked or unlinked.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
 from computation.index import LabelIndex, SelectorIndex
@@ -17,14 +17,11 @@ from computation.scopes import Scope, Selection, enter, leave, link, unlink
 from computation.steps import Work, chunks
 
 if TYPE_CHECKING:
-    from computation.pods import Endpoint
+    from computation.flushing import Pending
 
 # Below these numbers it is cheaper to look through everything than to keep an index.
 NAMESPACES_INDEX_FROM: Final = 16  # in the cluster
 CLUSTER_INDEX_FROM: Final = 32  # namespaces in one scope, for the index over all label sets
-
-Touch = Callable[[Iterable[Selection], Namespace, str, "Endpoint | None", "Endpoint | None"], None]
-"""(selections, namespace, name of the pod, its version in them before, its version in them now)"""
 
 
 class Links:
@@ -44,7 +41,7 @@ class Links:
     def __bool__(self) -> bool:
         return bool(self.scopes or self.crowded or self.moved or self.unmatched)
 
-    def settle(self, touch: Touch) -> Iterator[None]:
+    def settle(self, pending: Pending) -> Iterator[None]:
         """Does all of it, in this order: matching a selection needs its scope's namespaces."""
         work = Work()
         for scope in self.scopes:
@@ -54,7 +51,7 @@ class Links:
             yield from scope.build_index()
         self.crowded.clear()
         for namespace in self.moved:
-            yield from self._move(namespace, touch, work)
+            yield from self._move(namespace, pending, work)
         self.moved.clear()
         for selection in self.unmatched:
             yield from self._match(selection, work)
@@ -110,7 +107,7 @@ class Links:
             if work.done(len(part)):
                 yield
 
-    def _move(self, namespace: Namespace, touch: Touch, work: Work) -> Iterator[None]:
+    def _move(self, namespace: Namespace, pending: Pending, work: Work) -> Iterator[None]:
         """Let the namespace leave and enter scopes as its labels are now."""
         left: set[Scope] = set()
         for scope in namespace.scopes:
@@ -128,11 +125,11 @@ class Links:
         for label_set in namespace.label_sets.values():
             if left:
                 for selection in [each for each in label_set.selections if each.scope in left]:
-                    yield from change(touch, selection, label_set, work, linked=True)
+                    yield from change(pending, selection, label_set, work, linked=True)
             for scope in entered:
                 for selection in scope.candidates(label_set.labels):
                     if selection.matches(label_set):
-                        yield from change(touch, selection, label_set, work, linked=False)
+                        yield from change(pending, selection, label_set, work, linked=False)
                 if work.done():
                     yield
         for scope in left:
@@ -142,18 +139,10 @@ class Links:
 
 
 def change(
-    touch: Touch, selection: Selection, label_set: LabelSet, work: Work, linked: bool
+    pending: Pending, selection: Selection, label_set: LabelSet, work: Work, linked: bool
 ) -> Iterator[None]:
-    """Unlink a selection and a label set that are linked, or link them; their pods are noted first."""
-    one = [selection]
-    for part in chunks(label_set.pods.items()):
-        if work.done(len(part)):
-            yield
-        for name, endpoint in part:
-            if linked:
-                touch(one, label_set.namespace, name, endpoint, None)
-            else:
-                touch(one, label_set.namespace, name, None, endpoint)
+    """Unlink a selection and a label set that are linked, or link them."""
+    yield from pending.touch_all(selection, label_set, work, leaving=linked)
     if linked:
         unlink(selection, label_set)
     else:

@@ -247,7 +247,7 @@ class Populations:
         """Bring all selections up to date, in steps."""
         for population in self._all:
             if population.selections.links:
-                yield from population.selections.settle(self._pending.touch)
+                yield from population.selections.settle(self._pending)
         yield from self.unions.settle()
 
     def discard(self, group: AddressGroup | AppliedToGroup) -> Iterator[None]:

@@ -12,8 +12,9 @@ from collections.abc import Callable, Generator, Iterator, Mapping
 from apis.labels import EVERYTHING, Selector
 from apis.naming import group_name
 from computation import steps
+from computation.flushing import Pending
 from computation.index import SelectorIndex
-from computation.links import Links, Touch
+from computation.links import Links
 from computation.namespaces import LabelSet, Namespace
 from computation.scopes import Scope, Selection, leave, link, unlink
 from computation.steps import chunks
@@ -153,6 +154,6 @@ class Selections:
         if self._scopes:
             self.links.moved[namespace] = None
 
-    def settle(self, touch: Touch) -> Iterator[None]:
-        """Bring all links up to date, in steps; ``touch`` is told of each pod that enters or leaves."""
-        return self.links.settle(touch)
+    def settle(self, pending: Pending) -> Iterator[None]:
+        """Bring all links up to date, in steps; ``pending`` is told of each pod that enters or leaves."""
+        return self.links.settle(pending)

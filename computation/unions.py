@@ -105,7 +105,7 @@ class Unions:
             for label_set in noted:
                 inside = not union.barred and self._selects(union, label_set)
                 if inside != (label_set in union.label_sets):
-                    yield from change(self._pending.touch, union, label_set, work, linked=not inside)
+                    yield from change(self._pending, union, label_set, work, linked=not inside)
                 if work.done():
                     yield
 

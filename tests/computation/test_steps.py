@@ -44,6 +44,22 @@ def test_what_was_told_is_unchanged_at_every_pause(graph: Graph) -> None:
         assert len(group.members()) == after
 
 
+@pytest.mark.parametrize("labels", [({"team": "a"}, {}), ({}, {"team": "a"})], ids=["leave", "enter"])
+def test_pods_that_came_or_changed_in_the_same_batch_do_not_show_while_all_move(graph: Graph, labels) -> None:
+    """A watch that joined then would keep their addresses: no patch removes what was never told."""
+    upsert(graph, namespace("y", labels[0]))
+    (group,) = [change.new for change in graph.flush() if change.resource == "addressgroups"]
+    delete(graph, "Pod", "y", "p0")
+    list(graph.flush())
+    told = sorted(group.members())
+    for number, name in enumerate(("p1", "p2", "new", "newer")):
+        upsert(graph, pod(name, namespace="y", ips=(f"10.0.1.{number + 1}",)))
+    upsert(graph, namespace("y", labels[1]))
+    seen = [sorted(group.members()) for _ in graph.steps()]
+    assert len(seen) > PODS
+    assert seen == [told] * len(seen)
+
+
 def test_the_end_of_a_large_group_is_told_at_once_and_forgotten_in_steps(graph: Graph) -> None:
     upsert(graph, namespace("y", {"team": "a"}))
     list(graph.flush())
