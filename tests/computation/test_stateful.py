@@ -104,6 +104,18 @@ class Computation(RuleBasedStateMachine):
                 known["spec"] |= {key: manifest["spec"][key] for key in ("containers", "initContainers")}
         self.apply(known)
 
+    @rule(manifest=strategies.pods(), moved=st.none() | strategies.labels)
+    def roll_out(self, manifest: Manifest, moved: dict[str, str] | None) -> None:
+        """All pods of a namespace become new replicas of one, and perhaps the namespace gets other labels."""
+        meta = manifest["metadata"]
+        self.uids += 1
+        for number, name in enumerate(strategies.PODS):
+            spec = {**manifest["spec"], "hostNetwork": False, "nodeName": strategies.NODES[number % 2]}
+            status = {"phase": "Running", "podIPs": [{"ip": f"10.2.{self.uids}.{number}"}]}
+            self.apply({**manifest, "metadata": {**meta, "name": name}, "spec": spec, "status": status})
+        if moved is not None:
+            self.apply({"kind": "Namespace", "metadata": {"name": meta["namespace"], "labels": moved}})
+
     @rule()
     def flush_again(self) -> None:
         """More batches of few changes, as in a quiet cluster."""
