@@ -96,7 +96,7 @@ BENCHMARKS = (
     Benchmark(
         "policies",
         ("1,000 rules", "5,000 CIDRs"),
-        ("10,000 rules", "10,000 priorities", "50,000 CIDRs", "50,000 pods"),
+        ("10,000 rules", "10,000 priorities", "50,000 priorities", "50,000 CIDRs", "50,000 pods"),
     ),
     Benchmark("footprint", slow=("synchronized", "idle", "labels change", "arrive", "restart"), rounds=2),
     Benchmark("layer7", slow=("HTTP",), rounds=2),

@@ -30,11 +30,14 @@ EVENTS = [
     "a watch of everything joins",
     "a policy selects all pods",
     "100 JSON watches of its group join",
+    "10 watches of it as a Table with objects join",
     "that policy is deleted",
     "a policy selects no namespace yet",
     "all namespaces enter its selector",
     "all namespaces leave it again",
     "1,000 nodes resume all of the history",
+    "20,000 policies select the same pods",
+    "one of these pods gets other labels",
     "all pods are listed again",
     "all pods are gone",
 ]
@@ -126,9 +129,10 @@ class Controller:
 
     def __init__(self) -> None:
         from apis.record import Media
+        from apiserver.request import Form
         from apiserver.storage.selection import Selection
         from apiserver.stores import Stores
-        from apiserver.watch.events import BodyEncoder
+        from apiserver.watch.events import BodyEncoder, TransformEncoder
         from apiserver.watch.stream import Sender
         from apiserver.watch.watcher import Watcher
         from client.resources import NETWORK_POLICIES
@@ -142,6 +146,7 @@ class Controller:
 
         self._encoder, self._watcher, self._sender = BodyEncoder, Watcher, Sender
         self._selection, self._media = Selection, Media
+        self._table = lambda info: TransformEncoder(Form(transform="Table"), info, "", "Object")
         self.infos = {info.store: info for info in AGENT_STORES}
         self.stores = Stores()
         watches, graph = Watches(), Graph()
@@ -171,13 +176,16 @@ class Controller:
         self.sent += len(data)
 
     async def join(
-        self, node: str, names: list[str], *, name: str = "", json: bool = False, since: int | None = None
+        self, node: str, names: list[str], *, name: str = "", form: str = "", since: int | None = None
     ) -> None:
         """One watch, as a request opens it: of a node, of everything (""), or of one object by its name."""
         watcher = self._watcher(self._selection(node=node, name=name), bookmarks=True, limit=1 << 20)
         infos = {name: self.infos[name] for name in names}
-        media = self._media.JSON if json else self._media.PROTOBUF
-        encoder = self._encoder(media, infos, node, self.stores.frames)
+        if form == "Table":
+            encoder = self._table(infos[names[0]])
+        else:
+            media = self._media.JSON if form == "JSON" else self._media.PROTOBUF
+            encoder = self._encoder(media, infos, node, self.stores.frames)
         await self.stores.turn()
         snapshot = self.stores.watch(names, watcher.selection, since, watcher)
         sender = self._sender(self.stores, watcher, encoder, self.write)
@@ -237,6 +245,12 @@ def policy(namespace: str, peer: Document) -> Document:
     metadata = {"name": "wide", "namespace": namespace, "uid": "wide", "generation": 1}
     spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"from": [peer]}]}
     return {"metadata": metadata, "spec": spec}
+
+
+def all_but(namespace: str, app: str) -> Document:
+    selector = {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": [app]}]}
+    metadata = {"name": app, "namespace": namespace, "uid": app, "generation": 1}
+    return {"metadata": metadata, "spec": {"podSelector": selector, "policyTypes": ["Ingress"]}}
 
 
 @asynccontextmanager
@@ -304,12 +318,13 @@ async def _steps(directory: Path) -> list[dict[str, Any]]:
         await measured("a policy selects all pods", told("networkpolicies", "ADDED", [wide]))
         largest = controller.largest()
 
-        async def read_as_json() -> None:
-            for _ in range(100):
-                join = controller.join("", ["addressgroups"], name=largest, json=True)
+        async def read(form: str, watches: int) -> None:
+            for _ in range(watches):
+                join = controller.join("", ["addressgroups"], name=largest, form=form)
                 controller.tasks.append(asyncio.create_task(join))
 
-        await measured("100 JSON watches of its group join", read_as_json)
+        await measured("100 JSON watches of its group join", lambda: read("JSON", 100))
+        await measured("10 watches of it as a Table with objects join", lambda: read("Table", 10))
         await leave(controller.tasks[kept:])
         del controller.tasks[kept:]
         for event, kind, type_, documents_ in (
@@ -327,6 +342,11 @@ async def _steps(directory: Path) -> list[dict[str, Any]]:
         await measured("1,000 nodes resume all of the history", resume)
         await leave(controller.tasks[kept:])
         del controller.tasks[kept:]
+        pod = json.loads(bytes(next(pages(directory, "pods"))[0]))
+        pod["metadata"] |= {"labels": {"app": "another"}, "resourceVersion": "another"}
+        crowd = [all_but(pod["metadata"]["namespace"], f"app-{number}") for number in range(20_000)]
+        await measured("20,000 policies select the same pods", told("networkpolicies", "ADDED", crowd))
+        await measured("one of these pods gets other labels", told("pods", "MODIFIED", [pod]))
         await measured("all pods are listed again", lambda: controller.list("pods", pages(directory, "pods")))
         await measured("all pods are gone", lambda: controller.list("pods", ()))
     assert [row["event"] for row in rows] == EVENTS

@@ -311,6 +311,7 @@ class Graph:
         return self._pending.flush()
 
     def _steps(self) -> Iterator[Step]:
+        yield from self._populations.catch_up()
         yield from self._native.build()
         yield from self._egresses.build()
         yield from self._populations.settle()

@@ -6,6 +6,7 @@ groups that select it.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 
 from computation.flushing import Pending
@@ -15,19 +16,22 @@ from computation.selections import Form, Selections
 
 
 class Population:
-    """``form`` is how selections from this population are written (see `Selections`)."""
+    """``form`` is how selections from this population are written (see `Selections`). A change that concerns
+    more than ``most`` selections goes into the ``backlog`` (computation.backlog)."""
 
-    def __init__(self, pending: Pending, form: Form) -> None:
+    def __init__(self, pending: Pending, form: Form, most: int = sys.maxsize) -> None:
         self.namespaces: dict[str, Namespace] = {}
         self.selections = Selections(self.namespaces, form)
+        self.backlog: dict[tuple[str, str], Endpoint | None] = {}  # by namespace and name; None: gone
         self._pending = pending
+        self._most = most
 
     # --- members ---
 
     def label_set(self, namespace: Namespace, key: bytes, labels: Mapping[str, str]) -> LabelSet:
         """A new label set. Something has to be `put` into it at once."""
         made = LabelSet(namespace, key, labels)
-        self.selections.add_label_set(made)
+        self.selections.add_label_set(made, self._most)
         return made
 
     def put(self, name: str, after: Endpoint) -> None:
@@ -35,8 +39,19 @@ class Population:
         label_set = after.label_set
         namespace = label_set.namespace
         before = namespace.pods.get(name)
+        if self.backlog and (namespace.name, name) in self.backlog:
+            self._put_off(name, after)
+            return
+        if before is not None and before.label_set is label_set and before.same_as(after):
+            return
+        if len(label_set.selections) > self._most or not (
+            label_set.pods or label_set.key in namespace.label_sets
+        ):
+            self._put_off(name, after)
+            return
         if before is not None:
-            if before.label_set is label_set and before.same_as(after):
+            if len(before.label_set.selections) > self._most:
+                self._put_off(name, after)
                 return
             del before.label_set.pods[name]
         namespace.pods[name] = after
@@ -57,12 +72,22 @@ class Population:
         if not before.label_set.pods:
             self.selections.remove_label_set(before.label_set)
 
+    def _put_off(self, name: str, after: Endpoint) -> None:
+        label_set = after.label_set
+        self.backlog[label_set.namespace.name, name] = after
+        if not label_set.pods and label_set.key in label_set.namespace.label_sets:  # made for this member
+            self.selections.remove_label_set(label_set)
+
     def remove(self, namespace: str, name: str) -> None:
         place = self.namespaces.get(namespace)
-        before = place.pods.pop(name, None) if place is not None else None
+        before = place.pods.get(name) if place is not None else None
+        if (namespace, name) in self.backlog or (before and len(before.label_set.selections) > self._most):
+            self.backlog[namespace, name] = None
+            return
         if place is None or before is None:
             return
         label_set = before.label_set
+        del place.pods[name]
         del label_set.pods[name]
         self._pending.touch(label_set.selections, place, name, before, None)
         if not label_set.pods:

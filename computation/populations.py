@@ -16,6 +16,7 @@ from apis.controlplane.v1beta2_pb2 import AddressGroup as AddressGroupMessage
 from apis.kubernetes.core import Node
 from apis.labels import EQUALS, Requirement, Selector
 from apis.naming import normal_form
+from computation import backlog, steps
 from computation.flushing import Pending
 from computation.groups import AddressGroup, AppliedToGroup
 from computation.namespaces import LabelSet, Namespace
@@ -57,7 +58,7 @@ def _service(namespace: str, selector: Selector | None, namespaces: Selector | N
 
 class Populations:
     def __init__(self, pending: Pending) -> None:
-        self.pods = Population(pending, normal_form)
+        self.pods = Population(pending, normal_form, steps.STEP)
         self._entities = Population(pending, _entities)
         self._nodes = Population(pending, _nodes)
         self._services = Population(pending, _service)
@@ -241,7 +242,13 @@ class Populations:
     @property
     def dirty(self) -> bool:
         """Whether selections are not up to date."""
-        return bool(self.unions.noted) or any(each.selections.links for each in self._all)
+        return bool(self.unions.noted or self.pods.backlog) or any(
+            each.selections.links for each in self._all
+        )
+
+    def catch_up(self) -> Iterator[None]:
+        """Make the changes of pods that were put off, in steps."""
+        return backlog.catch_up(self.pods, self._pending)
 
     def settle(self) -> Iterator[None]:
         """Bring all selections up to date, in steps."""

@@ -6,7 +6,7 @@ selection looks: one namespace, or the namespaces that a namespace selector sele
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
 from apis.labels import Selector
@@ -113,7 +113,7 @@ class Scope:
         if self._index is None:
             self._index = yield from SelectorIndex.build(_pod_selector, self.selections.values())
 
-    def candidates(self, labels: Mapping[str, str]) -> Iterable[Selection]:
+    def candidates(self, labels: Mapping[str, str]) -> Collection[Selection]:
         """Selections among which are all that select these labels."""
         if len(self.selections) < SELECTIONS_INDEX_FROM:
             return self.selections.values()

@@ -110,15 +110,24 @@ class Selections:
 
     # --- label sets come and go ---
 
-    def add_label_set(self, label_set: LabelSet) -> None:
-        """Link a new label set, which has no pods yet, to the selections that match it."""
+    def add_label_set(self, label_set: LabelSet, most: int) -> None:
+        """Link a new label set, which has no pods yet, to the selections that match it. Where more than
+        ``most`` scopes and selections would have to be looked at, it is not added."""
+        self.register(label_set)
+        for scope in label_set.namespace.scopes:
+            candidates = scope.candidates(label_set.labels)
+            if (most := most - 1 - len(candidates)) < 0:
+                self.remove_label_set(label_set)
+                return
+            for selection in candidates:
+                if selection.matches(label_set):
+                    link(selection, label_set)
+
+    def register(self, label_set: LabelSet) -> None:
+        """Let selections find a new label set from now on."""
         label_set.namespace.add_label_set(label_set)
         if self.links.label_set_index is not None:
             self.links.label_set_index.add(label_set)
-        for scope in label_set.namespace.scopes:
-            for selection in scope.candidates(label_set.labels):
-                if selection.matches(label_set):
-                    link(selection, label_set)
 
     def remove_label_set(self, label_set: LabelSet) -> None:
         """Forget a label set, which has no pods any more."""

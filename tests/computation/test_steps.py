@@ -76,3 +76,27 @@ def test_the_end_of_a_large_group_is_told_at_once_and_forgotten_in_steps(graph: 
 def test_a_step_has_no_more_than_its_share(graph: Graph) -> None:
     upsert(graph, namespace("y", {"team": "a"}))
     assert sum(step is None for step in graph.steps()) > PODS
+
+
+def test_a_pod_that_many_selectors_select_changes_in_steps(graph: Graph) -> None:
+    many = 20
+    for number in range(many):
+        other = {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": [f"v{number}"]}]}
+        manifest = policy(namespace="x", types=["Ingress"])
+        manifest["metadata"] |= {"name": f"q{number}", "uid": f"q{number}"}
+        manifest["spec"]["podSelector"] = other
+        upsert(graph, manifest)
+    groups = {each.key: each.new for each in graph.flush() if each.resource == "appliedtogroups"}
+    for change, members in (
+        (lambda: upsert(graph, pod("a", namespace="x", labels={"app": "new"})), 2 * (many + 1)),
+        (lambda: upsert(graph, pod("a", namespace="x", labels={"app": "v0"})), 2 * (many + 1) - 1),
+        (lambda: delete(graph, "Pod", "x", "a"), many + 1),
+    ):
+        before, told = graph.pod("x", "a"), {group: group.members() for group in groups.values()}
+        change()
+        assert graph.pod("x", "a") is before, "the input has only noted it"
+        for step in graph.steps():
+            assert {group: group.members() for group in told} == told
+            if step is not None and step.resource == "appliedtogroups":
+                groups[step.key] = step.new
+        assert sum(len(group.members()) for group in groups.values()) == members
