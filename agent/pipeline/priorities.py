@@ -122,6 +122,9 @@ class Order:
         those of others that have changed."""
         before: dict[Precedence, int] = {}
         after: dict[Precedence, int] = {}
+        # Whoever has looked since the last call knows priorities of that spread: another one must not undo it
+        # within this call, or nobody would be told.
+        goes_on = self._spread is not None
         while self.crowded and most > 0:
             if self._spread is None:
                 self._spread = self._spread_around(self._index(self.waiting.popitem()[0]))
@@ -135,6 +138,8 @@ class Order:
             else:
                 self._spread = None
                 self._removed.clear()
+                if goes_on:
+                    break
         return {place: priority for place, priority in after.items() if before[place] != priority}
 
     def _spread_around(self, index: int) -> Iterator[tuple[Precedence, int, int]]:

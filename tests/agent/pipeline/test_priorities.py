@@ -172,6 +172,22 @@ def test_rules_may_come_and_go_between_the_steps_of_a_move(
     assert {rule: successor.of(rule) for rule in declared} == declared
 
 
+def test_a_place_that_moves_and_moves_back_is_named_to_who_has_looked_in_between() -> None:
+    order = Order(RULES)
+
+    def arrive(*numbers: int) -> None:
+        for number in numbers:
+            order.insert(Precedence(250, 5 + number / 1e5, 0))
+
+    arrive(95, 7, 94, 21, 45, 29, 14, 73, 70, 96)
+    order.make_room(1)
+    arrive(36, 25, 5, 13, 2, 0, 3)
+    declared = dict(order.items())
+    while order.crowded:
+        declared |= order.make_room(500)
+    assert declared == dict(order.items())
+
+
 def test_a_file_with_much_history_is_written_anew_with_what_holds(tmp_path: Path) -> None:
     path = tmp_path / "priorities"
     first = RulePriorities(path)
