@@ -106,8 +106,13 @@ class RuleCache:
         self._mark(self._rules)
         self._dirty_policies.update(dict.fromkeys(self.policies))
 
+    def take_back(self, rules: dict[str, str], policies: dict[str, None]) -> None:
+        """What ``take_dirty`` gave could not be carried out. Rules that have ended keep their policies."""
+        self._dirty_rules = rules | self._dirty_rules
+        self._dirty_policies = policies | self._dirty_policies
+
     def mark(self, rules: Iterable[str], policies: Iterable[str]) -> None:
-        """Take back what ``take_dirty`` gave, because it could not be carried out."""
+        """These have to be looked at again."""
         for policy in policies:
             self._dirty_policies[policy] = None
         for rule in rules:

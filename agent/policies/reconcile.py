@@ -97,7 +97,7 @@ class Reconciler:
             outcome = await self._stage(rules, policies)
             await self._commit()
         except BaseException:
-            self._cache.mark(rules, policies)
+            self._cache.take_back(rules, policies)
             raise
         pace = Pace()
         for policy in policies:

@@ -66,8 +66,10 @@ class Reporter:
     def put(self, realizations: Iterable[Realization]) -> None:
         """Queue what has not been said yet."""
         for realization in realizations:
-            if self._sent.get(realization.policy) != realization and self._wanted(realization.policy):
-                self._pending[realization.policy] = realization
+            policy = realization.policy
+            if (policy in self._pending or self._sent.get(policy) != realization) and self._wanted(policy):
+                self._pending[policy] = realization
+                self._sent.pop(policy, None)  # once this is under way, the earlier word is news again
         if self._pending:
             self._work.set()
 

@@ -37,3 +37,27 @@ async def test_a_policy_edited_during_its_round_keeps_rules_and_is_reported_when
     asyncio.get_running_loop().call_soon(edit, 3)
     assert await after_a_round() == ([], ["10.1.0.0/16"])
     assert await after_a_round() == ([3], ["10.3.0.0/16"])
+
+
+async def test_a_failed_commit_does_not_end_rules_whose_successors_wait_for_a_group() -> None:
+    cache, datapath, pods = RuleCache(), Datapath(), store_of(pod_interface("ns", "a", 1, "10.0.0.1"))
+    reconciler = reconcile.Reconciler(cache, datapath, datapath.commit, pods.for_pod, frozenset({4}))
+
+    def put(kind: Kind, message: bytes) -> None:
+        cache.put(kind, decode(kind, message))
+
+    put(Kind.APPLIED_TO_GROUP, group_message(Kind.APPLIED_TO_GROUP, "t", [{"pod": ("ns", "a")}]))
+    put(
+        Kind.NETWORK_POLICY,
+        policy_message("p", [{"direction": "In", "blocks": [("10.1.0.0/16", [])]}], ["t"]),
+    )
+    await reconciler.run_once()
+    put(Kind.NETWORK_POLICY, policy_message("p", [{"direction": "In", "groups": ["g"]}], ["t"], generation=2))
+    datapath.fail_next = 1
+    with pytest.raises(ConnectionError):
+        await reconciler.run_once()
+    assert (await reconciler.run_once()).realized == []
+    assert [str(peer) for rule in datapath.committed.values() for peer in rule.sources] == ["10.1.0.0/16"]
+    put(Kind.ADDRESS_GROUP, group_message(Kind.ADDRESS_GROUP, "g", []))
+    assert [each.generation for each in (await reconciler.run_once()).realized] == [2]
+    assert not [peer for rule in datapath.committed.values() for peer in rule.sources]
