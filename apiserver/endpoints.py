@@ -203,10 +203,11 @@ class StoreEndpoint(Endpoint):
         )
         await self.stores.turn()
         snapshot = self.stores.watch([self.info.store], selection, since, watcher)
-        first: list[bytes] = []
+        first: Iterable[bytes] = ()
         asked = bool(options.send_initial_events) and options.bookmarks
         if since is None and (asked or (self.info.bookmark_always and self._wants_bookmark(ctx, options))):
-            first.append(encoder.bookmark(self.stores.version, asked))
+            # Encoded when it is sent: a Table's columns go with whatever is encoded first.
+            first = (encoder.bookmark(version, asked) for version in [self.stores.version])
         stream = WatchStream(ctx, self.stores, watcher, encoder)
         return await stream.run(snapshot, first, options.timeout)
 

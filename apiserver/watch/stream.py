@@ -76,7 +76,7 @@ class Sender:
         self._size = 0
 
     async def send_initial(self, snapshot: Snapshot, first: Iterable[bytes]) -> None:
-        """``first`` are ready frames to be sent after the snapshot: the bookmark, and markers."""
+        """``first`` are frames to be sent after the snapshot: the bookmark, and markers."""
         with self._frames:
             initial, due = self._encoder.initial, self._turns.due
             for step in snapshot.steps():

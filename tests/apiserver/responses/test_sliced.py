@@ -102,6 +102,15 @@ async def test_the_watched_row_of_a_large_group_is_that_of_its_list(serve: Serve
         assert (last["type"], len(last["object"]["rows"][0]["object"]["groupMembers"])) == ("DELETED", 700)
 
 
+async def test_the_columns_of_a_watched_table_come_with_its_first_row(serve: Serve) -> None:
+    session = await serve(server_with(["g"]))
+    query = "?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"
+    async with session.get(PATH + query, headers={"Accept": TABLE}) as watch:
+        events = [json.loads(await watch.content.readline()) for _ in range(2)]
+    said = [(event["type"], bool(event["object"]["columnDefinitions"])) for event in events]
+    assert said == [("ADDED", True), ("BOOKMARK", False)]
+
+
 async def test_long_yaml_keeps_neither_short_yaml_nor_other_threads_waiting(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
