@@ -299,6 +299,7 @@ class Computation(RuleBasedStateMachine):
             assert not watch.groups
         for population in self.graph._populations._all:
             assert not population.namespaces
+            assert not population.backlog
             selections = population.selections
             assert not selections._scopes
             assert not selections._scope_index._places
@@ -340,6 +341,7 @@ class SlicedComputation(IndexedComputation):
         self.saved.append((computation.steps, "STEP"))
         self.values.append(computation.steps.STEP)
         computation.steps.STEP = 1
+        self.graph = Graph()  # which takes from STEP what it puts off
         self.pauses = 0
 
     def pause(self) -> None:
