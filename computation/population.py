@@ -44,9 +44,8 @@ class Population:
             return
         if before is not None and before.label_set is label_set and before.same_as(after):
             return
-        if len(label_set.selections) > self._most or not (
-            label_set.pods or label_set.key in namespace.label_sets
-        ):
+        is_added = label_set.pods or label_set.key in namespace.label_sets  # see `Selections.add_label_set`
+        if not is_added or len(label_set.selections) > self._most:
             self._put_off(name, after)
             return
         if before is not None:

@@ -122,8 +122,8 @@ class Order:
         those of others that have changed."""
         before: dict[Precedence, int] = {}
         after: dict[Precedence, int] = {}
-        # Whoever has looked since the last call knows priorities of that spread: another one must not undo it
-        # within this call, or nobody would be told.
+        # Between two calls rules are declared with the priorities of an unfinished spread. A call ends with
+        # that spread: a second one could move a place back, which would count as no move.
         goes_on = self._spread is not None
         while self.crowded and most > 0:
             if self._spread is None:

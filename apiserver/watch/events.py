@@ -126,7 +126,7 @@ class BodyEncoder:
 
     def initial(self, store: str, stored: Stored) -> bytes | Long:
         info, record, shared = self._infos[store], stored.record, self._shared
-        view = self._node if self._node and record.has_views else None
+        view = view_of(record, self._node)
         if view is not None or shared is None:
             return self._frame(ADDED, info, info.kind, record.encode(self._media, view, str(stored.version)))
         key = (self._form, info.api_version, store, stored.version)
@@ -176,7 +176,7 @@ class BodyEncoder:
         view, patch = None, False
         if self._node and event != DELETED:
             assert entry.new is not None
-            view = self._node if entry.new.has_views else None
+            view = view_of(entry.new, self._node)
             patch = event == MODIFIED and entry.delta is not None and self._patches
         return self._form, self._infos[entry.resource].api_version, event, view, patch
 
