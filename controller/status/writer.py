@@ -129,7 +129,7 @@ class Statuses:
                     raise
             else:
                 self._present[target] = status
-                if version:
+                if version and self._versions.get(target) == version:  # else the watch may know a later one
                     self._versions[target] = msgspec.json.decode(
                         body, type=_Written
                     ).metadata.resource_version
