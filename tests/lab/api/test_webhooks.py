@@ -230,7 +230,9 @@ def test_a_hook_that_hangs_holds_up_nobody_else(hooks: Hooks) -> None:
     hooks.add(VALIDATING, "hang", timeoutSeconds=30, failurePolicy="Ignore")
     with ThreadPoolExecutor(20) as pool:
         writes = [pool.submit(hooks.post, f"c{number}") for number in range(20)]
-        eventually(lambda: len(hooks.server.asked) == 20)
+        # A call that an earlier test has given up may reach the server late.
+        eventually(lambda: len(hooks.server.of("/hang?timeout=30s")) == 20 or any(w.done() for w in writes))
+        assert len(hooks.server.of("/hang?timeout=30s")) == 20, [w.result() for w in writes if w.done()]
         other = "/api/v1/namespaces/default/configmaps"
         assert hooks.api.post(other, {"metadata": {"name": "other"}}).status == 201
         assert hooks.api.get(f"{hooks.path}/c0").status == 404  # nothing is there before it is reviewed
