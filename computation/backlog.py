@@ -1,4 +1,5 @@
 """Pods that thousands of selectors select: their changes wait for the flush, and are made there in steps.
+So it is with Nodes and external entities.
 
 At each pause every group has to have the pod exactly if that is noted there. So the pod is in a label set of
 its own meanwhile, which is linked or unlinked selection by selection; from there to its real label set, or
@@ -7,7 +8,7 @@ back, it moves at once for all of them.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 
 from computation.flushing import Pending
 from computation.namespaces import LabelSet, Namespace
@@ -17,10 +18,10 @@ from computation.scopes import link, unlink
 from computation.steps import Work, chunks
 
 
-def catch_up(population: Population, pending: Pending) -> Iterator[None]:
-    """Make the changes of `Population.backlog`."""
+def catch_up(population: Population, place: Callable[[str], Namespace], pending: Pending) -> Iterator[None]:
+    """Make the changes of `Population.backlog`. ``place`` finds or makes a namespace of the population."""
     for (home, name), wanted in population.backlog.items():
-        namespace = population.namespace(home)
+        namespace = place(home)
         before = namespace.pods.get(name)
         if before is not None:
             yield from _leave(pending, name, before)

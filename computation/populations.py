@@ -1,8 +1,7 @@
 """Everybody who can be in a group: pods, and what Antrea's own policies name besides.
 
 Each kind is a population of its own, so that a selector meets only those that it is for. External entities
-are in the same namespaces as pods. Nodes are in none. A Service that policies are applied to is on every
-node; it is there for as long as a policy names it, whether the cluster has it or not (Antrea v2.7).
+are in the same namespaces as pods. Nodes are in none. Services are in computation.applied_services.
 """
 
 from __future__ import annotations
@@ -14,9 +13,10 @@ from apis.antrea.externals import ExternalEntity
 from apis.controlplane import wire
 from apis.controlplane.v1beta2_pb2 import AddressGroup as AddressGroupMessage
 from apis.kubernetes.core import Node
-from apis.labels import EQUALS, Requirement, Selector
+from apis.labels import Selector
 from apis.naming import normal_form
 from computation import backlog, steps
+from computation.applied_services import AppliedServices
 from computation.flushing import Pending
 from computation.groups import AddressGroup, AppliedToGroup
 from computation.namespaces import LabelSet, Namespace
@@ -28,7 +28,6 @@ from computation.steps import Work
 from computation.unions import Union, Unions
 
 _NO_NAMESPACE: Final = ""
-_SERVICE: Final = "service"
 
 
 class Selected(NamedTuple):
@@ -51,19 +50,13 @@ def _nodes(namespace: str, selector: Selector | None, namespaces: Selector | Non
     return normal_form(node_selector=selector)
 
 
-def _service(namespace: str, selector: Selector | None, namespaces: Selector | None) -> str:
-    assert selector is not None
-    return f"{namespace}/{selector.requirements[0].values[0]}"
-
-
 class Populations:
     def __init__(self, pending: Pending) -> None:
         self.pods = Population(pending, normal_form, steps.STEP)
-        self._entities = Population(pending, _entities)
-        self._nodes = Population(pending, _nodes)
-        self._services = Population(pending, _service)
-        self._all = (self.pods, self._entities, self._nodes, self._services)
-        self._members: dict[tuple[str, str], bytes] = {}  # of the Services that policies are applied to
+        self._entities = Population(pending, _entities, steps.STEP)
+        self._nodes = Population(pending, _nodes, steps.STEP)
+        self._services = AppliedServices(pending)
+        self._all = (self.pods, self._entities, self._nodes, self._services.population)
         self._pending = pending
         self.unions = Unions(pending)
         pending.discard = self.discard
@@ -104,19 +97,12 @@ class Populations:
         name = node.metadata.name
         address, target = node_members(node)
         home = self._nodes.namespace(_NO_NAMESPACE)
-        if name not in home.pods:
-            for (namespace, service), member in self._members.items():
-                self._put_service(namespace, service, member, name)
+        self._services.set_node(name, True)
         self._put(self._nodes, home, name, node.metadata.labels, address, target, name)
 
     def delete_node(self, name: str) -> None:
         self._nodes.remove(_NO_NAMESPACE, name)
-        for namespace, service in self._members:
-            self._services.remove(namespace, f"{service}/{name}")
-
-    def _put_service(self, namespace: str, service: str, member: bytes, node: str) -> None:
-        place = self._services.namespace(namespace)
-        self._put(self._services, place, f"{service}/{node}", {_SERVICE: service}, None, member, node)
+        self._services.set_node(name, False)
 
     @staticmethod
     def _put(
@@ -139,22 +125,12 @@ class Populations:
         if selected.nodes is not None:
             return self._nodes.selections.get(None, selected.nodes, None)
         if selected.service:
-            return self._service_selection(selected.namespace, selected.service)
+            return self._services.selection(selected.namespace, selected.service)
         if selected.entities is not None:
             home = self._twin(selected.namespace) if selected.namespace else None
             return self._entities.selections.get(home, selected.entities, selected.namespaces)
         home = self.pods.namespace(selected.namespace) if selected.namespace else None
         return self.pods.selections.get(home, selected.pods, selected.namespaces)
-
-    def _service_selection(self, namespace: str, name: str) -> Selection:
-        if (namespace, name) not in self._members:
-            member = wire.member_field(wire.service_field(name, namespace))
-            self._members[(namespace, name)] = member
-            home = self._nodes.namespaces.get(_NO_NAMESPACE)
-            for node in home.pods if home is not None else ():
-                self._put_service(namespace, name, member, node)
-        selector = Selector([Requirement(_SERVICE, EQUALS, (name,))])
-        return self._services.selections.get(self._services.namespace(namespace), selector, None)
 
     def compose(self, union: Union, selected: Iterable[Selected]) -> Iterator[None]:
         """Let a union select whom these selectors select, in steps."""
@@ -242,16 +218,24 @@ class Populations:
     @property
     def dirty(self) -> bool:
         """Whether selections are not up to date."""
-        return bool(self.unions.noted or self.pods.backlog) or any(
-            each.selections.links for each in self._all
+        return bool(self.unions.noted or self._services.dirty) or any(
+            each.backlog or each.selections.links for each in self._all
         )
 
     def catch_up(self) -> Iterator[None]:
-        """Make the changes of pods that were put off, in steps."""
-        return backlog.catch_up(self.pods, self._pending)
+        """Make the changes of members that were put off, in steps."""
+        for population, namespace in (
+            (self.pods, self.pods.namespace),
+            (self._entities, self._twin),
+            (self._nodes, self._nodes.namespace),
+        ):
+            if population.backlog:
+                yield from backlog.catch_up(population, namespace, self._pending)
 
     def settle(self) -> Iterator[None]:
         """Bring all selections up to date, in steps."""
+        if self._services.dirty:
+            yield from self._services.place()
         for population in self._all:
             if population.selections.links:
                 yield from population.selections.settle(self._pending)
@@ -276,19 +260,10 @@ class Populations:
             return
         population = next(each for each in self._all if each.selections is selection.scope.owner)
         freed = yield from population.selections.release(selection)
-        if population is self._services:
-            self._end_service(selection)
+        if population is self._services.population:
+            yield from self._services.end(selection)
         if freed is not None:
             population.tidy(freed)
-
-    def _end_service(self, selection: Selection) -> None:
-        assert selection.scope.namespace is not None
-        assert selection.pod_selector is not None
-        namespace, name = selection.scope.namespace.name, selection.pod_selector.requirements[0].values[0]
-        del self._members[(namespace, name)]
-        home = self._nodes.namespaces.get(_NO_NAMESPACE)
-        for node in home.pods if home is not None else ():
-            self._services.remove(namespace, f"{name}/{node}")
 
 
 _ENTITY: Final = "externalentity/"  # before the names of entities, which are beside pods in unions

@@ -386,6 +386,11 @@ class NativeComputation(SlicedComputation):
         meta = manifest["metadata"]
         self.take(manifest["kind"], meta.get("namespace", ""), meta["name"])
 
+    @rule(changes=st.lists(st.tuples(strategies.entities() | strategies.nodes(), st.booleans()), max_size=6))
+    def come_and_go(self, changes: list[tuple[Manifest, bool]]) -> None:
+        for manifest, there in changes:
+            (self.put_other if there else self.remove_other)(manifest)
+
     @rule(namespace=st.sampled_from(["", *strategies.NAMESPACES]), name=st.sampled_from(strategies.POLICIES))
     def remove_native_policy(self, namespace: str, name: str) -> None:
         self.take("AntreaNetworkPolicy" if namespace else "ClusterNetworkPolicy", namespace, name)

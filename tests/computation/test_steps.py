@@ -100,3 +100,81 @@ def test_a_pod_that_many_selectors_select_changes_in_steps(graph: Graph) -> None
             if step is not None and step.resource == "appliedtogroups":
                 groups[step.key] = step.new
         assert sum(len(group.members()) for group in groups.values()) == members
+
+
+def cluster_wide(name, target):
+    return {
+        "apiVersion": "crd.antrea.io/v1beta1",
+        "kind": "ClusterNetworkPolicy",
+        "metadata": {"name": name, "uid": name, "generation": 1},
+        "spec": {"priority": 1, "appliedTo": [target], "ingress": [{"action": "Drop"}]},
+    }
+
+
+def node(name):
+    return {"kind": "Node", "metadata": {"name": name}, "spec": {}, "status": {}}
+
+
+def entity(name):
+    metadata = {"name": name, "namespace": "z"}
+    return {"kind": "ExternalEntity", "metadata": metadata, "spec": {"externalNode": "vm"}}
+
+
+class Members:
+    """How many the applied-to groups have together, as it was told."""
+
+    def __init__(self, graph):
+        list(graph.flush())
+        self.graph, self.groups = graph, {}
+
+    def count(self):
+        for change in self.graph.flush():
+            if change.resource == "appliedtogroups":
+                self.groups[change.key] = change.new
+        return sum(len(group.members()) for group in self.groups.values() if group is not None)
+
+
+def all_but(number):
+    return {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": [f"v{number}"]}]}
+
+
+def test_a_node_that_many_selectors_select_changes_in_the_flush(graph):
+    members = Members(graph)
+    for number in range(20):
+        upsert(graph, cluster_wide(f"q{number}", {"nodeSelector": all_but(number)}))
+    assert members.count() == 0
+    upsert(graph, node("a"))
+    assert graph.node("a") is None
+    assert members.count() == 20
+    delete(graph, "Node", "", "a")
+    assert graph.node("a") is not None
+    assert members.count() == 0
+
+
+def test_an_entity_that_waits_for_the_flush_gets_the_labels_of_a_namespace_that_came_later(graph):
+    members = Members(graph)
+    for number in range(20):
+        target = {"externalEntitySelector": all_but(number), "namespaceSelector": {}}
+        if number % 2:
+            target["namespaceSelector"] = {"matchLabels": {"team": "b"}}
+        upsert(graph, cluster_wide(f"q{number}", target))
+    assert members.count() == 0
+    upsert(graph, namespace("z", {}))
+    upsert(graph, entity("a"))
+    delete(graph, "Namespace", "", "z")
+    upsert(graph, namespace("z", {"team": "b"}))
+    assert members.count() == 20
+
+
+def test_services_are_put_on_nodes_in_steps(graph):
+    members = Members(graph)
+    for name in "abc":
+        upsert(graph, node(name))
+    for number in range(20):
+        upsert(graph, cluster_wide(f"q{number}", {"service": {"name": f"s{number}", "namespace": "x"}}))
+    assert members.count() == 20 * 3
+    delete(graph, "Node", "", "a")
+    upsert(graph, node("d"))
+    assert not graph._pending, "the inputs have only noted it"
+    assert members.count() == 20 * 3
+    assert {group.span for group in members.groups.values()} == {frozenset("bcd")}
