@@ -84,6 +84,7 @@ class FlowProgrammer:
         self._lock = asyncio.Lock()
         self._synchronized = False
         self._keeper: asyncio.Task[None] | None = None
+        self._commits: set[asyncio.Task[CommitResult]] = set()
         self.want(ENTRY, list(entry_flows(self.builder(Category.DEFAULT))))
 
     def builder(self, category: Category) -> Builder:
@@ -195,6 +196,9 @@ class FlowProgrammer:
             self._keeper.cancel()
             await asyncio.gather(self._keeper, return_exceptions=True)
             self._keeper = None
+        for commit in self._commits:
+            commit.cancel()
+        await asyncio.gather(*self._commits, return_exceptions=True)
         self._ready.clear()
         if self._cache is not None:
             await self._cache.stop()
@@ -330,9 +334,23 @@ class FlowProgrammer:
     # --- bringing it into the switch ---
 
     async def commit(self) -> CommitResult:
-        """Sends what has changed since the last commit, as one atomic bundle."""
+        """Sends what has changed since the last commit, as one atomic bundle.
+
+        It goes on when the caller is cancelled: it has everybody's changes, and after half a commit nobody
+        would know what the switch has."""
         if not self._synchronized:
             return CommitResult(deferred=True)
+        commit = asyncio.create_task(self._commit(), name="flow-commit")
+        self._commits.add(commit)
+        commit.add_done_callback(self._committed)
+        return await asyncio.shield(commit)
+
+    def _committed(self, commit: asyncio.Task[CommitResult]) -> None:
+        self._commits.discard(commit)
+        if not commit.cancelled():
+            commit.exception()  # its caller may have left; what was not sent stays due
+
+    async def _commit(self) -> CommitResult:
         while True:
             connection = await self._wait_ready()
             async with self._lock:

@@ -12,9 +12,10 @@ import pytest
 import pytest_asyncio
 
 from agent.model import Direction, NodeConfig, ServicePort
+from agent.openflow.bundle import Bundle
 from agent.openflow.codec import actions as a
 from agent.openflow.codec import match as m
-from agent.openflow.codec.messages import GROUP_ALL, GROUP_SELECT
+from agent.openflow.codec.messages import GROUP_ALL, GROUP_SELECT, BundleControl
 from agent.pipeline import programmer as programmer_module
 from agent.pipeline.client import (
     Bucket,
@@ -386,3 +387,27 @@ async def test_a_commit_that_is_cancelled_loses_nothing(programmer: FlowProgramm
     assert (await programmer.commit()).failures == ()
     assert (await programmer.synchronize()).total == 0
     assert programmer.table_counts()["DNAT"] == 5000
+
+
+@pytest.mark.parametrize("moment", [BundleControl.CLOSE_REQUEST, BundleControl.COMMIT_REQUEST])
+async def test_what_a_cancelled_commit_has_changed_can_be_taken_back(
+    programmer: FlowProgrammer, bridge: OpenVSwitch, monkeypatch: pytest.MonkeyPatch, moment: BundleControl
+) -> None:
+    first = [flow(1), flow(2)]
+    programmer.want("x", first)
+    await programmer.commit()
+    before, ask = sorted(dump(bridge)), Bundle._ask_control
+
+    async def cancelling(bundle: Bundle, kind: BundleControl):
+        if kind == moment:
+            asyncio.get_running_loop().call_soon(task.cancel)
+        return await ask(bundle, kind)
+
+    monkeypatch.setattr(Bundle, "_ask_control", cancelling)
+    programmer.want("x", [flow(2, a.apply(a.output(9))), flow(3)])
+    task = asyncio.create_task(programmer.commit())
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    programmer.want("x", first)
+    await programmer.commit()
+    assert sorted(dump(bridge)) == before
