@@ -138,8 +138,11 @@ class Assignment:
         self._queue.add(Target(resource, *key))
 
     def _pool_changed(self, key: Key, old: KnownPool | None, new: KnownPool | None) -> None:
-        usage = new.usage if new else None
-        self._usages.seen(Target(EXTERNAL_IP_POOLS, *key), usage and ExternalIPPoolStatus(usage))
+        target = Target(EXTERNAL_IP_POOLS, *key)
+        if new is None:
+            self._usages.forget(target)
+        else:
+            self._usages.seen(target, new.usage and ExternalIPPoolStatus(new.usage), new.version)
         if old is None or new is None or old.ranges != new.ranges:
             self._ledger.define(key[1], new and new.ranges)
         else:

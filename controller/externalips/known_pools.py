@@ -26,6 +26,7 @@ class KnownPool(NamedTuple):
 
     ranges: Ranges
     usage: Usage | None
+    version: str
 
 
 class _Pools(msgspec.Struct):
@@ -78,7 +79,8 @@ def _read(body: bytes) -> dict[str, Ranges]:
 
 
 def _known(pool: ExternalIPPool) -> KnownPool:
-    return KnownPool(_ranges(pool), None if pool.status is None else pool.status.usage)
+    usage = None if pool.status is None else pool.status.usage
+    return KnownPool(_ranges(pool), usage, pool.metadata.resource_version)
 
 
 def _ranges(pool: ExternalIPPool) -> Ranges:

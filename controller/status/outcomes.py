@@ -8,11 +8,11 @@ policy.networking.k8s.io have conditions only. A group says whether it is known 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from apis.antrea.groups import Group, GroupStatus
 from apis.antrea.policies import AntreaPolicy, PolicyStatus
-from apis.controlplane.records import NativePolicyRecord, Source
+from apis.controlplane.records import NativePolicyRecord
 from apis.kubernetes.clusterpolicies import ClusterPolicy, Status
 from apis.kubernetes.meta import Condition
 from apis.record import Change
@@ -47,12 +47,21 @@ _RESOURCES: Final[Mapping[str, Resource]] = {
 }
 
 
+class _Object(NamedTuple):
+    """A policy as the watch has shown it. Its record follows at the end of the batch."""
+
+    target: Target
+    staged: bool
+    remarks: tuple[Condition, ...]  # what follows from the object alone
+
+
 class Outcomes:
     def __init__(self, statuses: Statuses, realization: Realization) -> None:
         self._statuses = statuses
         self._realization = realization
         self._records: dict[str, NativePolicyRecord] = {}  # by uid
-        self._remarks: dict[str, tuple[Condition, ...]] = {}  # by uid: what follows from the object alone
+        self._objects: dict[str, _Object] = {}  # by uid
+        self._uids: dict[Target, str] = {}
 
     # --- policies ---
 
@@ -64,18 +73,16 @@ class Outcomes:
         self._seen(Target(_RESOURCES[kind.reference], "", name), policy)
 
     def _seen(self, target: Target, policy: AntreaPolicy | ClusterPolicy | None) -> None:
+        self._objects.pop(self._uids.pop(target, ""), None)  # it may have been another of that name
         if policy is None:
-            self._statuses.seen(target, None)
             self._statuses.forget(target)
             return
-        found = (waiting(policy) if isinstance(policy, AntreaPolicy) else None, staged(policy.metadata))
-        if remarks := tuple(each for each in found if each is not None):
-            self._remarks[policy.metadata.uid] = remarks
-        else:
-            self._remarks.pop(policy.metadata.uid, None)
-        self._statuses.seen(target, policy.status, policy.metadata.resource_version)
-        if policy.metadata.uid in self._records:
-            self.reported(policy.metadata.uid)  # somebody else may have written it
+        meta = policy.metadata
+        found = (waiting(policy) if isinstance(policy, AntreaPolicy) else None, staged(meta))
+        self._uids[target] = meta.uid
+        self._objects[meta.uid] = _Object(target, meta.staged, tuple(filter(None, found)))
+        self._statuses.seen(target, policy.status, meta.resource_version)
+        self.reported(meta.uid)  # somebody else may have written it
 
     def published(self, changes: Iterable[Change]) -> None:
         for change in changes:
@@ -84,20 +91,19 @@ class Outcomes:
                 self.reported(change.new.uid)
             elif isinstance(change.old, NativePolicyRecord):
                 self._records.pop(change.old.uid, None)
-                self._remarks.pop(change.old.uid, None)
 
     def reported(self, uid: str) -> None:
         """A node has said something about a policy."""
-        record = self._records.get(uid)
-        if record is not None:
-            self._statuses.due(_target(record.source), lambda: self._policy_status(uid))
+        known = self._objects.get(uid)
+        if known is not None and uid in self._records:
+            self._statuses.due(known.target, lambda: self._policy_status(uid))
 
     def _policy_status(self, uid: str) -> PolicyStatus | Status | None:
-        record = self._records.get(uid)
-        if record is None:
-            return None
+        record, known = self._records.get(uid), self._objects.get(uid)
+        if record is None or known is None or known.staged != (record.generation < 0):
+            return None  # it has gone, or is due again with its next record
         summary = self._realization.summary(uid, record.span, record.generation)
-        others, generation = self._remarks.get(uid, ()), abs(record.generation)  # negative while staged
+        others, generation = known.remarks, abs(record.generation)  # negative while staged
         if record.source.type not in ("AntreaClusterNetworkPolicy", "AntreaNetworkPolicy"):
             return Status((self._realized(record, summary), *others))
         if record.barred_by:
@@ -141,7 +147,6 @@ class Outcomes:
 
     def group_seen(self, key: Key, group: Group | None) -> None:
         if group is None:
-            self._statuses.seen(_group(key), None)
             self._statuses.forget(_group(key))
         else:
             self._statuses.seen(_group(key), group.status, group.metadata.resource_version)
@@ -161,10 +166,6 @@ class Outcomes:
             if present is None or not any(each.reason for each in present.conditions or ()):
                 return None
         return GroupStatus((condition(kind, computed),))
-
-
-def _target(source: Source) -> Target:
-    return Target(_RESOURCES[source.type], source.namespace, source.name)
 
 
 def _group(key: Key) -> Target:

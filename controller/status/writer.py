@@ -11,11 +11,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 import msgspec
 
 from apis.kubernetes.meta import Condition
+from apiserver.pace import Pace
 from client.errors import ApiError, ConnectionFailed
 from client.resources import Resource
 from client.rest import RestClient
@@ -25,7 +27,7 @@ from runtime.backoff import Backoff
 
 logger = log.get("controller.statuses")
 
-CALM = 0.1  # seconds between two rounds: changes come in groups
+CALM = 0.1  # seconds from the start of one round to that of the next, at least: changes come in groups
 
 
 class Target(NamedTuple):
@@ -49,7 +51,7 @@ Compute = Callable[[], Status | None]  # None: nothing is to be written
 
 
 class Statuses:
-    """``written`` is called after each write."""
+    """``written`` is called after each write. Only objects that have been `seen` are written to."""
 
     def __init__(self, client: RestClient, written: Callable[[], None] = lambda: None) -> None:
         self._client = client
@@ -57,8 +59,11 @@ class Statuses:
         self._present: dict[Target, Status] = {}
         self._versions: dict[Target, str] = {}
         self._due: dict[Target, Compute] = {}
-        self._refused: dict[Target, Compute] = {}  # due once a newer version has been seen
+        self._outdated: dict[Target, Compute] = {}  # due once a newer version has been seen
+        self._refused: dict[Target, Compute] = {}  # due after a while, in which the others go on
         self._wake = asyncio.Event()
+        self._outage = Backoff(initial=0.5, maximum=60)
+        self._complaint = ""
 
     def due(self, target: Target, compute: Compute) -> None:
         """The status of the object may have to be another."""
@@ -67,15 +72,15 @@ class Statuses:
 
     def forget(self, target: Target) -> None:
         """There is no such object any more."""
-        for known in (self._due, self._refused, self._versions):
+        for known in (self._present, self._versions, self._due, self._outdated, self._refused):
             known.pop(target, None)
 
-    def seen(self, target: Target, status: Status | None, version: str = "") -> None:
-        """What the object carries, None also where there is no such object."""
-        if version:
-            self._versions[target] = version
-        if target in self._refused:
-            self.due(target, self._refused.pop(target))
+    def seen(self, target: Target, status: Status | None, version: str) -> None:
+        """What the object carries. Somebody else may have written that: say what is `due` as well."""
+        self._versions[target] = version
+        if target in self._outdated:
+            self._due.setdefault(target, self._outdated.pop(target))
+            self._wake.set()
         if status is None:
             self._present.pop(target, None)
         else:
@@ -86,56 +91,94 @@ class Statuses:
 
     async def run(self) -> None:
         """Never returns; cancel it. It may be run again."""
-        backoff = Backoff(initial=0.5, maximum=60)
-        complaint = ""
-        if self._due:
-            self._wake.set()
+        now = asyncio.get_running_loop().time
+        refusals = Backoff(initial=0.5, maximum=60)
+        again: float | None = None  # when those that were refused have their next turn
+        self._outage.reset()
         while True:
-            await self._wake.wait()
-            self._wake.clear()
+            if not self._refused:
+                again = None
+                refusals.reset()
+            elif again is None:
+                again = now() + refusals.next()
+            if not self._due:
+                self._wake.clear()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout_at(again):
+                        await self._wake.wait()
+            began = now()
+            if again is not None and began >= again:
+                again = None
+                self._due = self._refused | self._due
+            await self._round()
+            await asyncio.sleep(began + CALM - now())
+
+    async def _round(self) -> None:
+        """One turn for each that is due now: one that is due again and again keeps no other waiting."""
+        pace, complained = Pace(), False
+        for target in list(self._due):
+            if pace.due():
+                await pace.rest()
+            compute = self._due.pop(target, None)
+            if compute is None:
+                continue
+            self._outdated.pop(target, None)
+            self._refused.pop(target, None)
             try:
-                while self._due:
-                    target = next(iter(self._due))
-                    await self._settle(target, self._due[target])
-                backoff.reset()
-                complaint = ""
-                await asyncio.sleep(CALM)
+                await self._settle(target, compute)
             except (ApiError, ConnectionFailed) as error:
-                if str(error) != complaint:
-                    logger.warning(
-                        "Cannot write the status of %s: %s", "/".join(filter(None, target[1:])), error
-                    )
-                complaint = str(error)
-                self._due[target] = self._due.pop(target)  # the others come first
-                self._wake.set()
-                await backoff.wait()
+                code = error.status if isinstance(error, ApiError) else 503
+                # 404: the watch is about to say that it has gone, or a server that starts lacks the kind.
+                if code != 404 and not complained:
+                    complained = True
+                    self._complain(target, error)
+                if code < 500 and code not in (401, 429):
+                    self._keep(self._refused, target, compute)
+                    continue
+                self._keep(self._due, target, compute)  # the others would fare no better
+                await self._outage.wait()
+                return
+            except BaseException:  # cancelled, mostly: it is due when this replica leads again
+                self._keep(self._due, target, compute)
+                raise
+        self._outage.reset()
+        if not self._refused:
+            self._complaint = ""
+
+    def _keep(self, place: dict[Target, Compute], target: Target, compute: Compute) -> None:
+        """Unless the object has gone meanwhile, or something newer is due."""
+        if target in self._versions and target not in self._due:
+            place[target] = compute
+
+    def _complain(self, target: Target, error: Exception) -> None:
+        if str(error) != self._complaint:
+            logger.warning("Cannot write the status of %s: %s", "/".join(filter(None, target[1:])), error)
+        self._complaint = str(error)
 
     async def _settle(self, target: Target, compute: Compute) -> None:
+        version = self._versions.get(target)
+        if version is None:
+            return
         status, present = compute(), self._present.get(target)
-        if status is not None and (present is None or _content(status) != _content(present)):
-            status = _dated(status, present)
-            path = target.resource.path(target.name, target.namespace, "status")
-            version = self._versions.get(target)
-            metadata = {"metadata": {"resourceVersion": version}} if version else {}
-            try:
-                document = msgspec.to_builtins(status)
-                body = await self._client.patch(path, {**metadata, "status": document})
-            except ApiError as error:
-                if error.status == 409:
-                    if self._versions.get(target) == version and self._due.get(target) is compute:
-                        self._refused[target] = self._due.pop(target)
-                    return  # else the newer version has been seen meanwhile
-                if error.status != 404:  # it has gone meanwhile
-                    raise
-            else:
-                self._present[target] = status
-                if version and self._versions.get(target) == version:  # else the watch may know a later one
-                    self._versions[target] = msgspec.json.decode(
-                        body, type=_Written
-                    ).metadata.resource_version
-                self._written()
-        if self._due.get(target) is compute:  # nothing new since
-            del self._due[target]
+        if status is None or (present is not None and _content(status) == _content(present)):
+            return
+        status = _dated(status, present)
+        path = target.resource.path(target.name, target.namespace, "status")
+        document = {"metadata": {"resourceVersion": version}, "status": msgspec.to_builtins(status)}
+        try:
+            body = await self._client.patch(path, document)
+        except ApiError as error:
+            if error.status != 409:
+                raise
+            self._keep(
+                self._outdated if self._versions.get(target) == version else self._due, target, compute
+            )
+            return
+        if self._versions.get(target) == version:  # else the watch may know something later than the answer
+            self._versions[target] = msgspec.json.decode(body, type=_Written).metadata.resource_version
+            self._present[target] = status
+        self._outage.reset()
+        self._written()
 
 
 def _content(status: Status) -> Any:

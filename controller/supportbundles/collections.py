@@ -129,7 +129,6 @@ class Collections:
         self, key: Key, old: SupportBundleCollection | None, new: SupportBundleCollection | None
     ) -> None:
         if new is None:
-            self.statuses.seen(_target(key[1]), None)
             self.statuses.forget(_target(key[1]))
         else:
             self.statuses.seen(_target(key[1]), new.status, new.metadata.resource_version)
@@ -160,12 +159,12 @@ class Collections:
         for collection in sorted((each for each in new if not each.holds("Completed")), key=_order):
             status = await self._begin(collection)
             if status is not None:
-                self._write(collection.metadata.name, status)
+                self._write(collection.metadata.name, collection.metadata.uid, status)
                 retry = retry or not _holds(status, "Completed")
         now = time.time()
         for name, active in self._active.items():
             status = conditions.progress(active.record.span, active.reports, now >= active.expires)
-            self._write(name, status)
+            self._write(name, active.record.uid, status)
         waits = [active.expires - now for active in self._active.values() if active.expires > now]
         return min([*waits, *([RETRY] if retry else [])], default=None)
 
@@ -198,8 +197,14 @@ class Collections:
         logger.info("SupportBundleCollection %s asks %d agents", metadata.name, len(span))
         return None
 
-    def _write(self, name: str, status: CollectionStatus) -> None:
-        self.statuses.due(_target(name), lambda: status)
+    def _write(self, name: str, uid: str, status: CollectionStatus) -> None:
+        def wanted() -> CollectionStatus | None:
+            """By its turn another leader may have ended the collection, or the name may be another's."""
+            now = self._table.heard.get(("", name))
+            return status if now and now.metadata.uid == uid and not now.holds("Completed") else None
+
+        if wanted() is not None:
+            self.statuses.due(_target(name), wanted)
 
 
 def _target(name: str) -> Target:

@@ -235,3 +235,22 @@ async def test_who_waits_gets_one_at_once(cluster: Cluster) -> None:
         await cluster.kube.delete(EGRESSES.path("a"))
         await cluster.has("c", "1.1.1.1")
         await cluster.usage("p", 2, 2)
+
+
+async def test_a_usage_that_arrives_late_changes_nothing(cluster: Cluster) -> None:
+    """As that of a leader which has been replaced meanwhile."""
+    sent: list[tuple[str, Any]] = []
+
+    class Recording(RestClient):
+        async def patch(self, path: str, body: Any, content_type: str = MERGE_PATCH) -> bytes:
+            sent.append((path, body))
+            return await super().patch(path, body, content_type)
+
+    async with Recording(cluster.kube.endpoint) as client, assigning(client):
+        await cluster.pool("p", TEN)
+        await cluster.usage("p", 10, 0)
+        await cluster.egress("a", "p")
+        await cluster.usage("p", 10, 1)
+    with pytest.raises(ApiError) as refusal:
+        await cluster.kube.patch(*sent[0])
+    assert refusal.value.status == 409

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 import pytest_asyncio
 
+from apis.antrea.supportbundles import SupportBundleCollection
 from apis.record import Change, Media
 from client.resources import (
     SECRETS,
@@ -113,12 +114,12 @@ class Run:
 
 
 @asynccontextmanager
-async def controller(plane: ControlPlane) -> AsyncIterator[Run]:
+async def controller(plane: ControlPlane, leads: bool = True) -> AsyncIterator[Run]:
     watches, told = Watches(), Told()
     table = watches.add(SupportBundleCollections())
     made = Collections(plane.kube, Statuses(plane.kube), table, told.publish, Exchange())
     tasks = [asyncio.create_task(each.run()) for each in watches.reflectors(plane.kube).values()]
-    tasks += [asyncio.create_task(each()) for each in (made.run, made.statuses.run)]
+    tasks += [asyncio.create_task(each()) for each in (made.run, *[made.statuses.run] * leads)]
     try:
         yield Run(plane, made, told)
         assert not any(task.done() for task in tasks)
@@ -261,3 +262,34 @@ async def test_the_next_controller_goes_on(plane: ControlPlane) -> None:
         assert await second.asked("a-later") == {"b"}
     for name in ("a-new", "a-later"):
         await plane.kube.delete(COLLECTIONS.path(name))
+
+
+def unwritten(run: Run) -> list[Any]:
+    """The statuses that a replica would write if it led now."""
+    return [status for compute in run.controller.statuses._due.values() if (status := compute())]
+
+
+async def test_who_leads_next_does_not_reopen_what_has_ended(run: Run, plane: ControlPlane) -> None:
+    async with controller(plane, leads=False) as follower:
+        await run.create("x", nodes={"nodeNames": ["a"]})
+        await run.asked("x")
+        await follower.asked("x")
+        run.report("x", "a")  # the leader's status reaches the follower before the agent's word does
+        await run.says("x", "Completed")
+        await eventually(lambda: not follower.told.now, "the follower has heard of the end", 10)
+        assert not unwritten(follower)
+
+
+async def test_a_collection_does_not_end_with_the_last_one_of_its_name(plane: ControlPlane) -> None:
+    async with controller(plane, leads=False) as run:
+        await run.create("x", nodes={"nodeNames": ["a"]})
+        await run.asked("x")
+        run.report("x", "a")
+        await eventually(lambda: unwritten(run)[0].collected_nodes, "its end is due", 10)
+        again = await plane.json(COLLECTIONS.path("x"))
+        again["metadata"]["uid"] = "another"
+        # A new list does not tell of the deletion in between.
+        run.controller._table.input._learn(msgspec.convert(again, SupportBundleCollection))
+        found = unwritten(run)
+    await plane.kube.delete(COLLECTIONS.path("x"))
+    assert not found
