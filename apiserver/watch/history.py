@@ -71,9 +71,11 @@ class Entry:
         return self._size
 
     def keep(self, key: Hashable, frame: bytes) -> bytes:
-        """Remembers an encoded frame, counted against the ring's bound."""
-        self.frames[key] = frame
-        self._history.grew(len(frame) + FRAME_OVERHEAD)
+        """Remembers an encoded frame, counted against the ring's bound while the entry is in the ring."""
+        if key not in self.frames:
+            self.frames[key] = frame
+            if not self.evicted:
+                self._history.grew(len(frame) + FRAME_OVERHEAD)
         return frame
 
 
@@ -101,11 +103,7 @@ class History:
         entry = self._entries.popleft()
         self.floor = entry.version
         entry.evicted = True
-        # Frames encoded after the eviction for late watchers are counted but never subtracted: at worst
-        # the ring is a little shorter than it may be until it has turned once.
-        self._bytes = max(
-            0, self._bytes - sum([len(frame) + FRAME_OVERHEAD for frame in entry.frames.values()])
-        )
+        self._bytes -= sum([len(frame) + FRAME_OVERHEAD for frame in entry.frames.values()])
 
     def since(self, version: int) -> list[Entry]:
         """The entries later than ``version``, oldest first."""
