@@ -11,9 +11,9 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from pathlib import Path
-from typing import Protocol, cast
+from typing import Any, Protocol, cast
 
 from agent.openflow.codec import messages as m
 from agent.openflow.codec.errors import CodecError
@@ -162,6 +162,18 @@ class Connection(asyncio.Protocol):
     async def lost(self) -> str:
         """Waits until the connection is gone and says why."""
         return await asyncio.shield(self._lost)
+
+    async def unless_lost(self, work: Coroutine[Any, Any, None]) -> None:
+        """Does the work. Where the connection goes first, cancels it and raises ConnectionLost."""
+        task = self._loop.create_task(work)
+        try:
+            await asyncio.wait((task, self._lost), return_when=asyncio.FIRST_COMPLETED)
+            if not task.done():
+                raise ConnectionLost(self._reason())
+            task.result()
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
 
     @property
     def is_behind(self) -> bool:

@@ -83,6 +83,7 @@ class FlowProgrammer:
         self._ready = asyncio.Event()
         self._lock = asyncio.Lock()
         self._synchronized = False
+        self._restarted = False  # vswitchd was, and the hooks have not all run since
         self._keeper: asyncio.Task[None] | None = None
         self._commits: set[asyncio.Task[CommitResult]] = set()
         self.want(ENTRY, list(entry_flows(self.builder(Category.DEFAULT))))
@@ -240,9 +241,10 @@ class FlowProgrammer:
         if self._packet_ins is not None:
             self._packet_ins.attach(connection)
         if self._synchronized:
-            restarted = await self._restore(connection)
+            await self._restore(connection)
             self._ready.set()
-            await self.restoration.after_flows(restarted)
+            await connection.unless_lost(self.restoration.after_flows(self._restarted))
+            self._restarted = False
             await self._name_tables(connection)
         await self.restoration.start_snapshots()
         self._ready.set()
@@ -253,8 +255,7 @@ class FlowProgrammer:
                 async with asyncio.timeout(LOOK):
                     log.warning("lost the flow connection: %s", await connection.lost())
                     return
-            with suppress(ConnectionLost):
-                await self._look(connection)
+            await self._look(connection)
 
     async def _look(self, connection: Connection) -> None:
         """Puts back what somebody else has taken out of the switch, and takes out what he has put there. Not
@@ -262,7 +263,10 @@ class FlowProgrammer:
         if not self._synchronized or self.has_unclaimed:
             return
         async with self._lock:
-            surplus = await counting.surplus(connection, self.layout, self._installer.installed)
+            try:
+                surplus = await counting.surplus(connection, self.layout, self._installer.installed)
+            except ConnectionLost:
+                return  # the connection finds out whether the switch is only slow
             if not surplus:
                 return
             log.warning(
@@ -275,18 +279,16 @@ class FlowProgrammer:
                 await self._in_effect(await self._installer.apply_difference(connection, found)),
             )
 
-    async def _restore(self, connection: Connection) -> bool:
-        """After a reconnect: everything in the order in which nothing forbidden can pass. Says whether
-        vswitchd was restarted."""
+    async def _restore(self, connection: Connection) -> None:
+        """After a reconnect: everything in the order in which nothing forbidden can pass."""
         async with self._lock:
             found = await self._installer.dump(connection)
-            restarted = not self._are_there(found)
-            if restarted:
+            if not self._are_there(found):
+                self._restarted = True
                 log.warning("vswitchd was restarted: putting back conntrack entries, groups and flows")
                 await self.restoration.before_flows(connection)
             result = await self._installer.apply_difference(connection, found)
             log.info("after the reconnect: %s", result)
-            return restarted
 
     def _are_there(self, found: Iterable[Flow]) -> bool:
         """Whether vswitchd has flows of this node's agents: it has none after its start."""
@@ -358,8 +360,9 @@ class FlowProgrammer:
                     if not connection.is_lost:
                         return await self._in_effect(await self._installer.send(connection))
                 except ConnectionLost as error:
-                    # The reconnect synchronizes; the next round then finds nothing left to do.
+                    # A switch that is only slow may yet apply it. The reconnect finds out what it has.
                     log.warning("a commit was interrupted: %s", error)
+                    await connection.close()
             await asyncio.sleep(FIRST_RETRY)
 
     async def _in_effect(self, result: CommitResult) -> CommitResult:
@@ -428,6 +431,7 @@ class FlowProgrammer:
                         return await self._in_effect(result)
                 except ConnectionLost as error:
                     log.warning("a synchronization was interrupted: %s", error)
+                    await connection.close()
             await asyncio.sleep(FIRST_RETRY)
 
     @property

@@ -14,6 +14,8 @@ import os
 import signal
 import subprocess
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from types import TracebackType
 
@@ -122,6 +124,16 @@ class OpenVSwitch:
         self._await(lambda: self.appctl("version"))
         # It answers before it has made its bridges. A change is waited for, and comes after them.
         self.vsctl("set", "Open_vSwitch", ".", f"external_ids:started={self._vswitchd.pid}")
+
+    @contextmanager
+    def vswitchd_stopped(self) -> Iterator[None]:
+        assert self._vswitchd is not None
+        self._vswitchd.send_signal(signal.SIGSTOP)
+        try:
+            os.waitid(os.P_PID, self._vswitchd.pid, os.WSTOPPED)
+            yield
+        finally:
+            self._vswitchd.send_signal(signal.SIGCONT)
 
     def kill_vswitchd(self) -> None:
         """SIGKILL, and wait until it is gone: its pid file lock lives as long as its threads."""

@@ -12,6 +12,7 @@ import pytest
 import pytest_asyncio
 
 from agent.model import Direction, NodeConfig, ServicePort
+from agent.openflow import bundle as bundle_module
 from agent.openflow.bundle import Bundle
 from agent.openflow.codec import actions as a
 from agent.openflow.codec import match as m
@@ -411,3 +412,59 @@ async def test_what_a_cancelled_commit_has_changed_can_be_taken_back(
     programmer.want("x", first)
     await programmer.commit()
     assert sorted(dump(bridge)) == before
+
+
+async def test_what_a_commit_without_an_answer_has_changed_can_be_taken_back(
+    programmer: FlowProgrammer, bridge: OpenVSwitch, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first = [flow(1), flow(2)]
+    programmer.want("x", first)
+    await programmer.commit()
+    before, ask = sorted(dump(bridge)), Bundle._ask_control
+
+    async def stalling(bundle: Bundle, kind: BundleControl):
+        if kind != BundleControl.COMMIT_REQUEST:
+            return await ask(bundle, kind)
+        programmer.want("x", first)
+        try:
+            with bridge.vswitchd_stopped():
+                monkeypatch.setattr(bundle_module, "ANSWER_TIMEOUT", 0.1)
+                return await ask(bundle, kind)
+        finally:
+            monkeypatch.undo()
+
+    monkeypatch.setattr(Bundle, "_ask_control", stalling)
+    programmer.want("x", [flow(1), flow(2, a.apply(a.output(9)))])
+    await programmer.commit()
+    await programmer.barrier()
+    assert sorted(dump(bridge)) == before
+
+
+async def test_vswitchd_may_die_again_while_a_hook_commits(
+    programmer: FlowProgrammer, bridge: OpenVSwitch
+) -> None:
+    calls, finished = [], asyncio.Event()
+
+    def restart() -> None:
+        bridge.kill_vswitchd()
+        bridge.start_vswitchd()
+
+    first_restart = asyncio.create_task(asyncio.to_thread(restart))
+
+    async def hook() -> None:
+        if not calls:
+            calls.append(asyncio.create_task(again()))
+            await programmer._connection.lost()
+        programmer.want("x", [flow(1)])
+        await programmer.commit()
+        finished.set()
+
+    async def again() -> None:
+        await first_restart
+        await asyncio.to_thread(restart)
+
+    programmer.restoration.on(Moment.AFTER_FLOWS, "commits", hook)
+    async with asyncio.timeout(stretched(20)):
+        await finished.wait()
+    await calls[0]
+    assert any("priority=1,ip" in line for line in dump(bridge))
