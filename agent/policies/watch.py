@@ -95,6 +95,7 @@ class Watcher:
         return self._open >= OF_POLICIES
 
     async def run(self) -> None:
+        self._version = None  # after a crash, what was read may not have been applied
         backoff = Backoff(initial=0.1, maximum=5.0)
         while True:
             started = time.monotonic()

@@ -584,3 +584,18 @@ async def test_a_controller_that_falls_silent_is_left_for_another(
         for client in clients:
             await client.close()
         await living.stop()
+
+
+async def test_after_a_fault_of_the_agent_no_event_counts_as_taken(
+    server: FakeController, agent: Agent
+) -> None:
+    async def faulty(items: list[Item]) -> None:
+        raise RuntimeError("a fault")
+
+    server.first[MUX] = [groups() + bookmark("100")]
+    watcher = Watcher("n1", agent.connect, faulty)
+    for _ in range(2):
+        with pytest.raises(RuntimeError):
+            async with asyncio.timeout(60):
+                await watcher.run()
+    assert [query for _, query in server.requests] == [{"nodeName": "n1"}] * 2
