@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Any, Final, Protocol
@@ -72,13 +72,14 @@ class Exchange:
         self.topics: dict[str, Topic] = {}
         self.listeners: list[Callable[[Key], None]] = []  # in this process, of every new word
         self.followed = asyncio.Event()  # somebody has begun to follow this one
+        self.dropped = 0  # early words for which there was no room: they have to be told again
         self._stamp = 0
         self._journal: deque[tuple[str, Key]] = deque(maxlen=JOURNAL)
         self._told = 0  # how many were ever put there
         self._followers = 0
         self._closed = False
         self._news = asyncio.Event()  # of this moment: the next one has another
-        self._early: dict[tuple[str, Key], tuple[Word, float]] = {}
+        self._early: OrderedDict[tuple[str, Key], tuple[Word, float]] = OrderedDict()
         self._odd: set[str] = set()  # topics of which something was not understood
 
     # --- what is said here ---
@@ -112,7 +113,7 @@ class Exchange:
     def try_again(self) -> None:
         """Words may have come before what they are about. Call it now and then."""
         now = time.monotonic()
-        waiting, self._early = self._early, {}
+        waiting, self._early = self._early, OrderedDict()
         for word, until in waiting.values():
             if now < until:
                 self._take(word, until)
@@ -134,7 +135,8 @@ class Exchange:
             if known is None or known[0].stamp < word.stamp:
                 self._early[place] = (word, until)
             if len(self._early) > MOST_EARLY:
-                del self._early[next(iter(self._early))]
+                self._early.popitem(last=False)
+                self.dropped += 1
 
     def _complain(self, word: Word, problem: str) -> None:
         """Once for each topic: another version of the program says many such words."""

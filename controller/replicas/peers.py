@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -24,6 +25,7 @@ from runtime.timeouts import wait_for
 logger = log.get("controller.replicas")
 
 LOOK_AGAIN: Final = 30.0  # seconds, also without news
+TRY_AGAIN: Final = 0.2  # seconds between two looks at words that came early, at least
 LONGEST_LINE: Final = 64 << 20  # bytes
 
 _words = msgspec.json.Decoder(list[Word]).decode
@@ -40,6 +42,8 @@ class Peers:
         self._locator = ControllerLocator(client, client.endpoint.headers, namespace=namespace)
         self._look = exchange.followed
         self._following: dict[str, asyncio.Task[None]] = {}
+        # Words may stay early for good, where the other replica has a feature that this one has not.
+        self._retelling = Backoff(initial=BEAT, maximum=300, reset_after=300)
 
     async def run(self, ready: asyncio.Event) -> None:
         """Never returns; cancel it. ``ready``: what they speak about is known."""
@@ -83,7 +87,9 @@ class Peers:
             await backoff.wait()
 
     async def _listen(self, endpoint: Endpoint) -> bool:
-        """Until the stream ends. False: nobody needs to follow himself."""
+        """Until the stream ends, or all has to be told again. False: nobody needs to follow himself."""
+        dropped, tried = self._exchange.dropped, 0.0
+        until: float | None = None
         async with (
             RestClient(endpoint, self._client.user_agent) as client,
             client.stream(PATH, idle_timeout=5 * BEAT) as chunks,
@@ -99,7 +105,14 @@ class Peers:
                     if name == self._exchange.name:
                         return False
                     logger.info("Following the replica %s at %s", name, endpoint.url)
-                self._exchange.try_again()
+                now = time.monotonic()
+                if now - tried >= TRY_AGAIN:
+                    tried = now
+                    self._exchange.try_again()
+                if until is None and self._exchange.dropped != dropped:
+                    until = now + self._retelling.next()
+                if until is not None and now >= until:
+                    break
                 if len(rest) > LONGEST_LINE:
                     raise ConnectionFailed(f"{endpoint.url}{PATH}: a line has no end")
         return True

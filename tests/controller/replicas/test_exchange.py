@@ -209,3 +209,19 @@ async def test_who_falls_behind_begins_anew(monkeypatch: Any) -> None:
         await eventually(lambda: other.answer() == one.answer(), "nothing is missing")
         following.cancel()
         await asyncio.gather(following, return_exceptions=True)
+
+
+async def test_who_had_no_room_for_early_words_has_them_told_again(monkeypatch: Any) -> None:
+    monkeypatch.setattr(exchange_module, "MOST_EARLY", 3)
+    ahead, behind = Replica(POLICY), Replica()
+    for number in range(10):
+        ahead.report(f"n{number}", 1)
+    async with served(ahead) as endpoint, RestClient(endpoint) as client:
+        peers = Peers(client, "kube-system", behind.exchange)
+        async with asyncio.timeout(60):
+            assert await peers._listen(endpoint) is True
+        behind.policies.add(POLICY)
+        following = asyncio.create_task(peers._listen(endpoint))
+        await eventually(lambda: behind.answer()[0] == ahead.answer()[0], "nothing is missing")
+        following.cancel()
+        await asyncio.gather(following, return_exceptions=True)
