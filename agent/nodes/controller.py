@@ -52,6 +52,8 @@ class TunnelEnds(Protocol):
 
     def follow(self, ips: Collection[IPAddress]) -> None: ...
 
+    def follow_peers(self, ips: Collection[IPAddress]) -> None: ...
+
     async def found(self) -> None: ...
 
 
@@ -93,6 +95,7 @@ class NodeController:
         self._concern = Concern(self._wake.set, tables=(self._rules.table,), routes=PROTOCOL)
         self._facts: dict[str, NodeFacts] = {}
         self._installed: dict[str, RemoteNode] = {}
+        self._unsent = False  # whether their flows still need a commit
         self._listing: set[str] | None = None
         self._listed = False
         self._differs = False  # something that the listeners have not been told yet
@@ -179,6 +182,11 @@ class NodeController:
             peer = self._facts[name].remote() if name != self.config.name else None
             if peer is None:
                 continue
+            if small := next((cidr for cidr in peer.pod_cidrs if cidr.num_addresses < 2), None):
+                logger.error(
+                    "The podCIDR %s of Node %s has no room for a gateway: no route to it", small, name
+                )
+                continue
             overlap = next((cidr for cidr in peer.pod_cidrs if _overlaps(cidr, taken)), None)
             if overlap is not None:
                 logger.error(
@@ -215,34 +223,57 @@ class NodeController:
                 delay = backoff.next()
                 logger.warning("Nodes could not be reconciled, next try in %.1f s: %s", delay, error)
             else:
-                backoff.reset()
-                delay = RESYNC
+                if self._rules.failed:
+                    delay = backoff.next()
+                else:
+                    backoff.reset()
+                    delay = RESYNC
             # Also after errors: a peer that cannot be reached must not keep this node's pods from starting.
             self.synced.set()
 
     async def reconcile(self) -> None:
-        """One pass: flows, routes, tunnels' ends, what peers are told. Raises what the parts raise."""
-        peers = self.peers
-        changed, pace = False, Pace()
+        """One pass: flows, routes, tunnels' ends, what peers are told. A part that fails keeps no other from
+        being done; then the first error is raised."""
+        peers, pace = self.peers, Pace()
         for name in [name for name in self._installed if name not in peers]:
             self._connectivity.uninstall_node(name)
             del self._installed[name]
-            changed = True
+            self._unsent = True
         for name, peer in peers.items():
             if self._installed.get(name) != peer:
                 self._connectivity.install_node(peer)
                 self._installed[name] = peer
-                changed = True
+                self._unsent = True
             if pace.due():
                 await pace.rest()
-        if changed:
-            await self._programmer.commit()
         wanted = list(peers.values())
+        failure = None
+        for part in (
+            self._send_flows,
+            self._set_routes,
+            self._rules.reconcile,
+            self._find_ends,
+            self._announce,
+        ):
+            try:
+                await part(wanted)
+            except Exception as error:
+                failure = failure or error
+        if failure is not None:
+            raise failure
+
+    async def _send_flows(self, _: list[RemoteNode]) -> None:
+        if self._unsent:
+            await self._programmer.commit()
+            self._unsent = False
+
+    async def _set_routes(self, wanted: list[RemoteNode]) -> None:
         pods = self._pods.addresses() if self._pods is not None else ()
         await self._netlink.run(lambda ipr: self._reconcile_kernel(ipr, wanted, pods))
-        await self._rules.reconcile(wanted)
+
+    async def _find_ends(self, wanted: list[RemoteNode]) -> None:
         if self._ends is not None:
-            self._ends.follow(
+            self._ends.follow_peers(
                 [
                     ip
                     for peer in wanted
@@ -251,6 +282,8 @@ class NodeController:
                 ]
             )
             await self._ends.found()
+
+    async def _announce(self, _: list[RemoteNode]) -> None:
         own = self._facts.get(self.config.name)
         if self._announcement is not None and own is not None:
             await self._announcement.reconcile(own)

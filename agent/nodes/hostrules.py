@@ -40,24 +40,28 @@ class HostRules:
         self.table = Table(TABLE)
         self._complaint = ""
         self._known = False  # whether the table has been set
+        self._missed = False  # whether connections may have left without it, and are not forgotten yet
+        self.failed = False  # the last ``reconcile`` did: it is to be called again soon
 
     async def reconcile(self, peers: Iterable[RemoteNode]) -> None:
         """Never raises: without these rules pods still reach one another. A failure is logged once."""
         outside = [cidr for peer in peers for cidr in peer.pod_cidrs]
         try:
-            missed = self.table.disturbed() or (not self._known and not await self.table.exists())
+            if self.table.disturbed() or (not self._known and not await self.table.exists()):
+                self._missed = True
             await self.table.replace(chains(self._config, outside))
             self._known = True
-            if missed and not self._config.no_snat:
+            if self._missed and not self._config.no_snat:
                 await self._begin_anew([*self._config.pod_cidrs, *outside])
         except (NftError, OSError, RuntimeError, TimeoutError) as error:
+            self.failed = True
             if str(error) != self._complaint:
                 self._complaint = str(error)
                 logger.error(
                     "The rules of nftables table %s cannot be set: %s; %s", TABLE, error, self._lost()
                 )
             return
-        self._complaint = ""
+        self._complaint, self._missed, self.failed = "", False, False
 
     async def _begin_anew(self, inside: Collection[IPNetwork]) -> None:
         count = await asyncio.to_thread(forget_unmasqueraded, self._config.pod_cidrs, inside)

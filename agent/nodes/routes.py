@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 from pyroute2 import IPRoute
+from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
 from agent.nodes.gateway import FAMILY, link_index
@@ -58,8 +59,11 @@ def wanted_routes(
     which works on all. Raises LookupError where no device leads to a peer.
     """
     routes = set()
+    families = {ip.version for ip in node.gateway_ips}
     for peer in peers:
         for cidr in peer.pod_cidrs:
+            if cidr.version not in families:  # it has no flows either, and the host may have it switched off
+                continue
             path = path_to(node, peer, cidr)
             if path is Path.TUNNEL:
                 routes.add(Route(cidr, cidr[1], gateway))
@@ -79,26 +83,31 @@ def reconcile_routes(
     traffic mode; what an earlier mode has left goes. ``pods``: addresses that are behind the gateway and in
     no subnet of it.
 
-    Raises LookupError where a device is gone, OSError where the kernel refuses.
+    Raises LookupError where a device is gone, OSError where the kernel refuses; a route that it refuses keeps
+    no other from being made.
     """
     gateway = link_index(ipr, node.gateway_name)
     wanted = wanted_routes(node, peers, gateway, transport_devices(ipr, node.transport_ips, gateway))
     wanted |= {Route(ipaddress.ip_network(ip), None, gateway) for ip in pods}
     present, ours = _present(ipr)
-    removed = added = 0
-    for route in ours - wanted:
-        change_route(ipr, "del", route, gateway)
-        removed += 1
+    surplus = ours - wanted
     # The host route to an IPv6 gateway comes before the routes that go through it.
-    for route in sorted(wanted - present, key=lambda route: route.via is not None):
-        change_route(ipr, "replace", route, gateway)
-        added += 1
+    missing = sorted(wanted - present, key=lambda route: route.via is not None)
+    refusal = None
+    for command, routes in (("del", surplus), ("replace", missing)):
+        for route in routes:
+            try:
+                change_route(ipr, command, route, gateway)
+            except NetlinkError as error:
+                refusal = refusal or OSError(error.code, f"the route to {route.destination}: {error}")
     changes = _reconcile_neighbors(
         ipr,
         gateway,
         {route.destination[0] for route in wanted if route.via is None and route.destination.version == 6},
     )
-    return RouteChanges(added + changes.added, removed + changes.removed)
+    if refusal is not None:
+        raise refusal
+    return RouteChanges(len(missing) + changes.added, len(surplus) + changes.removed)
 
 
 def _present(ipr: IPRoute) -> tuple[set[Route], set[Route]]:

@@ -89,6 +89,8 @@ class Underlay:
         self._kind = tunnel_type, tunnel_port
         self._table = Table(TABLE)
         self._addresses: set[IPAddress] = set()  # that need a route of their own
+        self._others: set[IPAddress] = set()  # those of them that stay, whoever is a peer
+        self._given_up: set[IPAddress] = set()  # that may still have one
         # Changes of the rules, devices and addresses that tunnels need.
         self._host = netlink.watch.follow(Concern(addresses=True, tables=(self._table,)))
         self._reached = asyncio.Event()
@@ -99,9 +101,19 @@ class Underlay:
 
     def follow(self, ips: Collection[IPAddress]) -> None:
         """Tunnels lead to these addresses, too."""
-        new = {ip for ip in ips if ip.version == 6} - self._addresses
-        if new:
-            self._addresses |= new
+        new = {ip for ip in ips if ip.version == 6}
+        self._others |= new
+        if not new <= self._addresses:
+            self._lead_to(self._addresses | new)
+
+    def follow_peers(self, ips: Collection[IPAddress]) -> None:
+        """Those of all other nodes. Nodes come and go without end, so earlier ones are forgotten."""
+        self._lead_to(self._others | {ip for ip in ips if ip.version == 6})
+
+    def _lead_to(self, addresses: set[IPAddress]) -> None:
+        if addresses != self._addresses:
+            self._given_up = (self._given_up | self._addresses) - addresses
+            self._addresses = addresses
             self._reached.clear()
             self._host.notify()
 
@@ -130,11 +142,12 @@ class Underlay:
         async with self._one_at_a_time:
             problem = None
             try:
-                wanted = set(self._addresses)
+                wanted = self._addresses
                 devices = await self._netlink.run(self._find_devices)
                 await self._make_device(min(devices.values()))
                 await self._table.replace(self._rules(devices))
                 await self._tell_vswitchd(wanted)
+                await self._remove_routes()
             except _REFUSALS as error:
                 problem = str(error) or type(error).__name__
             if problem is not None and problem != self.problem:
@@ -142,7 +155,7 @@ class Underlay:
             elif problem is None:
                 if self.problem is not None:
                     logger.info("Tunnels reach other nodes through %s", ", ".join(sorted(devices)))
-                if wanted == self._addresses:
+                if wanted is self._addresses:  # each change makes a new set
                     self._reached.set()
             self.problem = problem
             return problem is None
@@ -233,6 +246,14 @@ class Underlay:
             for route in routes:
                 await unixctl.call(control, "ovs/route/add", route, DEVICE, kernel)
 
+    async def _remove_routes(self) -> None:
+        """One that is wanted again meanwhile comes back with the next look, which ``_lead_to`` asks for."""
+        control = unixctl.socket_of_vswitchd(self._database.run_dir)
+        while control is not None and self._given_up:
+            ip = self._given_up.pop()
+            with contextlib.suppress(unixctl.Refusal):  # it has none
+                await unixctl.call(control, "ovs/route/del", f"{ip}/128")
+
 
 def flows(node_ips: Iterable[IPAddress]) -> list[Flow]:
     """All of the bridge: it has one port, and everything goes back through it. A tunnel's
@@ -250,11 +271,9 @@ def flows(node_ips: Iterable[IPAddress]) -> list[Flow]:
 
 
 async def remove_underlay(database: Database) -> None:
-    """There are no tunnels, or the kernel's datapath has them: take away what an earlier agent had. Never
-    raises."""
-    try:
-        if database.find("Bridge", DEVICE) is not None:
-            await database.transact(commands.delete_bridge(DEVICE))
-            await Table(TABLE).remove()
-    except (DatabaseError, NftError, OSError, TimeoutError) as error:
-        logger.warning("The device %s of an earlier configuration stays: %s", DEVICE, error)
+    """There are no tunnels, or the kernel's datapath has them: take away what an earlier agent had. Raises
+    DatabaseError, NftError, OSError, TimeoutError; then call it again."""
+    if database.find("Bridge", DEVICE) is not None:
+        # The bridge is how the table is remembered, and without it the table swallows tunnels' packets.
+        await Table(TABLE).remove()
+        await database.transact(commands.delete_bridge(DEVICE))

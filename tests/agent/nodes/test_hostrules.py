@@ -7,6 +7,7 @@ import json
 import shutil
 import socket
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -110,7 +111,10 @@ async def test_without_nft_the_agent_goes_on(
 
 
 @pytest.mark.lab
-async def test_connections_that_left_without_the_rules_begin_anew() -> None:
+@pytest.mark.parametrize("failing", [None, "nft.Table._list", "hostrules.forget_unmasqueraded"])
+async def test_connections_that_left_without_the_rules_begin_anew(
+    monkeypatch: pytest.MonkeyPatch, failing: str | None
+) -> None:
     """A pod that goes on sending from one port is known by the node's address once the rules are back."""
     with Namespace(unique("aocn")) as outside, Namespace(unique("aocn")) as node:
         node.run("ip", "link", "add", "eth0", "type", "veth", "peer", "name", "eth0", "netns", outside.name)
@@ -129,10 +133,14 @@ async def test_connections_that_left_without_the_rules_begin_anew() -> None:
             server.bind(("192.0.2.9", 9999))
             server.settimeout(10)
             pod.bind(("10.77.1.5", 5555))
-            seen = []
+            seen, rules = [], HostRules(CONFIG)
             for _ in range(2):
                 pod.sendto(b"?", ("192.0.2.9", 9999))
                 seen.append(server.recvfrom(10)[1][0])
                 with inside(node.path):
-                    await HostRules(CONFIG).reconcile([])
+                    if failing:
+                        with monkeypatch.context() as patch:
+                            patch.setattr(f"agent.nodes.{failing}", Mock(side_effect=TimeoutError))
+                            await rules.reconcile([])
+                    await rules.reconcile([])
         assert seen == ["10.77.1.5", "192.0.2.1"]

@@ -1,0 +1,148 @@
+"""Routes and rules in a real kernel follow the Nodes, whatever is wrong with one of them or fails once."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import msgspec
+import pytest
+
+from agent.model import NodeConfig, TrafficMode
+from agent.nodes import controller, nft
+from agent.nodes.controller import NodeController
+from agent.nodes.netlink import Netlink
+from agent.pipeline.pod_connectivity import PodConnectivity
+from agent.pipeline.programmer import FlowProgrammer, ProgrammerError
+from tests.agent.pipeline.nodes import DUAL, NODE1, network
+from tests.support.ovs import Namespace, unique
+from tests.support.patience import stretched
+from tests.support.podnet import inside
+
+pytestmark = pytest.mark.lab
+
+ROUTED = replace(
+    DUAL,
+    traffic_mode=TrafficMode.NO_ENCAP,
+    transport_subnets=(network("192.0.2.0/24"), network("2001:db8::/64")),
+)
+
+
+@pytest.fixture
+def host(monkeypatch: pytest.MonkeyPatch) -> Iterator[Namespace]:
+    monkeypatch.setattr(controller, "RESYNC", 3600.0)
+    with Namespace(unique("peers")) as made, inside(made.path):
+        for name in ("antrea-gw0", "eth0"):
+            made.run("ip", "link", "add", name, "type", "bridge")
+            made.run("ip", "link", "set", name, "up")
+        made.run("ip", "addr", "add", "192.0.2.1/24", "dev", "eth0")
+        made.run("ip", "addr", "add", "2001:db8::1/64", "dev", "eth0", "nodad")
+        yield made
+
+
+def node(number: int, *cidrs: str) -> msgspec.Raw:
+    addresses = [{"type": "InternalIP", "address": f"{net}{number}"} for net in ("192.0.2.", "2001:db8::")]
+    made = {
+        "metadata": {"name": f"n{number}"},
+        "spec": {"podCIDRs": cidrs},
+        "status": {"addresses": addresses},
+    }
+    return msgspec.Raw(json.dumps(made).encode())
+
+
+@asynccontextmanager
+async def following(
+    config: NodeConfig, objects: list[msgspec.Raw], run_dir: Path
+) -> AsyncIterator[NodeController]:
+    """Flows are made, and go to no switch."""
+    netlink = Netlink()
+    programmer = FlowProgrammer(run_dir / "none", config, run_dir)
+    nodes = NodeController(config, PodConnectivity(programmer, config), programmer, netlink)
+    await nodes.list_started()
+    await nodes.list_page(objects)
+    await nodes.list_finished()
+    running = asyncio.create_task(nodes.run())
+    try:
+        async with asyncio.timeout(stretched(30)):
+            await nodes.synced.wait()
+        yield nodes
+    finally:
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+        netlink.close()
+
+
+def routes(host: Namespace) -> set[str]:
+    listed = (host.run("ip", "-j", family, "route", "show", "proto", "97") for family in ("-4", "-6"))
+    return {route["dst"] for text in listed for route in json.loads(text or "[]")}
+
+
+def masquerades(host: Namespace) -> bool:
+    return "masquerade" in host.run("nft", "list", "ruleset")
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(stretched(15)):
+        while not condition():
+            await asyncio.sleep(0.02)
+
+
+async def test_a_node_that_has_left_its_address_to_this_one_keeps_no_other_from_its_route(
+    host: Namespace, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    """The kernel takes no IPv6 route through an address of its own."""
+    cidrs = {number: f"fd00:77:{number + 1}::/64" for number in range(1, 40)}
+    async with following(ROUTED, [node(*one) for one in cidrs.items()], tmp_path):
+        assert routes(host) == set(cidrs.values()) - {cidrs[1]}
+        assert masquerades(host)
+        assert cidrs[1] in caplog.text
+
+
+async def test_a_peer_with_a_family_that_this_node_lacks_is_reached_by_the_other(
+    host: Namespace, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    host.run("sysctl", "-qw", "net.ipv6.conf.all.disable_ipv6=1")
+    async with following(NODE1, [node(2, "10.77.2.0/24", "fd00:77:2::/64")], tmp_path):
+        assert routes(host) == {"10.77.2.0/24"}
+        assert "could not be reconciled" not in caplog.text
+
+
+async def test_a_pod_cidr_without_room_for_a_gateway_is_named_and_skipped(
+    host: Namespace, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with following(NODE1, [node(2, "10.77.2.0/32"), node(3, "10.77.3.0/24")], tmp_path):
+        assert routes(host) == {"10.77.3.0/24"}
+        assert "10.77.2.0/32 of Node n2" in caplog.text
+
+
+async def test_rules_that_could_not_be_set_are_tried_again(
+    host: Namespace, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """More often than the host's own news at a start would have it."""
+    change, failures = nft.Table.change, [TimeoutError("nft has not finished")] * 4
+
+    async def failing(table: nft.Table, commands: str) -> None:
+        if failures:
+            raise failures.pop()
+        await change(table, commands)
+
+    monkeypatch.setattr(nft.Table, "change", failing)
+    async with following(NODE1, [], tmp_path):
+        await until(lambda: masquerades(host))
+
+
+async def test_flows_that_could_not_be_sent_are_tried_again(
+    host: Namespace, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The programmer keeps them for the next commit, and on a quiet node nobody else asks for one."""
+    commit = AsyncMock(side_effect=[ProgrammerError("the switch refused a bundle as a whole"), None])
+    monkeypatch.setattr(FlowProgrammer, "commit", commit)
+    async with following(NODE1, [node(2, "10.77.2.0/24")], tmp_path) as nodes:
+        await until(lambda: commit.await_count == 2)
+        await nodes.reconcile()
+        assert commit.await_count == 2
