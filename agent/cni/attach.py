@@ -121,9 +121,14 @@ class PodAttacher:
         mac = random_mac()
         mtu = self._mtu(request)
         gateways = self._parts.gateways(addresses)
-        if (
-            self._parts.bridge.port(name) is not None
-        ):  # of an interrupted attempt: its number is not to be trusted
+        if (port := self._parts.bridge.port(name)) is not None:
+            if port.leads_elsewhere(request.container_id, request.ifname):
+                raise CNIError(
+                    CONFIG_INTERFACE_FAILURE,
+                    f"The name {name} for {request.namespace}/{request.pod} is taken by the container "
+                    f"{port.external_ids['container-id']}: the pod's next sandbox gets another one",
+                )
+            # Of an interrupted attempt: its number is not to be trusted.
             await self._parts.bridge.delete_port(name)
         host_mac = await self._parts.netlink.run(
             lambda ipr: veth.create_pair(ipr, name, request.ifname, request.netns, mac, mtu)
@@ -151,6 +156,7 @@ class PodAttacher:
 
     async def _plug(self, request: Request, interface: PodInterface) -> None:
         """From the host end of the veth on: when this returns, packets pass."""
+        self._detacher.stale.pop(interface.name, None)  # the name has a pod again
         ofport = await self._parts.bridge.add_pod_port(interface, request.netns)
         interface = replace(interface, ofport=ofport)
         self._parts.interfaces.add(interface)

@@ -63,9 +63,6 @@ class Detacher:
             for interface in self._parts.interfaces.by_container(request.container_id)
             if interface.ifname == request.ifname
         )
-        for port in self._parts.bridge.ports():
-            if port.leads_to(request.container_id, request.ifname):
-                names[port.name] = None
         try:
             names.update(
                 dict.fromkeys(await self._parts.netlink.run(lambda ipr: veth.find_by_suffix(ipr, end)))
@@ -74,4 +71,9 @@ class Detacher:
             raise CNIError(
                 CONFIG_INTERFACE_FAILURE, f"The network devices cannot be listed: {error}"
             ) from error
+        for port in self._parts.bridge.ports():
+            if port.leads_to(request.container_id, request.ifname):
+                names[port.name] = None
+            elif port.name in names and port.leads_elsewhere(request.container_id, request.ifname):
+                del names[port.name]  # the suffix has 24 bits: another pod may have the same
         return list(names)

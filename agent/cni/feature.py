@@ -16,6 +16,7 @@ from agent.feature import Feature
 from agent.policies.readiness import Readiness
 from agent.shared import Agent
 from runtime import log
+from runtime.backoff import Backoff
 from runtime.tasks import Supervisor
 from runtime.timeouts import wait_for
 
@@ -87,4 +88,12 @@ class Pods(Feature):
 
     async def removed(self) -> None:
         """Only now may others have the port numbers of pods that are gone."""
-        await self._server.discard_stale()
+        if not await self._server.discard_stale():
+            self.agent.supervisor.start("stale-pods", self._discard_later)
+
+    async def _discard_later(self) -> None:
+        """No DEL may ever come for them."""
+        backoff = Backoff()
+        await backoff.wait()
+        while not await self._server.discard_stale():
+            await backoff.wait()

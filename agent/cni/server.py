@@ -80,10 +80,11 @@ class CNIServer:
         """See ``PodAttacher.restore``."""
         await self._attacher.restore(pods)
 
-    async def discard_stale(self) -> None:
+    async def discard_stale(self) -> bool:
         """Detach what ``restore`` found to be stale: once no flow of an earlier agent is left in OVS.
 
         Until then such an interface keeps its port number and address, so that no new pod inherits flows.
+        Whether all of them have gone.
         """
         for interface in list(self._attacher.stale.values()):
             try:
@@ -91,6 +92,7 @@ class CNIServer:
                     await self._attacher.discard(interface)
             except (CNIError, OSError) as error:
                 logger.warning("%s", error)
+        return not self._attacher.stale
 
     async def start(self) -> None:
         """Open the socket. Raises OSError."""

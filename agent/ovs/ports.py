@@ -43,6 +43,10 @@ class Port(msgspec.Struct, frozen=True):
         ids = self.external_ids
         return ids.get("container-id") == container_id and ids.get("if-dev", _USUAL_IFNAME) == ifname
 
+    def leads_elsewhere(self, container_id: str, ifname: str) -> bool:
+        """Whether this is the port of another container, or of another interface of it."""
+        return "container-id" in self.external_ids and not self.leads_to(container_id, ifname)
+
 
 def container_external_ids(interface: PodInterface, netns: str) -> dict[str, str]:
     ids = {
