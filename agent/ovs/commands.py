@@ -47,6 +47,7 @@ def _set_keys(row: Any, column: str, wanted: Mapping[str, str | None]) -> None:
         else:
             present[key] = value
     if present != getattr(row, column):
+        row.verify(column)  # the whole map is written: after somebody else's change this runs again
         setattr(row, column, present)
 
 

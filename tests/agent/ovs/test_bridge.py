@@ -255,6 +255,22 @@ async def test_flow_restore_wait_is_cleared_as_soon_as_it_is_seen_and_the_flows_
     keeping.cancel()
 
 
+async def test_a_setting_that_somebody_else_writes_meanwhile_stays(
+    ovs: OpenVSwitch, bridge: OVSBridge
+) -> None:
+    from agent.ovs.commands import _command, set_other_config
+
+    def meanwhile(api: object, txn: object) -> None:
+        ovs.vsctl("--no-wait", "set", "open_vswitch", ".", "other_config:max-revalidator=200")
+
+    ovs.vsctl("set", "open_vswitch", ".", "other_config:flow-restore-wait=true")
+    await bridge.database.wait_for("the setting", lambda: bridge.flow_restore_wait, 60)
+    await bridge.database.transact(
+        set_other_config({"flow-restore-wait": None}), _command(meanwhile), timeout=60
+    )
+    assert get(ovs, "open_vswitch", ".", "other_config") == '{max-revalidator="200"}'
+
+
 async def test_many_writers_at_once(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
     names = [f"p{number:03}-000000" for number in range(30)]
     for name in names:
