@@ -22,8 +22,13 @@ from prometheus_client.registry import Collector
 
 from agent.config import Settings
 from agent.localapi.answers import Answer
+from agent.pipeline.client import ProgrammerError
 from agent.shared import Agent
+from runtime import log
+from runtime.backoff import Backoff
 from runtime.tasks import OnCrash, Supervisor
+
+logger = log.get("agent")
 
 
 class Feature:
@@ -115,6 +120,13 @@ class Features:
             await feature.known()
         for feature in self._made:
             feature.forget()
-        await self._agent.switch.prune()
+        backoff = Backoff()
+        while True:
+            try:
+                await self._agent.switch.prune()
+                break
+            except ProgrammerError as error:
+                logger.warning("What an earlier agent has left stays for now: %s", error)
+                await backoff.wait()
         for feature in self._made:
             await feature.removed()
