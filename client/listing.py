@@ -10,6 +10,8 @@ import re
 
 import msgspec
 
+from client.nesting import decoded
+
 PIECE = 1 << 20  # bytes of objects handed over at a time
 _ITEMS = b'"items":['
 _FIRST_KEY = re.compile(rb'\{"[^"\\]*":')
@@ -62,7 +64,7 @@ class ListSplitter:
             if end < 0:
                 break
             try:
-                items = _decode_items(b"[" + self._buffer[: end + 1] + b"]")
+                items = decoded(_decode_items, b"[" + self._buffer[: end + 1] + b"]")
             except msgspec.DecodeError:  # inside an object that holds others which begin alike
                 end = self._buffer.rfind(mark, 0, end)
                 continue
@@ -88,4 +90,4 @@ class ListSplitter:
 
     def finish(self) -> RawList:
         """The rest of the objects, and the list's metadata. Raises DecodeError, UnicodeDecodeError."""
-        return decode_list((self._head or b"") + self._buffer)
+        return decoded(decode_list, (self._head or b"") + self._buffer)

@@ -24,8 +24,10 @@ import msgspec
 
 from apis.envelope import EnvelopeError
 from client.errors import ApiError, ConnectionFailed, Silent
-from client.listing import ListMeta, ListSplitter
+from client.listing import ListMeta, ListSplitter, decode_list
+from client.nesting import shallow
 from client.protobuf_listing import MessageSplitter
+from client.resources import CUSTOM_RESOURCE_DEFINITIONS
 from client.rest import JSON, PROTOBUF, RestClient
 from client.watch import WatchFrame, error_of, watch
 from runtime import log
@@ -79,7 +81,9 @@ class Reflector:
     part of its message (see client.protobuf_listing). Without it lists are asked for in JSON.
 
     With ``optional`` the resource may be one that the server does not have, until somebody installs it: the
-    handler then hears of an empty list at first, and of the objects as soon as there can be any.
+    handler then hears of an empty list at first, and of the objects as soon as there can be any. If it
+    goes again, deletions that were missed are made up for once the CustomResourceDefinition named
+    ``definition`` is seen to be gone; that takes the right to list those.
     """
 
     def __init__(
@@ -94,12 +98,14 @@ class Reflector:
         page_size: int = PAGE_SIZE,
         backoff: Backoff | None = None,
         optional: bool = False,
+        definition: str = "",
     ) -> None:
         self.client = client
         self.path = path
         self.handler = handler
         self.synced = False  # the first list has been handed over; it never becomes False again
         self.missing = False  # the server does not serve the resource (404), so none of its objects exist
+        self.unlisted = False  # it was missing, and has not been listed since: the handler may know nothing
         self.version = ""  # the last resourceVersion seen
         self.lists = 0  # how many lists were begun
         self._selectors = {
@@ -110,6 +116,8 @@ class Reflector:
         self._take_messages = take_messages
         self._page_size = page_size
         self._optional = optional
+        self._definition = definition
+        self._handed_over = False  # the handler may have objects
         self._backoff = backoff or Backoff(initial=0.1, maximum=10, reset_after=20)
         self._in_pages = False  # the last attempt at a whole list has failed
         self._complaint = ""  # the last failure logged: the same one is not repeated
@@ -126,6 +134,7 @@ class Reflector:
                 self._recovered()
             except ApiError as error:
                 self.missing = error.status == 404
+                self.unlisted = self.unlisted or self.missing
                 fresh = fresh or self.missing  # should it come back, its objects are others
                 if error.gone or (error.status == 504 and error.reason == "Timeout"):
                     logger.info("%s: version %s is gone, listing again", self.path, self.version)
@@ -144,15 +153,28 @@ class Reflector:
             await self._backoff.wait()
 
     async def _wait_for_it(self) -> None:
-        """The server does not have the resource. What was known of its objects stays known: a server that
-        starts may answer so for a moment."""
-        if not self.synced:
+        """The server does not have the resource. What was known of its objects stays known while it is
+        defined: a server that starts may answer so for a moment."""
+        if not self.synced or (self._handed_over and await self._undefined()):
+            self._handed_over = False
             await self.handler.list_started()
             await self.handler.list_finished()
             self.synced = True
         if self._complaint != "missing":
             self._complaint = "missing"
             logger.info("The server does not have %s; it is followed as soon as it does", self.path)
+
+    async def _undefined(self) -> bool:
+        """Whether the server says that the resource's definition does not exist."""
+        if not self._definition:
+            return False
+        query = {"fieldSelector": f"metadata.name={self._definition}"}
+        try:
+            found = decode_list(await self.client.get(CUSTOM_RESOURCE_DEFINITIONS.path(), query))
+        except (ApiError, ConnectionFailed, msgspec.DecodeError, UnicodeDecodeError) as error:
+            logger.log(log.V(1), "Cannot find out whether %s is defined: %s", self._definition, error)
+            return False
+        return bool(found.metadata.resource_version) and not found.items
 
     def _complain(self, sentence: str) -> None:
         level = log.V(2) if sentence == self._complaint else logging.WARNING
@@ -177,10 +199,13 @@ class Reflector:
             # Whether it does not have what it was asked for.
             self._in_pages = in_pages or error.status in (400, 410, 504)
             raise
+        except Silent as error:  # a server may make all of an answer before it sends any
+            self._in_pages = True
+            raise ConnectionFailed(str(error)) from error
         await self.handler.list_finished()
         self.version = version
         self.synced = True
-        self.missing = False
+        self.unlisted = False
         self._in_pages = False
         logger.log(log.V(1), "Listed %s at version %s", self.path, version)
 
@@ -195,6 +220,8 @@ class Reflector:
             idle_timeout=LIST_IDLE_SECONDS,
             headers=_UNCOMPRESSED,
         ) as stream:
+            self.missing = False
+            self._handed_over = True
             if self._take_messages is not None and stream.content_type == PROTOBUF:
                 splitter, take = MessageSplitter(), self._take_messages
             async for chunk in stream:
@@ -235,23 +262,25 @@ class Reflector:
         """Pass a batch on; an ERROR in it is raised after what came before it."""
         error: ApiError | None = None
         changes: list[WatchFrame] = []
-        version = ""
         for event in batch:
             if event.type == "ERROR":
-                error = error_of(event, self.path)
+                error, batch = error_of(event, self.path), batch[: batch.index(event)]
                 break
-            version = self._version_of(event) or version
             if event.type != "BOOKMARK":
                 changes.append(event)
         if changes:
             await self.handler.events(changes)
-        if version:
-            self.version = version
+        for event in reversed(batch):
+            if version := self._version_of(event):
+                self.version = version
+                break
         if error is not None:
             raise error
 
     def _version_of(self, event: WatchFrame) -> str:
         try:
             return _decode_object(event.object).metadata.resource_version
+        except RecursionError:
+            return self._version_of(WatchFrame(event.type, shallow(event.object)))
         except (msgspec.DecodeError, UnicodeDecodeError):
             return ""  # malformed: the handler reports it by name

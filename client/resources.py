@@ -23,6 +23,11 @@ class Resource:
         """``plural.group``, as kubectl takes it."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
+    @property
+    def definition(self) -> str:
+        """The name of its CustomResourceDefinition; empty if it is served without one."""
+        return self.full_name if self.group in (ANTREA, CLUSTER_NETWORK_POLICIES.group) else ""
+
     def path(self, name: str = "", namespace: str = "", subresource: str = "") -> str:
         """The collection's path, or an object's. A collection without a namespace spans all of them."""
         parts = ["/apis", self.group, self.version] if self.group else ["/api", self.version]

@@ -13,7 +13,7 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from apis.kubernetes.meta import ObjectMeta
+from client.nesting import decoded
 from client.watch import WatchFrame
 from runtime import log
 
@@ -25,8 +25,14 @@ T = TypeVar("T")
 S = TypeVar("S")
 
 
-class _Named(msgspec.Struct):
-    metadata: ObjectMeta = msgspec.field(default_factory=ObjectMeta)
+class _Metadata(msgspec.Struct, gc=False):
+    name: str = ""
+    namespace: str = ""
+    uid: str = ""
+
+
+class _Named(msgspec.Struct, gc=False):
+    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
 
 
 _decode_name = msgspec.json.Decoder(_Named).decode
@@ -36,7 +42,8 @@ class Table(Generic[T]):
     """A handler for a ``client.reflector.Reflector``.
 
     ``read`` makes of an object what is kept of it, or None where nothing is; it may raise ValueError. Then
-    the object stays as it was before. Listeners must be quick and must not raise.
+    the object stays as it was before, unless that was another of its name. Listeners must be quick and must
+    not raise.
     """
 
     def __init__(self, kind: str, read: Callable[[bytes | msgspec.Raw], T | None]) -> None:
@@ -44,6 +51,7 @@ class Table(Generic[T]):
         self.synced = False
         self._kind = kind
         self._read = read
+        self._uids: dict[str, int] = {}  # their hashes, of what is kept
         self._differs = False
         self._listeners: list[Callable[[], None]] = []
         self._object_listeners: list[Callable[[str, T | None, T | None], None]] = []
@@ -87,19 +95,24 @@ class Table(Generic[T]):
     async def events(self, events: Sequence[WatchFrame]) -> None:
         for event in events:
             if event.type == "DELETED":
-                self._put(_key(event.object), None)
+                self._put(_identity(event.object)[0], None)
             else:
                 self._take(event.object)
         self._tell()
 
     def _take(self, raw: bytes | msgspec.Raw) -> str:
-        key = _key(raw)
+        key, uid = _identity(raw)
         try:
-            self._put(key, self._read(raw))
+            value = decoded(self._read, raw)
+            if value is not None:
+                self._uids[key] = hash(uid)
+            self._put(key, value)
         except (ValueError, msgspec.DecodeError) as error:
             logger.error(
                 "%s %s cannot be used and is ignored: %s", self._kind, key or "without a name", error
             )
+            if uid and self._uids.get(key) != hash(uid):  # a list does not say that the earlier one has gone
+                self._put(key, None)
         return key
 
     def _put(self, key: str, value: T | None) -> None:
@@ -109,6 +122,7 @@ class Table(Generic[T]):
         self._differs = True
         if value is None:
             del self.objects[key]
+            self._uids.pop(key, None)
         else:
             self.objects[key] = value
         for listener in self._object_listeners:
@@ -153,9 +167,10 @@ class Part(Generic[S]):
                 listener()
 
 
-def _key(raw: bytes | msgspec.Raw) -> str:
+def _identity(raw: bytes | msgspec.Raw) -> tuple[str, str]:
+    """Key and uid."""
     try:
-        metadata = _decode_name(raw).metadata
+        metadata = decoded(_decode_name, raw).metadata
     except (ValueError, msgspec.DecodeError):
-        return ""
-    return f"{metadata.namespace}/{metadata.name}" if metadata.namespace else metadata.name
+        return "", ""
+    return f"{metadata.namespace}/{metadata.name}" if metadata.namespace else metadata.name, metadata.uid

@@ -13,11 +13,20 @@ from apis.envelope import (
     WatchFrame,
 )
 from client.errors import ApiError, ConnectionFailed, Status
+from client.nesting import shallow
 from client.rest import JSON, PROTOBUF, Query, RestClient
 
 MAX_FRAME = 64 << 20  # bytes; an AddressGroup of 100,000 members takes about 8 MB
 
 __all__ = ["MAX_FRAME", "WatchFrame", "watch"]
+
+
+class _JSONDecoder(JSONWatchDecoder):
+    def _event(self, line: bytes) -> WatchFrame:
+        try:
+            return JSONWatchDecoder._event(self, line)
+        except RecursionError:
+            return JSONWatchDecoder._event(self, shallow(line))
 
 
 async def watch(
@@ -35,7 +44,7 @@ async def watch(
     enveloped protobuf bodies (``apis.envelope.unwrap``). Raises ApiError, ConnectionFailed, and
     ConnectionFailed too for bytes that are no watch. Close the iterator (``aclosing``) to end the watch.
     """
-    decoder = ProtobufWatchDecoder(max_frame) if protobuf else JSONWatchDecoder(max_frame)
+    decoder = ProtobufWatchDecoder(max_frame) if protobuf else _JSONDecoder(max_frame)
     accept = f"{PROTOBUF};stream=watch, {PROTOBUF}" if protobuf else JSON
     async with client.stream(path, query=query, accept=accept, idle_timeout=idle_timeout) as chunks:
         try:

@@ -6,7 +6,7 @@ import asyncio
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import Any
+from typing import Any, Protocol
 
 from aiohttp import web
 
@@ -20,6 +20,12 @@ def thing(name: str, version: int, namespace: str = "a") -> dict[str, Any]:
     return {"metadata": {"name": name, "namespace": namespace, "resourceVersion": str(version)}}
 
 
+def nested(document: dict[str, Any], depth: int) -> bytes:
+    """The object as text, with a field that nobody reads and that is so many levels deep."""
+    deep = b'{"f:[\\"":' * depth + b"{}" + b"}" * depth
+    return json.dumps(document, separators=(",", ":")).encode()[:-1] + b',"fieldsV1":' + deep + b"}"
+
+
 class ScriptedApi:
     """``objects`` is the present state. ``watch_script`` has one entry for each watch to come: lines to send
     (bytes as they are, or events), then the watch ends; a float is slept; an int refuses it."""
@@ -29,8 +35,9 @@ class ScriptedApi:
         self.version = 1
         self.watch_scripts: asyncio.Queue[list[Any] | int] = asyncio.Queue()
         self.requests: list[dict[str, str]] = []
-        # A code; bytes that are sent instead of a list; a text: the connection ends within the answer.
-        self.list_failures: list[int | str | bytes] = []
+        # A code; bytes that are sent instead of a list; a text: the connection ends within the answer;
+        # a float: so many seconds of silence.
+        self.list_failures: list[int | str | bytes | float] = []
         self.protobuf = False  # lists and errors come so to whoever prefers it
         self.app = web.Application()
         self.app.router.add_get("/api/v1/things", self._things)
@@ -53,6 +60,9 @@ class ScriptedApi:
         protobuf = self.protobuf and request.headers["Accept"].startswith(PROTOBUF)
         if self.list_failures:
             code = self.list_failures.pop(0)
+            if isinstance(code, float):
+                await asyncio.sleep(code)
+                return web.Response(status=500)
             if isinstance(code, bytes):
                 return web.Response(body=code, content_type=PROTOBUF if protobuf else "application/json")
             if isinstance(code, str):
@@ -98,8 +108,12 @@ class ScriptedApi:
         return response
 
 
+class Api(Protocol):
+    app: web.Application
+
+
 @asynccontextmanager
-async def serving(api: ScriptedApi) -> AsyncIterator[RestClient]:
+async def serving(api: Api) -> AsyncIterator[RestClient]:
     runner = web.AppRunner(api.app, shutdown_timeout=0.1)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", 0).start()

@@ -11,6 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from client.listing import ListSplitter
+from tests.client.kubernetes_api import nested, thing
 
 _texts = st.sampled_from(["", "a", 'quo"te', "}]", '},{"metadata":{', "\\", "ü"])
 _metadata = st.fixed_dictionaries({"name": _texts, "note": _texts})
@@ -73,3 +74,14 @@ def test_no_objects() -> None:
     assert split(b'{"metadata":{"resourceVersion":"3"},"items":null}', [], 4)[0] == []
     assert split(b'{"metadata":{"resourceVersion":"3"},"items":[]}', [5], 1)[0] == []
     assert split(b"{}", [1], 1)[0] == []
+
+
+@pytest.mark.parametrize("step", [1000, 7000, 100_000])
+def test_objects_that_are_nested_too_deeply_for_python_come_without_their_depths(step: int) -> None:
+    alike = b'{"metadata":{"name":"3"},"deep":%s}' % (
+        b'[{"metadata":{}},{"metadata":' * 900 + b"0" + b"}]" * 900
+    )
+    items = [*(nested(thing(str(number), 1), 2000 * (number % 2)) for number in range(3)), alike]
+    text = b'{"items":[%s]}' % b",".join(items)
+    found, _ = split(text, list(range(step, len(text), step)), 1)
+    assert [item["metadata"]["name"] for item in found] == ["0", "1", "2", "3"]

@@ -16,7 +16,7 @@ from client.reflector import Reflector
 from client.rest import RestClient
 from client.watch import WatchFrame
 from runtime.backoff import Backoff
-from tests.client.kubernetes_api import ScriptedApi, serving, thing
+from tests.client.kubernetes_api import ScriptedApi, nested, serving, thing
 
 
 class State:
@@ -254,3 +254,26 @@ async def test_what_was_known_stays_known_while_a_server_does_not_have_the_resou
     async with following(api, optional=True) as (state, _):
         await state.until("listed", 2)
         assert state.told == ["list", "page of 1", "listed", "ADDED b", "list", "page of 1", "listed"]
+
+
+async def test_a_list_for_which_the_server_takes_too_long_is_reported_and_comes_in_pages(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("client.reflector.LIST_IDLE_SECONDS", 0.2)
+    api = ScriptedApi()
+    api.list_failures = [60.0]
+    async with following(api) as (state, _):
+        await state.until("listed")
+    assert [request for request in api.requests if "watch" not in request][-1] == {"limit": "500"}
+    assert "Cannot follow /api/v1/things" in caplog.text
+
+
+async def test_an_object_that_is_nested_too_deeply_for_python_holds_nothing_up() -> None:
+    api = ScriptedApi()
+    items = b",".join([nested(thing("a", 1), 5000), nested(thing("b", 1), 0)])
+    api.list_failures = [b'{"metadata":{"resourceVersion":"1"},"items":[%s]}' % items]
+    api.watch_scripts.put_nowait([b'{"type":"ADDED","object":%s}\n' % nested(thing("c", 2), 5000), 5.0])
+    async with following(api) as (state, reflector):
+        await state.until("ADDED c")
+        assert state.objects == {"a": "1", "b": "1", "c": "2"}
+        assert (reflector.lists, reflector.version) == (1, "2")

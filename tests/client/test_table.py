@@ -10,6 +10,7 @@ import pytest
 
 from client.table import Table
 from client.watch import WatchFrame
+from tests.client.kubernetes_api import nested
 
 
 class _Object(msgspec.Struct):
@@ -87,3 +88,19 @@ async def test_who_reads_a_part_does_not_hear_of_the_rest() -> None:
     for name, text in (("a", "2"), ("b", "21"), ("c", "30"), ("b", "2"), ("c", "")):
         await table.events([WatchFrame("MODIFIED", thing(name, text))])
     assert told == [{"b": 2}, {"b": 2, "c": 3}, {"c": 3}, {}]
+
+
+async def test_a_deleted_object_does_not_stand_in_for_a_successor_that_cannot_be_used() -> None:
+    table = Table("Thing", read)
+    await listed(table, thing("a", "1", uid="first"), thing("b", "2", uid="same"))
+    await listed(table, thing("a", "bad", uid="second"), thing("b", "bad", uid="same"))
+    assert table.objects == {"b": "2"}
+
+
+async def test_an_object_that_is_nested_too_deeply_for_python_comes_and_goes() -> None:
+    table = Table("Thing", read)
+    deep = msgspec.Raw(nested({"metadata": {"name": "a"}, "text": "1"}, 5000))
+    await listed(table, deep)
+    assert table.objects == {"a": "1"}
+    await table.events([WatchFrame("DELETED", deep)])
+    assert table.objects == {}
