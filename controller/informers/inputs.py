@@ -3,7 +3,7 @@
 One ``Input`` per resource is the handler of a reflector. It decodes into the partial structures of
 apis.kubernetes, puts what it learnt into the queue that the pump drains, and keeps the keys it has handed
 over, so that after a new list it knows what has gone meanwhile. An object that does not decode is named in
-the log, counted, and skipped; what was known of it before stays.
+the log, counted, and skipped; what was known of it before stays, unless that was another object of its name.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import msgspec
 from apis.envelope import WatchFrame
 from apis.kubernetes.codec import Malformed
 from apiserver.pace import Pace
+from client.nesting import decoded, shallow
 from runtime import log, metrics
 
 logger = log.get("controller.inputs")
@@ -30,6 +31,7 @@ MALFORMED = metrics.Counter(
 )
 
 Key = tuple[str, str]  # (namespace, name); the namespace of cluster-scoped objects is empty
+_UID = (1 << 32) - 1  # the bits of an entry of `Keys` that stand for the uid
 
 
 class Operation(NamedTuple):
@@ -69,7 +71,8 @@ class Queue:
 class Keys:
     """A set of keys, each with the number of the last list that had it: a new list takes no memory.
 
-    By namespace, which takes less than half of what pairs do.
+    By namespace, which takes less than half of what pairs do. The low bits of the number are a hash of the
+    object's uid, which takes a third of what the uid does.
     """
 
     __slots__ = ("_list", "_names")
@@ -79,13 +82,29 @@ class Keys:
         self._list = 0
 
     def begin_list(self) -> None:
-        self._list += 1
+        self._list += _UID + 1
 
-    def add(self, key: Key) -> None:
-        names = self._names.get(key[0])
+    def add(self, key: Key, uid: str = "") -> bool:
+        """Whether the key was there with another uid."""
+        namespace, name = key
+        names = self._names.get(namespace)
         if names is None:
-            names = self._names[key[0]] = {}
-        names[key[1]] = self._list
+            names = self._names[namespace] = {}
+        before = names.get(name)
+        names[name] = now = hash(uid) & _UID | self._list
+        return before is not None and (before ^ now) & _UID != 0
+
+    def keep(self, key: Key, uid: str) -> None:
+        """It is on this list, if it `has` it."""
+        if self.has(key, uid):
+            names = self._names[key[0]]
+            names[key[1]] = names[key[1]] & _UID | self._list
+
+    def has(self, key: Key, uid: str) -> bool:
+        """Whether the key is there with this uid. Where one of the two is not known, any will do."""
+        names = self._names.get(key[0])
+        entry = None if names is None else names.get(key[1])
+        return entry is not None and (not uid or entry & _UID in (hash(uid) & _UID, 0))
 
     def discard(self, key: Key) -> bool:
         """Whether the key was there."""
@@ -106,17 +125,22 @@ class Keys:
         for namespace in list(self._names):
             yield None
             names = self._names.get(namespace, {})
-            for name in [name for name, listed in names.items() if listed != self._list]:
+            for name in [name for name, listed in names.items() if listed < self._list]:
                 yield namespace, name
 
 
 class _Metadata(msgspec.Struct):
     name: str = ""
     namespace: str = ""
+    uid: str = ""
 
 
 class _Named(msgspec.Struct):
     metadata: _Metadata
+
+
+class _Undecoded(Malformed, frozen=True):
+    uid: str
 
 
 _decode_name = msgspec.json.Decoder(_Named).decode
@@ -136,9 +160,11 @@ class Input:
         self._decode = decode
         self._queue = queue
         self._known = Keys()
+        self._unseen: set[Key] = set()  # those of `malformed` that the present list has not had yet
 
     async def list_started(self) -> None:
         self._known.begin_list()
+        self._unseen = set(self.malformed)
 
     async def list_page(self, items: Sequence[msgspec.Raw]) -> None:
         await self.list_values(map(self._value, items))
@@ -147,7 +173,7 @@ class Input:
         """A page whose objects are decoded already, or are `Malformed`."""
         pace = Pace()
         for value in values:
-            self._learn(value)
+            self._learn(value, listed=True)
             if pace.due():
                 await pace.rest()
         await self._queue.room()
@@ -161,6 +187,8 @@ class Input:
             if pace.due():
                 await self._queue.room()
                 await pace.rest()
+        while self._unseen:
+            self._forget_reason(self._unseen.pop())
         self.listed = True
         self._queue.wake.set()
 
@@ -170,49 +198,65 @@ class Input:
             if pace.due():
                 await pace.rest()
             if event.type == "DELETED":
-                key = _key_of(event.object)
-                if key is not None:
-                    self._forget(key)
+                metadata = _metadata_of(event.object)
+                if metadata.name:
+                    self._forget((metadata.namespace, metadata.name))
             elif event.type in ("ADDED", "MODIFIED"):
                 self._learn(self._value(event.object))
         await self._queue.room()
 
     def _value(self, raw: bytes | msgspec.Raw) -> Any:
         try:
-            return self._decode(raw)
+            try:
+                return self._decode(raw)
+            except RecursionError:
+                return self._decode(shallow(raw))
         except (msgspec.MsgspecError, ValueError, UnicodeDecodeError, RecursionError) as error:
-            return Malformed(self.noun, *(_key_of(raw) or ("", "")), str(error))
+            metadata = _metadata_of(raw)
+            return _Undecoded(self.noun, metadata.namespace, metadata.name, str(error), metadata.uid)
 
-    def _learn(self, value: Any) -> None:
-        """Queue the object's state."""
+    def _learn(self, value: Any, listed: bool = False) -> None:
+        """Queue the object's state. ``listed``: it is from a list, which tells of no deletions."""
         self.received += 1
         if isinstance(value, Malformed):
             key = (value.namespace, value.name) if value.name else ("", "(unnamed)")
             self.reject(key, value.problem)
-            if key in self._known:
-                self._known.add(key)  # it is still there
+            self._known.keep(key, value.uid if isinstance(value, _Undecoded) else "")
             return
-        key = (value.metadata.namespace, value.metadata.name)
+        metadata = value.metadata
+        key = (metadata.namespace, metadata.name)
         if not key[1]:
             self.reject(("", "(unnamed)"), "it has no metadata.name")
             return
         if self.malformed:
             self.malformed.pop(key, None)
-        self._known.add(key)
-        self._queue.put(Operation(self.kind, key, value))
+        if self._known.add(key, metadata.uid) and listed:
+            # As a watch would have said: the earlier one must end even if the computation refuses this one.
+            self._queue.put(Operation(self.kind, key, None))
+        self._queue.put(tuple.__new__(Operation, (self.kind, key, value)))  # in half the constructor's time
 
     def _forget(self, key: Key) -> None:
         self.malformed.pop(key, None)
         if self._known.discard(key):
             self._queue.put(Operation(self.kind, key, None))
 
-    def knows(self, key: Key) -> bool:
+    def _forget_reason(self, key: Key) -> None:
+        if key not in self._known:
+            self.malformed.pop(key, None)
+
+    def knows(self, key: Key, uid: str = "") -> bool:
         """Whether the object exists, as far as it has been heard."""
-        return key in self._known
+        return self._known.has(key, uid)
+
+    def refused(self, key: Key, reason: str) -> None:
+        """The computation cannot use a state that was queued; the object may have gone since."""
+        self.reject(key, reason)
+        self._forget_reason(key)
 
     def reject(self, key: Key, reason: str) -> None:
         """Report an object that cannot be used, once per reason."""
         MALFORMED.labels(self.kind).inc()
+        self._unseen.discard(key)
         if self.malformed.get(key) == reason:
             return
         if len(self.malformed) < 10_000:
@@ -244,9 +288,9 @@ class Several:
             await handler.events(events)
 
 
-def _key_of(raw: bytes | msgspec.Raw) -> Key | None:
+def _metadata_of(raw: bytes | msgspec.Raw) -> _Metadata:
+    """Without a name where it cannot be read."""
     try:
-        metadata = _decode_name(raw).metadata
+        return decoded(_decode_name, raw).metadata
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        return None
-    return (metadata.namespace, metadata.name) if metadata.name else None
+        return _Metadata()

@@ -8,6 +8,7 @@ marker with the Pod's uid, and a stream that begins carries one for each Pod of 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from itertools import islice, starmap
 from typing import Any
 
 from controller.informers.inputs import Key, Operation
@@ -17,9 +18,10 @@ _FEW = 128  # Pods of a node, among which nobody looks for those that have gone
 
 
 class Markers:
-    """``mark`` puts a marker into the streams of a node. ``exists`` tells whether a Pod is still there."""
+    """``mark`` puts a marker into the streams of a node. ``exists`` tells whether a Pod, by key and uid, is
+    still there."""
 
-    def __init__(self, mark: Mark, exists: Callable[[Key], bool]) -> None:
+    def __init__(self, mark: Mark, exists: Callable[[Key, str], bool]) -> None:
         self._mark = mark
         self._exists = exists
         self._pods: dict[str, dict[Key, str]] = {}  # by node: the uid of each Pod
@@ -34,6 +36,7 @@ class Markers:
                 continue
             pods = self._pods.get(node)
             if pods is None:
+                self._forget_nodes()
                 pods = self._pods[node] = {}
             uid = pod.metadata.uid
             if pods.get(operation.key) != uid:
@@ -50,7 +53,16 @@ class Markers:
 
     def _tidy(self, node: str) -> None:
         self._tidy_at.pop(node, None)
-        pods = {key: uid for key, uid in self._pods.pop(node, {}).items() if self._exists(key)}
+        pods = {key: uid for key, uid in self._pods.pop(node, {}).items() if self._exists(key, uid)}
         if pods:
             self._pods[node] = pods
             self._tidy_at[node] = max(2 * len(pods), _FEW)
+
+    def _forget_nodes(self) -> None:
+        """A node that has gone asks no more. Each that comes looks at two others, so they do not pile up."""
+        for node in list(islice(self._pods, 2)):
+            pods = self._pods.pop(node)
+            if any(starmap(self._exists, reversed(pods.items()))):
+                self._pods[node] = pods  # now the last to be looked at
+            else:
+                self._tidy_at.pop(node, None)

@@ -166,11 +166,11 @@ class Pump:
             try:
                 self._apply[operation.kind](operation.key, operation.value)
             except MalformedObject as error:
-                self._inputs[operation.kind].reject(operation.key, f"{error.field}: {error.problem}")
+                self._inputs[operation.kind].refused(operation.key, f"{error.field}: {error.problem}")
             except Exception as error:
                 # Whatever one object does to the computation, the others go on.
                 logger.exception("Computing %s %s failed", operation.kind, "/".join(operation.key))
-                self._inputs[operation.kind].reject(operation.key, str(error) or type(error).__name__)
+                self._inputs[operation.kind].refused(operation.key, str(error) or type(error).__name__)
             else:
                 if operation.kind == "pods" and operation.value is not None:
                     taken.append(operation)

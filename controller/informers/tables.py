@@ -29,6 +29,7 @@ class Metadata(msgspec.Struct):
 
     name: str = ""
     namespace: str = ""
+    uid: str = ""
 
 
 class _AtOnce(Queue):
@@ -66,6 +67,8 @@ class Table(Generic[Value]):
     @property
     def listed(self) -> bool:
         """Everything that exists is known. A resource that the cluster does not have has no objects."""
+        if self._reflector is not None and self._reflector.unlisted:
+            return self.missing
         return self.input.listed or self.missing
 
     @property

@@ -99,6 +99,7 @@ class _Followed:
             take_messages=None if self.tables else self._take_messages(),
             backoff=None if self.required else Backoff(initial=0.1, maximum=MISSING_SECONDS, reset_after=20),
             optional=not self.required,
+            definition=resource.definition,
         )
         for table in self.tables:
             table.followed(reflector)

@@ -31,6 +31,7 @@ from controller.informers.watches import Watches
 from controller.statistics.counters import PolicyStatistics, Statistics
 from controller.status.realization import Realization
 from tests.apis.goprotobuf import listed, message
+from tests.client.kubernetes_api import nested
 from tests.controller.objects import Object, allow_from, namespace, pod, policy
 
 
@@ -225,6 +226,42 @@ async def test_nor_is_one_on_a_list_in_protobuf(
     assert controller.members("addressgroups") == ["cli"]
 
 
+@pytest.mark.parametrize("selector", ["text", {"matchExpressions": [{"key": "a", "operator": "Near"}]}])
+async def test_a_deleted_object_does_not_stand_in_for_a_malformed_successor(
+    selector: Any, controller: Controller
+) -> None:
+    await controller.list(**shop())
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
+    successor = policy("shop", "np", selector)
+    successor["metadata"]["uid"] = "another"
+    policies = controller.inputs["networkpolicies"]
+    await policies.list_started()
+    await policies.list_page([raw(successor)])
+    await policies.list_finished()
+    await controller.settle()
+    assert controller.stores.count("networkpolicies") == 0
+
+
+async def test_malformed_objects_are_forgotten_when_they_are_gone(controller: Controller) -> None:
+    await controller.list(pods=[{**pod("shop", name), "spec": "text"} for name in ("stays", "goes")])
+    await controller.list(pods=[{**pod("shop", "stays"), "spec": "text"}])
+    brief = bytes(raw(pod("shop", "brief", "n1", "no address")))
+    await controller.inputs["pods"].events([WatchFrame("ADDED", brief), WatchFrame("DELETED", brief)])
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
+    await controller.settle()
+    assert list(controller.inputs["pods"].malformed) == [("shop", "stays")]
+
+
+async def test_an_object_that_is_nested_too_deeply_for_python_comes_and_goes(controller: Controller) -> None:
+    await controller.list(**shop())
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
+    deep = nested(with_uid(pod("shop", "deep", "n1", "10.0.0.3", app="cli")), 5000)
+    await controller.event("pods", "ADDED", deep)
+    assert controller.members("addressgroups") == ["cli", "deep"]
+    await controller.event("pods", "DELETED", deep)
+    assert controller.members("addressgroups") == ["cli"]
+
+
 NAMES = [
     "metadata",
     "spec",
@@ -341,13 +378,27 @@ async def test_a_question_sees_no_part_of_a_batch(
 
 def test_pods_that_are_gone_are_forgotten_while_their_node_stays_connected() -> None:
     present = {("a", "p0")}
-    markers = Markers(lambda *_: None, present.__contains__)
+    markers = Markers(lambda *_: None, lambda key, _uid: key in present)
     state = Pod(ObjectMeta(uid="u"), PodSpec(node_name="n1"))
     markers.settled(Operation("pods", ("a", f"p{number}"), state) for number in range(5000))
     present.update(("a", f"p{number}") for number in range(5000))  # shows all that are remembered
     remembered = [name for _, name, _ in markers.known("n1")]
     assert "p0" in remembered
     assert len(remembered) < 200
+
+
+async def test_pods_are_forgotten_on_nodes_that_never_ask_again(controller: Controller) -> None:
+    await controller.list(**shop())
+    await asyncio.wait_for(controller.pump.synced.wait(), 60)
+    for number in range(100):  # as an autoscaler replaces nodes under a StatefulSet
+        document = pod("shop", "db-0", f"spot-{number}")
+        document["metadata"]["uid"] = f"uid-{number}"
+        await controller.event("pods", "DELETED", bytes(raw(document)))
+        await controller.event("pods", "ADDED", bytes(raw(document)))
+    assert len(controller.markers._pods) < 10
+    assert list(controller.markers.known("spot-98")) == []
+    assert list(controller.markers.known("spot-99")) == [("shop", "db-0", "uid-99")]
+    assert list(controller.markers.known("n1")) == [("shop", "web", "uid-shop-web")]
 
 
 def test_keys_are_a_set_of_pairs() -> None:
@@ -378,6 +429,7 @@ async def test_full_queues_make_lists_wait() -> None:
 class _Meta(msgspec.Struct):
     name: str
     namespace: str = ""
+    uid: str = ""
 
 
 class _Named(msgspec.Struct):

@@ -126,3 +126,19 @@ async def test_while_it_cannot_be_read_nothing_is_claimed() -> None:
         await eventually(lambda: reflector.lists > 1, "it was tried")
         assert not table.listed
         running.cancel()
+
+
+@pytest.mark.parametrize("failure", [403, 429, 503, "cut off"])
+async def test_a_resource_that_was_not_there_is_not_known_before_it_is_listed(failure: int | str) -> None:
+    api, table = ScriptedApi(), Sizes()
+    api.objects = [thing("x", 1, 5)]
+    api.list_failures = [404, *[failure] * 100]
+    async with serving(api) as client:
+        reflector = follow(table, client)
+        running = asyncio.create_task(reflector.run())
+        await eventually(lambda: reflector.lists > 2, "it was tried")
+        assert not table.listed, "who gives out addresses would take all of them for free"
+        api.list_failures.clear()
+        await eventually(lambda: table.listed, "it is listed")
+        assert dict(table.objects) == {("a", "x"): 5}
+        running.cancel()
