@@ -74,6 +74,7 @@ class HostServices:
         self._cluster_ips = cluster_ips or ClusterIPs()
         self._reached: frozenset[IPAddress] = frozenset()  # ``addresses``, and 127.0.0.1 from this host
         self._asked = False  # whether there was an ``apply``
+        self._expecting = False  # whether there are changes that ``apply`` has not been told yet
         self._table = HostTable(node)
         self._routes = HostRoutes(netlink, node)
         self._untranslated = UntranslatedConnections()
@@ -92,25 +93,33 @@ class HostServices:
     def expect(self) -> None:
         """There are changes, which ``apply`` is told once their flows are there. Load balancers hear of it
         where that takes too long."""
+        self._expecting = True
         if self._health is not None:
             self._health.progress.queued()
 
     async def apply(self, changes: Changes) -> None:
         """What the host refuses is logged, and ``run`` tries it again."""
         self.expect()
-        pace = Pace()
-        for key, port in changes.items():
-            self._demand.put(key, port)
-            if self._health is not None:
-                self._health.put(key, port)
-            if pace.due():
-                await pace.rest()
+        # The demand changes only between passes: one would bring about half of it, or take for sent what came
+        # while nft ran.
         async with self._one_at_a_time:
+            pace = Pace()
+            for key, port in changes.items():
+                self._demand.put(key, port)
+                if self._health is not None:
+                    self._health.put(key, port)
+                if pace.due():
+                    await pace.rest()
+            self._expecting = False
             if self._asked:
                 await self._bring_about()
             else:
                 self._asked = True
                 await self._look()
+            self._try_again()
+
+    def _try_again(self) -> None:
+        """What a pass has left undone is for ``_follow_host``, which may sleep for a minute."""
         if not self._complete:
             self._watch.notify()
 
@@ -129,10 +138,11 @@ class HostServices:
         while True:
             async with self._one_at_a_time:
                 await self._look()
-            if self._complete:
+                complete = self._complete  # a change that succeeds meanwhile does less than a look
+            if complete:
                 backoff.reset()
             await asyncio.sleep(PACE)
-            await self._watch.wait(RESYNC if self._complete else backoff.next())
+            await self._watch.wait(RESYNC if complete else backoff.next())
 
     async def _follow_table(self) -> None:
         while True:
@@ -143,6 +153,7 @@ class HostServices:
                 began = time.monotonic()
                 self._table.forget()
                 await self._bring_about()
+                self._try_again()
             await asyncio.sleep(max(TRUCE, SHARE * (time.monotonic() - began)))
 
     async def _look(self) -> None:
@@ -209,7 +220,7 @@ class HostServices:
             self._complete = False
             problems.append(f"The host does not send packets for Services into the bridge: {error}.")
         self._report(problems)
-        if self._health is not None and self._complete:
+        if self._health is not None and self._complete and not self._expecting:
             self._health.progress.updated()
 
     def _cluster_networks(self, version: int) -> Iterator[str]:

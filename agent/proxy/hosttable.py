@@ -52,7 +52,7 @@ class HostTable:
 
     async def apply(self, wanted: Elements) -> Elements:
         """These are the elements of its sets from now on. Returns those that it may not have had before.
-        Raises NftError, OSError, TimeoutError; it is as it was then."""
+        They must not change meanwhile. Raises NftError, OSError, TimeoutError; it is as it was then."""
         present, self._present = self._present, None
         if present is not None and (commands := "".join(_difference(present, wanted))):
             try:
