@@ -50,20 +50,23 @@ class StaleConnections:
         """``of_ended_services``: also where the whole address is gone (gate CleanupStaleUDPSvcConntrack)."""
         self._tracker = tracker
         self._of_ended_services = of_ended_services
-        self._ports: dict[PortKey, _Port] = {}
-        self._coming: list[_Port] = []
+        self._ports: dict[PortKey, _Port] = {}  # how packets may have been balanced since the last ``apply``
         self._suspect = {4, 6}  # IP versions to look at; in the beginning nobody knows
         self._wake = asyncio.Event()
 
     def expect(self, changes: Changes) -> None:
-        """From any moment now on packets are balanced so, until ``apply`` perhaps also as before."""
-        self._coming = [
-            _port(port) for port in changes.values() if port is not None and port.protocol == "UDP"
-        ]
+        """From any moment now on packets are balanced so, until ``apply`` perhaps also as before.
+
+        That adds up: what a commit that failed has wanted gets into the switch with any other."""
+        for key, port in changes.items():
+            if port is not None and port.protocol == "UDP":
+                coming = _port(port)
+                if (before := self._ports.get(key)) is not None:
+                    coming = _Port(before.frontends | coming.frontends, before.endpoints | coming.endpoints)
+                self._ports[key] = coming
 
     def apply(self, changes: Changes) -> None:
         """Packets are balanced so."""
-        self._coming = []
         for key, port in changes.items():
             before, now = self._ports.pop(key, None), None
             if port and port.protocol == "UDP":
@@ -112,7 +115,7 @@ class StaleConnections:
 
     def _stale(self, connections: Iterable[Connection]) -> list[Connection]:
         answering: dict[tuple[IPAddress | None, int], set[Place]] = {}
-        for port in (*self._ports.values(), *self._coming):
+        for port in self._ports.values():
             for frontend in port.frontends:
                 answering.setdefault(frontend, set()).update(port.endpoints)
         stale = []

@@ -118,6 +118,23 @@ async def test_a_new_endpoint_may_answer_before_its_commit_has_returned(supervis
     assert set(tracker.left) == {"10.96.0.1 2"}
 
 
+@pytest.mark.parametrize("before", [port("10.96.0.1", 1), None])
+async def test_what_a_failed_commit_wanted_may_have_been_in_force(
+    supervisor: Supervisor, before: BalancedPort | None
+) -> None:
+    """Its flows come with the reconnect, or with anybody's commit. Then the change is taken back."""
+    tracker = Tracker()
+    stale = StaleConnections(tracker)
+    supervisor.start("stale", stale.run)
+    stale.apply({DNS: before})
+    await until(lambda: tracker.looks == 2)
+    stale.expect({DNS: port("10.96.0.1", 1, 2)})
+    tracker.connections.append(connection("10.96.0.1", 2))
+    stale.expect({DNS: before})
+    stale.apply({DNS: before})
+    await until(lambda: tracker.left == [])
+
+
 # The real ones. Of three clients one was balanced to an endpoint that is gone; others are not the proxy's.
 
 IN_KERNEL = """
