@@ -77,9 +77,12 @@ class ProxyController:
         self._claims = Claims()
         self._keys: dict[str, frozenset[PortKey]] = {}  # of each Service
         self._dirty: dict[str, None] = {}  # Services to look at, as namespace/name
+        self._due: dict[str, None] = {}  # those that this pass looks at
         self._changes: dict[PortKey, BalancedPort | None] = {}  # what the flows have not been told yet
         self._contested: set[PortKey] = set()  # those of them that take addresses from each other
         self._behind: dict[PortKey, BalancedPort | None] = {}  # what has not reached host and conntrack yet
+        # Whether they have work also without a port that changes; at first, what an earlier agent has left.
+        self._owed = True
         self._complaints: dict[str, int] = {}  # Services whose affinity is too long
         self._readdressed = False  # whether the node's addresses have changed since the flows were told
         self._wake = asyncio.Event()
@@ -123,10 +126,13 @@ class ProxyController:
         began = time.monotonic()
         await self._move()
         pace = Pace()
-        while self._dirty:
-            service = next(iter(self._dirty))
-            del self._dirty[service]
+        # What changes from now on is for the next pass: a Service that never rests would let none end.
+        self._due.update(self._dirty)
+        self._dirty = {}
+        while self._due:
+            service = next(iter(self._due))
             await self._decide(service)
+            del self._due[service]
             if pace.due():
                 await pace.rest()
         for batch in list(self._batches()):
@@ -136,7 +142,7 @@ class ProxyController:
                 await pace.rest()
         self._changes, self._contested = {}, set()
         self._claims.settled()
-        if self._behind:
+        if self._behind or self._owed:
             await self._bring_about()
             for version in self._options.versions:
                 SYNC_SECONDS.labels(family(version)).observe(time.monotonic() - began)
@@ -156,6 +162,8 @@ class ProxyController:
         if (zone, node_ips) == (place.zone, place.node_ips):
             return
         self._place = Place(place.node, zone, node_ips, place.same_node)
+        if self._host is not None and node_ips != place.node_ips:
+            self._owed = True  # it leaves the addresses of nodes alone
         if zone != place.zone:
             self._dirty.update(dict.fromkeys(self._services.objects))
             return
@@ -211,7 +219,7 @@ class ProxyController:
         """An address may come from another Service by that, or go to one."""
         if others := self._claims.put(key, created, protocol, wanted):
             self._contested |= others | {key}
-            self._dirty.update(dict.fromkeys(f"{other.namespace}/{other.service}" for other in others))
+            self._due.update(dict.fromkeys(f"{other.namespace}/{other.service}" for other in others))
 
     def _change(self, key: PortKey, port: BalancedPort | None) -> None:
         if self.ports.get(key) == port:
@@ -252,4 +260,4 @@ class ProxyController:
             self._connections.apply(self._behind)
         if self._host is not None:
             await self._host.apply(self._behind)
-        self._behind = {}
+        self._behind, self._owed = {}, False

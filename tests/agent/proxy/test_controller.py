@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from ipaddress import ip_address
 from typing import Any
 
@@ -12,9 +14,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from agent.proxy import controller
 from agent.proxy.controller import AT_ONCE, LONGEST_AFFINITY
 from agent.proxy.model import Changes, PortKey
 from agent.proxy.options import Options
+from apiserver.pace import Pace
 from runtime.tasks import Supervisor
 from tests.agent.proxy.world import World, raw
 from tests.support.patience import stretched
@@ -185,6 +189,89 @@ async def test_what_fails_is_tried_again() -> None:
     await supervisor.close()
 
 
+class Told:
+    """A host that remembers what it was told."""
+
+    addresses = ()
+
+    def __init__(self) -> None:
+        self.told: list[Changes] = []
+
+    def on_addresses(self, callback: Callable[[], None]) -> None: ...
+
+    def expect(self) -> None: ...
+
+    async def apply(self, changes: Changes) -> None:
+        self.told.append(dict(changes))
+
+
+async def test_the_host_hears_also_that_there_is_no_service() -> None:
+    """An earlier agent may have left NodePorts there."""
+    host = Told()
+    world = World(ALL, host=host)
+    await world.begin()
+    for _ in range(2):
+        await world.proxy.reconcile()
+    assert host.told == [{}]
+
+
+async def test_the_host_hears_of_a_node_whose_address_it_may_lead_into_the_bridge() -> None:
+    host = Told()
+    world = World(ALL, host=host)
+    await world.begin()
+    await world.service("s", clusterIPs=["10.96.0.1"], externalIPs=["192.0.2.7"])
+    await world.node("other", "192.0.2.2")
+    await world.proxy.reconcile()
+    await world.node("other", "192.0.2.2", "another-zone")
+    await world.proxy.reconcile()
+    assert len(host.told) == 1
+    await world.node("new", "192.0.2.7")
+    await world.proxy.reconcile()
+    assert len(host.told) == 2
+
+
+async def test_a_service_that_never_rests_holds_up_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Given one that has changed again whenever its endpoints are sorted."""
+    world = World()
+    await world.begin()
+    changes = 0
+
+    async def meanwhile(function: Any, *arguments: Any) -> Any:
+        nonlocal changes
+        changes += 1
+        assert changes < 100, "nothing is committed"
+        await world.slice("busy-1", "busy", f"10.0.0.{changes}")
+        return function(*arguments)
+
+    monkeypatch.setattr(controller, "MANY", 0)
+    monkeypatch.setattr(asyncio, "to_thread", meanwhile)
+    await world.service("busy", clusterIPs=["10.96.0.1"])
+    await world.slice("busy-1", "busy", "10.0.0.100")
+    await world.service("quiet", clusterIPs=["10.96.0.2"])
+    await world.proxy.reconcile()
+    assert world.written() == {"busy": "10.96.0.1:80 -> 10.0.0.100:8080", "quiet": "10.96.0.2:80 ->"}
+    await world.proxy.reconcile()
+    assert world.written()["busy"] == "10.96.0.1:80 -> 10.0.0.1:8080"
+
+
+async def test_a_service_is_not_forgotten_when_there_is_no_thread_for_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def refuse(*_: Any) -> None:
+        raise RuntimeError("can't start new thread")
+
+    world = World()
+    await world.begin()
+    await world.service("s", clusterIPs=["10.96.0.1"])
+    await world.slice("s-1", "s", "10.0.0.1")
+    monkeypatch.setattr(controller, "MANY", 0)
+    with monkeypatch.context() as patch, pytest.raises(RuntimeError, match="thread"):
+        patch.setattr(asyncio, "to_thread", refuse)
+        await world.proxy.reconcile()
+    await world.proxy.reconcile()
+    assert world.written() == {"s": "10.96.0.1:80 -> 10.0.0.1:8080"}
+
+
 async def test_thousands_of_services_hold_nothing_up() -> None:
     """They are one commit, declared in small steps. How long the longest took is for benchmarks to say."""
     world = World()
@@ -313,3 +400,79 @@ def test_what_is_there_follows_from_the_objects_alone(events: list[Any]) -> None
         assert owners(world) == expected_owners(services)
 
     asyncio.run(run())
+
+
+def some_event(chance: random.Random) -> Any:
+    """The object that it is about, and one like those of EVENTS."""
+    addresses = [f"10.96.0.{n}" for n in range(1, 4)]
+    spec = {
+        "clusterIPs": [chance.choice(addresses)],
+        "externalIPs": chance.sample(addresses, chance.randrange(3)),
+        "ports": [
+            {"name": f"p{port}", "port": port, "nodePort": chance.choice([30080, 30081])}
+            for port in chance.sample([80, 81], chance.randint(1, 2))
+        ],
+    }
+    endpoints = chance.sample(["10.0.0.1 here", "10.0.0.2 there", "10.0.0.3"], chance.randrange(4))
+    service, part = chance.choice("abc"), chance.choice("xyz")
+    return chance.choice(
+        [
+            *[(("services", service), ("service", service, spec))] * 3,
+            *[(("endpoints", part), ("slice", part, service, endpoints))] * 2,
+            (("nodes", "there"), ("node", "there", chance.choice(["10.0.0.2", "10.0.0.9"]))),
+            *((key, ("delete", *key)) for key in [("services", service), ("endpoints", part)]),
+        ]
+    )
+
+
+async def history_in_steps(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    chance, host = random.Random(seed), Told()
+    world, latest = World(ALL, host=host), {}
+    left = 30
+
+    async def pause(*_: Any) -> None:
+        nonlocal left
+        while left and chance.random() < 0.3:
+            left -= 1
+            key, event = some_event(chance)
+            latest[key] = event
+            await play(world, event)
+
+    async def beside(function: Any, *arguments: Any) -> Any:
+        await pause()
+        return function(*arguments)
+
+    async def commit() -> None:
+        await pause()
+        if left and chance.random() < 0.3:
+            raise ConnectionError("vswitchd is away")
+
+    monkeypatch.setattr(Pace, "rest", pause)
+    monkeypatch.setattr(asyncio, "to_thread", beside)
+    monkeypatch.setattr(world.switch, "commit", commit)
+    await world.begin()
+    await world.service("untouched", clusterIPs=["10.96.0.99"])
+    while left:
+        await pause()
+        with suppress(ConnectionError):
+            await world.proxy.reconcile()
+    await world.proxy.reconcile()
+
+    fresh = World(ALL)
+    await fresh.begin()
+    await fresh.service("untouched", clusterIPs=["10.96.0.99"])
+    for event in latest.values():
+        await play(fresh, event)
+    await fresh.proxy.reconcile()
+    told = {key: port for changes in host.told for key, port in changes.items()}
+    assert world.switch.ports == fresh.switch.ports == {key: port for key, port in told.items() if port}, seed
+    assert [key.service for keys in world.switch.applied for key in keys].count("untouched") == 1, seed
+
+
+async def test_events_may_come_at_every_pause_and_commits_may_fail(monkeypatch: pytest.MonkeyPatch) -> None:
+    """``Switch`` sees to it that no step gives an address to two."""
+    monkeypatch.setattr(controller, "MANY", 1)
+    monkeypatch.setattr(controller, "AT_ONCE", 1)
+    monkeypatch.setattr(Pace, "due", lambda _: True)
+    for seed in range(100):
+        await history_in_steps(seed, monkeypatch)
