@@ -14,5 +14,5 @@ rules        what the node's packet filter is told
 annotation   what a pod says of itself, read and written
 announcer    writes it into the pods
 controller   keeps all of it in step
-start        with the agent's settings; removes everything where the feature is off
+feature      with the agent's settings; removes everything where the feature is off
 """

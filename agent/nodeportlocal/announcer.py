@@ -73,7 +73,8 @@ class Announcer:
         pods.on_change(self._wake.set)
 
     def want(self, wanted: Mapping[str, Entries]) -> None:
-        """Sorted, by pod (namespace/name); the others are to have no annotation."""
+        """Sorted, by the pod's uid: the next one of its name has other ports. The others are to have no
+        annotation."""
         self._wanted = wanted
         self._wake.set()
 
@@ -93,9 +94,9 @@ class Announcer:
         clock = asyncio.get_running_loop().time
         turns: dict[str, _Turn] = {}
         waits = []
-        for key, pod in list(self._pods.objects.items()):
+        for pod in list(self._pods.objects.values()):
             turn = turns[pod.uid] = self._turns.get(pod.uid) or _Turn()
-            wanted = self._wanted.get(key, ())
+            wanted = self._wanted.get(pod.uid, ())
             if pod.annotation == (wanted or None):
                 continue
             if not turn.wait(wanted, clock()):

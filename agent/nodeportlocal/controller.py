@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import time
 from collections.abc import Callable, Collection, Mapping
 from typing import Protocol
 
@@ -25,7 +26,7 @@ from runtime.backoff import Backoff
 
 logger = log.get(__name__)
 
-RESYNC = 60.0  # seconds between looks at the rules without any event
+RESYNC = 60.0  # seconds between looks at the rules while they are to stay as they are
 RETRY = 10.0  # and at ports that other programs have, while a pod lacks one
 
 
@@ -69,6 +70,7 @@ class NodePortLocal:
         self._remembered = False  # what an earlier agent has written into the pods has been read
         self._lacking: frozenset[Endpoint] = frozenset()
         self._told = ""  # what the rules are, unless somebody else has changed them
+        self._told_at = 0.0
         self._wake = asyncio.Event()
         for source in (services, pods, nodes):
             source.on_change(self._wake.set)
@@ -104,7 +106,8 @@ class NodePortLocal:
         addresses = self._addresses()
         if not (self._services.synced and self._pods.synced and addresses):
             return
-        found = endpoints(self._pods.objects.values(), self._services.objects.values())
+        pods = dict(self._pods.objects)  # they may be others once the rules are there
+        found = endpoints(pods.values(), self._services.objects.values())
         wanted = {endpoint: number for endpoint, number in found.items() if endpoint.ip.version in addresses}
         needing = [endpoint for endpoint, number in wanted.items() if not number]
         if not self._remembered:
@@ -120,11 +123,13 @@ class NodePortLocal:
             self._wake.set()
         numbers = {endpoint: given.get(endpoint, number) for endpoint, number in wanted.items()}
         said = {pod: entries(theirs, addresses) for pod, theirs in by_pod(numbers).items()}
-        self._announcer.want({pod: theirs for pod, theirs in said.items() if theirs})
+        self._announcer.want({pods[pod].uid: theirs for pod, theirs in said.items() if theirs})
 
     async def _tell(self, rules: str) -> None:
         """A look at the rules that are there starts a process: events that change none go without."""
-        if rules != self._told:
+        now = time.monotonic()
+        if rules != self._told or now - self._told_at >= RESYNC:
+            self._told_at = now
             self._told = rules  # before the first pause: who wakes us meanwhile has the rules looked at again
             try:
                 await self._rules.replace(rules)

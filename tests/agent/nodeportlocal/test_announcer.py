@@ -31,6 +31,7 @@ def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabApi]:
 
 class Counting(RestClient):
     writes = 0
+    announcer: Announcer
 
     async def patch(self, *arguments: Any, **options: Any) -> bytes:
         self.writes += 1
@@ -40,11 +41,11 @@ class Counting(RestClient):
 @pytest.fixture
 async def kube(api: LabApi) -> AsyncIterator[Counting]:
     """Beside it an announcer runs, which wants ENTRIES for the pod web."""
-    create(api)
+    uid = create(api)
     async with Counting(Endpoint(api.url, tls=api.context(), headers=bearer(api.token))) as client:
         pods, following = pods_of(client, "n1")
-        announcer = Announcer(client, pods)
-        announcer.want({"default/web": ENTRIES})
+        announcer = client.announcer = Announcer(client, pods)
+        announcer.want({uid: ENTRIES})
         tasks = [asyncio.create_task(part.run()) for part in (following, announcer)]
         yield client
         for task in tasks:
@@ -104,7 +105,7 @@ async def test_a_quarrel_slows_down(api: LabApi, kube: Counting) -> None:
 async def test_the_next_pod_of_the_name_is_told_anew(api: LabApi, kube: Counting) -> None:
     await until(api, {KEY: write(ENTRIES)})
     delete(api)
-    create(api)
+    kube.announcer.want({create(api): ENTRIES})
     await until(api, {KEY: write(ENTRIES)})
 
 

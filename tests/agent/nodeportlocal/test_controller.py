@@ -3,24 +3,27 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
 import socket
 from collections.abc import Iterator
 from ipaddress import ip_address
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.nodeportlocal import annotation
+from agent.nodeportlocal import annotation, controller
+from agent.nodeportlocal.announcer import Announcer
 from agent.nodeportlocal.controller import NodePortLocal
 from agent.nodeportlocal.objects import ENABLED, Pod, Service, read_pod, read_service
 from agent.nodes.objects import NodeFacts
 from client.table import Table
 from client.watch import WatchFrame
 from tests.support.ovs import Namespace, unique
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.lab  # it opens ports, in a network namespace of its own
@@ -43,7 +46,7 @@ class Host:
         self.rules = ""
         self.looks = 0  # at the rules that are there
         self.refuses = False
-        self.said: dict[str, tuple[annotation.Entry, ...]] = {}
+        self.said: dict[str, tuple[annotation.Entry, ...]] = {}  # by uid, which here is the name
 
     def on_change(self, listener: Any) -> None: ...
 
@@ -91,14 +94,12 @@ class World:
     def numbers(self) -> dict[str, list[int]]:
         """What the pods say."""
         return {
-            pod.partition("/")[2]: [entry.node_port for entry in entries]
-            for pod, entries in sorted(self.host.said.items())
+            pod: [entry.node_port for entry in entries] for pod, entries in sorted(self.host.said.items())
         }
 
     async def restart(self, *, annotated: bool = True) -> None:
         self.agent._ports.close()
-        for key, entries in self.host.said.items() if annotated else ():
-            name = key.partition("/")[2]
+        for name, entries in self.host.said.items() if annotated else ():
             await self.pod(name, annotations={annotation.KEY: annotation.write(entries)})
         self.agent = self.new_agent()
 
@@ -205,13 +206,55 @@ async def test_the_packet_filter_is_left_alone_by_events_that_change_no_port(wor
     world.agent._ports.close()
 
 
+async def test_events_that_change_no_port_do_not_put_off_the_look_at_the_rules(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Where the kernel does not tell who has changed them, nothing else puts them back."""
+    monkeypatch.setattr(controller, "RESYNC", 0.3)
+    running = asyncio.create_task(world.agent.run())
+    try:
+        async with asyncio.timeout(stretched(5)):
+            for version in itertools.count():
+                await world.pod("1", labels={"version": str(version)})
+                await asyncio.sleep(0)
+                if world.host.looks > 1:
+                    break
+    finally:
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+
+
+async def test_a_pod_is_not_told_the_port_of_the_last_one_of_its_name(world: World) -> None:
+    """That leads to an address which anybody may have by now."""
+    written = []
+
+    class Client:
+        async def patch(self, path: str, change: Any) -> None:
+            (entry,) = annotation.read(change["metadata"]["annotations"][annotation.KEY])
+            written.append((change["metadata"]["uid"], entry.node_port))
+
+    host, client = cast(Any, world.host), cast(Any, Client())
+    announcer = Announcer(client, world.pods)
+    agent = NodePortLocal("n1", PORTS, world.services, world.pods, host, host, announcer)
+    await world.service("s", {"all": "yes"}, 80)
+    await world.pod("1", uid="first")
+    await agent.reconcile()
+    await announcer._write_all()
+    await world.pod("1", ip="10.0.0.99", uid="second")
+    await announcer._write_all()  # nft is slow, or fails
+    await agent.reconcile()
+    await announcer._write_all()
+    agent._ports.close()
+    assert written == [("first", 61000), ("second", 61001)]
+
+
 async def test_others_reach_the_node_at_its_external_address(world: World) -> None:
     external = ip_address("203.0.113.1")
     world.host.known = {"n1": NodeFacts("n1", NODE.node_ips, (), (), external_ips=(external,))}
     await world.service("s", {"all": "yes"}, 80)
     await world.pod("1")
     await world.agent.reconcile()
-    assert {entry.node_ip for entry in world.host.said["default/1"]} == {"203.0.113.1"}
+    assert {entry.node_ip for entry in world.host.said["1"]} == {"203.0.113.1"}
     world.agent._ports.close()
 
 
@@ -253,7 +296,7 @@ def test_after_any_history(steps: list[tuple[str, Any]]) -> None:
             wanted = {(pod, port) for pod in pods for port in services["all"]}
             wanted |= {("1", port) for port in services["one"] if "1" in pods}
             now = {
-                (pod.partition("/")[2], entry.pod_port): entry.node_port
+                (pod, entry.pod_port): entry.node_port
                 for pod, entries in world.host.said.items()
                 for entry in entries
             }
