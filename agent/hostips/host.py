@@ -114,9 +114,10 @@ class HostAddresses:
             await self._netlink.watch.start()
             backoff = Backoff(initial=0.5, maximum=RESYNC)
             while True:
+                renew_in = self._lease / 4
                 try:
                     async with self._one_at_a_time:
-                        await self._bring_about()
+                        renew_in = (await self._bring_about()).renew_in
                     complete = not self._problems
                 except OSError as error:
                     logger.warning("The host's addresses cannot be read or set: %s", error)
@@ -125,14 +126,17 @@ class HostAddresses:
                     backoff.reset()
                 await asyncio.sleep(PACE)
                 patience = RESYNC if complete else backoff.next()
-                await self._watch.wait(min(patience, self._lease / 4) if self._lent else patience)
+                await self._watch.wait(min(patience, renew_in, self._lease / 4) if self._lent else patience)
         finally:
             async with self._one_at_a_time:
                 await self._responders.close()
 
     async def _bring_about(self, announce: Collection[IPAddress] = ()) -> Outcome:
         wanted, services, lent = self._wanted, self._services, self._lent
-        self._announcer.keep({*(wanted or ()), *services})
+        kept, before = {*(wanted or ()), *services}, self._devices
+        self._announcer.keep(kept)
+        # At once, or ``insist`` would announce meanwhile what is another node's now.
+        self._devices = {ip: device for ip, device in before.items() if ip in kept}
         outcome, ignored = await self._netlink.run(lambda ipr: self._in_kernel(ipr, wanted, lent))
         self._watch.links, self._watch.settings = outcome.links, outcome.settings
         devices = dict(outcome.devices)
@@ -153,7 +157,7 @@ class HostAddresses:
             problems.append(f"Not all questions for external addresses are answered: {error}.")
         self._report(problems)
 
-        before, self._devices = self._devices, devices
+        self._devices = devices
         at_once = {ip: devices[ip] for ip in announce if ip in devices}
         new = {ip for ip, device in devices.items() if ip in outcome.added or before.get(ip) != device}
         self._announcer.announce({ip: devices[ip] for ip in new - at_once.keys()}, SETTLING)

@@ -40,6 +40,7 @@ class Outcome:
     problems: tuple[str, ...] = ()
     refused: Mapping[IPAddress, str] = field(default_factory=dict)  # wanted and not there, and why
     settings: Mapping[str, str] = field(default_factory=dict)  # of the agent's links, below /proc/sys
+    renew_in: float = FOREVER  # seconds until the first lease is due
 
 
 def with_prefix(ip: IPAddress, subnet: Subnet | None) -> Interface:
@@ -115,7 +116,9 @@ def reconcile(
                     _put(ipr, link, interface, seconds)
                     if left is None:
                         added.add(ip)
-    local = _counted(read_addresses())
+    after = read_addresses()
+    local = _counted(after)
+    least = min((one.left for one in after if one.ip in lent), default=FOREVER)
     devices = {}
     for name, link in links.items():
         for ip in local.intersection(places[name].values()):
@@ -136,6 +139,7 @@ def reconcile(
         tuple(problems),
         refused,
         settings,
+        max(1, least - lease * 3 // 4),  # the kernel counts whole seconds
     )
 
 

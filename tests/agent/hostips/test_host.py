@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import sys
 import time
 from collections.abc import Iterator
@@ -130,6 +131,39 @@ async def test_who_lost_an_address_does_not_go_on_announcing_it(hosts: Hosts) ->
             other = announcement(mac_of(hosts.a), ip("192.0.2.101").packed)
             await eventually(lambda: ear.count(other) == 3)
             assert ear.count(frame) == 1
+
+
+async def test_a_node_that_is_back_does_not_have_an_address_announced_that_is_just_leaving(
+    hosts: Hosts,
+) -> None:
+    async with addresses_of(hosts.a, node_config(1)) as host:
+        await host.answer_for([ip(V4), ip(V6)])
+        await host._one_at_a_time.acquire()  # so that the next pass is the one below
+        leaving = asyncio.create_task(host.answer_for([ip(V6)]))
+        await asyncio.sleep(0)
+        host._one_at_a_time.release()
+        while ip(V4) in host._services:
+            await asyncio.sleep(0)
+        host.insist()  # while the kernel is asked
+        assert host._announcer._due.keys() == {ip(V6)}
+        await leaving
+
+
+async def test_a_lease_is_renewed_in_time_whenever_the_last_look_was(
+    hosts: Hosts, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Given a look just before a quarter of it is over."""
+    monkeypatch.setattr("agent.hostips.host.RESYNC", 4000.0)
+
+    def left() -> int:
+        (link,) = json.loads(hosts.a.run("ip", "-j", "addr", "show", "antrea-egress0"))
+        return link["addr_info"][0]["valid_life_time"]
+
+    async with addresses_of(hosts.a, node_config(1), lease=4000) as host:
+        await host.apply(wanted(V4), lent=[ip(V4)])
+        times = ("valid_lft", "3002", "preferred_lft", "3002")
+        hosts.a.run("ip", "addr", "change", f"{V4}/32", "dev", "antrea-egress0", *times)
+        await eventually(lambda: left() > 3002)
 
 
 async def test_a_gateway_keeps_its_address(hosts: Hosts) -> None:
