@@ -88,6 +88,8 @@ class EgressController:
         self._refusals = refusals
         self._placed: tuple[Any, Mapping[str, Place]] | None = None  # and what it was made from
         self._done = Decision()
+        # What may be on the links: after a pass that has not ended, that is not what was done.
+        self._linked: dict[IPAddress, Subnet | None] = {}
         self._lent: Collection[IPAddress] = frozenset()
         # Where an Egress of this node was said to be when its address was announced for that reason.
         self._rivals: dict[str, str] = {}
@@ -180,8 +182,10 @@ class EgressController:
     async def reconcile(self) -> None:
         """Raises what the parts raise."""
         rings = await self._pools.rings()
-        places = await self._places(rings)
-        decision = self._decide(places)
+        # A place is for the address that an Egress has now, and it may get another meanwhile.
+        egresses = list(self._egresses.objects.values())
+        places = await self._places(egresses, rings)
+        decision = self._decide(egresses, places)
         # Should this agent fall silent, others take these, and the kernel must not go on answering for them.
         lent = {
             egress.ip
@@ -204,13 +208,13 @@ class EgressController:
         pools = self._pools.table.objects.items() if self._separate_subnets else ()
         return {name: pool.subnet for name, pool in pools}
 
-    async def _places(self, rings: Mapping[str, Ring]) -> Mapping[str, Place]:
+    async def _places(self, egresses: Iterable[Egress], rings: Mapping[str, Ring]) -> Mapping[str, Place]:
         """By the Egress's name."""
         if not rings[EVERYBODY].members:
             return self._last_places()
         claims = [
             Claim(egress.name, egress.text, egress.pool, egress.created)
-            for egress in self._egresses.objects.values()
+            for egress in egresses
             if egress.text and egress.pool
         ]
         limits, occupied, refused = self._pools.limits(), self._pools.occupied, self._pools.refused
@@ -238,8 +242,7 @@ class EgressController:
             if egress.status.egress_node and egress.status.egress_ip == egress.text
         }
 
-    def _decide(self, places: Mapping[str, Place]) -> Decision:
-        egresses: Iterable[Egress] = self._egresses.objects.values()
+    def _decide(self, egresses: Iterable[Egress], places: Mapping[str, Place]) -> Decision:
         if not self._traffic_shaping:
             egresses = (msgspec.structs.replace(egress, bandwidth=None) for egress in egresses)
         return decide(
@@ -265,7 +268,7 @@ class EgressController:
         leaving = self._marks.others(ips)
         whole, self._whole = self._whole, False
         moved = whole or (decision.ips, decision.links) != (done.ips, done.links)
-        announce = self._to_announce(decision)
+        announce, rivals = self._to_announce(decision)
         self._marks.save()
         if moved:
             await datapath.source_nat.apply([*ips, *leaving])
@@ -273,9 +276,10 @@ class EgressController:
         if self._excepted != (excepted := self._exceptions.networks()):
             datapath.flows.install_static(excepted)
             self._excepted = excepted
-        staying = {ip: subnet for ip, subnet in done.links.items() if ip in decision.links}
-        if len(staying) < len(done.links):  # before anybody asks where the others are, they are not here
+        staying = {ip: subnet for ip, subnet in self._linked.items() if ip in decision.links}
+        if len(staying) < len(self._linked):  # before anybody asks where the others are, they are not here
             await datapath.addresses.apply(staying, lent=lent)
+            self._linked = staying
         if datapath.carry is not None:
             await datapath.carry(self._owners(decision.tunnelled, places))
         datapath.flows.apply(ips, decision.pods)
@@ -284,8 +288,10 @@ class EgressController:
         await datapath.programmer.commit()
         added: frozenset[IPAddress] = frozenset()
         if moved or announce or lent != self._lent:
+            self._linked = decision.links
             added = await datapath.addresses.apply(decision.links, announce, lent)
             self._lent = lent
+        self._rivals = rivals
         if moved:
             await datapath.routes.apply(ips)
         if leaving:
@@ -312,9 +318,10 @@ class EgressController:
                 found[ip] = (places[name].node if name in places else "") or egress.status.egress_node
         return found
 
-    def _to_announce(self, decision: Decision) -> set[IPAddress]:
+    def _to_announce(self, decision: Decision) -> tuple[set[IPAddress], dict[str, str]]:
         """At once: those that come, and those that another node has said to have. Addresses of another
-        subnet wait the moment that ``HostAddresses`` gives them: their routes come after their links."""
+        subnet wait the moment that ``HostAddresses`` gives them: their routes come after their links.
+        Also the rivals, to be remembered once that has been done."""
         announce = {
             ip for ip, subnet in decision.links.items() if subnet is None and ip not in self._done.links
         }
@@ -326,8 +333,7 @@ class EgressController:
             rivals[name] = f"{rival} {ip}"
             if self._rivals.get(name) != rivals[name]:
                 announce.add(ip)
-        self._rivals = rivals
-        return announce
+        return announce, rivals
 
     async def hand_over(self, leave: Callable[[], Awaitable[None]]) -> None:
         """The end of this agent: ``leave`` tells the others, who take this node's addresses then. Those that
@@ -335,7 +341,8 @@ class EgressController:
         mine = self._placed[1] if self._placed is not None and self.synced.is_set() else {}
         rings = await self._pools.rings()
         others = {name: ring.changed(ring.members - {self.node}) for name, ring in rings.items()}
-        theirs = await self._places(others)
+        egresses = list(self._egresses.objects.values())
+        theirs = await self._places(egresses, others)
         await leave()
         places = {
             name: theirs[name] if theirs[name].node else place
@@ -343,4 +350,4 @@ class EgressController:
             if name in theirs
         }
         if any(place.node == self.node for place in mine.values()):
-            await self._apply(self._decide(places), places, others[EVERYBODY])
+            await self._apply(self._decide(egresses, places), places, others[EVERYBODY])

@@ -13,7 +13,7 @@ import pytest
 
 from agent.egress import refusals
 from agent.egress.model import Bandwidth, Subnet
-from agent.nodes.objects import REFUSED_ANNOTATION
+from agent.nodes.objects import EGRESS_LIMIT_ANNOTATION, REFUSED_ANNOTATION
 from tests.agent.egress.world import LOST, NAMES, OWN, World
 
 POOLED = {"egressIP": "1.1.1.1", "externalIPPool": "pool"}  # node1 has it, else node2
@@ -388,6 +388,72 @@ async def test_an_agent_that_ends_hands_over_what_others_can_take() -> None:
     assert world.hosts["node1"].lent == set()
     assert world.leaves() == ["1.1.1.1"] * 3
     assert OWN not in world.ever()
+
+
+# Passes that are disturbed.
+
+
+async def test_an_address_does_not_get_the_place_of_the_one_before_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Given an Egress that gets another node's own address while places are worked out."""
+    world = await world_with()
+    await world.egress("e", POOLED)
+    to_thread = asyncio.to_thread
+
+    async def meanwhile(function: Any, *arguments: Any) -> Any:
+        await world.egress("e", {**POOLED, "egressIP": "192.0.2.2"})
+        return await to_thread(function, *arguments)
+
+    monkeypatch.setattr(asyncio, "to_thread", meanwhile)
+    await world.controllers["node1"].reconcile()
+    await world.settle()
+    assert "192.0.2.2" not in world.hosts["node1"].announced
+
+
+async def half_done(monkeypatch: pytest.MonkeyPatch, error: BaseException) -> World:
+    """node1 has put the address on its link, and that pass has not come to its end."""
+    world = await world_with()
+    await world.egress("e", POOLED)
+
+    async def fail(ips: Any) -> None:
+        raise error
+
+    with monkeypatch.context() as patch, pytest.raises(type(error)):
+        patch.setattr(world.controllers["node1"]._datapath.routes, "apply", fail)
+        await world.controllers["node1"].reconcile()
+    assert world.holders("1.1.1.1") == ["node1"]
+    return world
+
+
+async def test_the_address_of_a_failed_pass_goes_without_the_switch(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = await half_done(monkeypatch, TimeoutError())
+    world.hosts["node1"].broken = True
+    await world.node("node1", 1, annotations={EGRESS_LIMIT_ANNOTATION: "0"})
+    world.controllers["node1"].look_at_host()  # as after every failure
+    with pytest.raises(ConnectionError):
+        await world.controllers["node1"].reconcile()
+    assert world.holders("1.1.1.1") == []
+
+
+async def test_the_address_of_a_cancelled_pass_is_handed_over(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = await half_done(monkeypatch, asyncio.CancelledError())
+    world.controllers["node1"]._lent = set()  # as when it is cancelled before the kernel has answered
+    await world.controllers["node1"].hand_over(lambda: world.lose("node1"))
+    assert world.holders("1.1.1.1") == []
+
+
+async def test_a_failed_pass_does_not_cost_the_announcement_against_a_rival() -> None:
+    world = await world_with(POOLED)
+    host = world.hosts["node1"]
+    world.objects["e"]["status"]["egressNode"] = "node2"
+    await world.egress("e", POOLED)
+    host.broken = True
+    with pytest.raises(ConnectionError):
+        await world.controllers["node1"].reconcile()
+    host.broken = False
+    await world.controllers["node1"].reconcile()
+    assert host.announced == ["1.1.1.1"] * 2
 
 
 # The task.
