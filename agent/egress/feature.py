@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 
 from agent.config import Settings
+from agent.egress import leftovers
 from agent.egress.crossing import Crossing
 from agent.egress.externalips import ExternalIPs
 from agent.egress.parts import Datapath
@@ -76,6 +77,11 @@ class Egress(Feature):
 
     async def known(self) -> None:
         await self.ips.known()
+
+    async def removed(self) -> None:
+        agent = self.agent
+        if self.ips.egress is None:  # and no flow marks packets any more
+            agent.supervisor.start("no-egress", lambda: leftovers.remove(agent.host, agent.node))
 
     async def before_traffic(self, pod_uid: str) -> bool:
         await self.ips.before_traffic(pod_uid)
