@@ -129,9 +129,13 @@ class ProxyController:
         # What changes from now on is for the next pass: a Service that never rests would let none end.
         self._due.update(self._dirty)
         self._dirty = {}
+        failure = None
         while self._due:
             service = next(iter(self._due))
-            await self._decide(service)
+            try:
+                await self._decide(service)
+            except Exception as error:  # it must not keep the others waiting
+                self._dirty[service], failure = None, error
             del self._due[service]
             if pace.due():
                 await pace.rest()
@@ -152,6 +156,8 @@ class ProxyController:
             await self._programmer.commit()
             self._readdressed = addresses != self._host.addresses
         self.synced.set()
+        if failure is not None:
+            raise failure
 
     async def _move(self) -> None:
         """Nodes have come, gone, or changed: to which Services that matters."""

@@ -272,6 +272,22 @@ async def test_a_service_is_not_forgotten_when_there_is_no_thread_for_it(
     assert world.written() == {"s": "10.96.0.1:80 -> 10.0.0.1:8080"}
 
 
+async def test_a_service_that_cannot_be_decided_holds_up_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def refuse(*_: Any) -> None:
+        raise RuntimeError("can't start new thread")
+
+    world = World()
+    await world.begin()
+    await world.service("large", clusterIPs=["10.96.0.1"])
+    await world.slice("large-1", "large", "10.0.0.1")
+    await world.service("small", clusterIPs=["10.96.0.2"])
+    monkeypatch.setattr(controller, "MANY", 0)
+    monkeypatch.setattr(asyncio, "to_thread", refuse)
+    with pytest.raises(RuntimeError, match="thread"):
+        await world.proxy.reconcile()
+    assert world.written() == {"small": "10.96.0.2:80 ->"}
+
+
 async def test_thousands_of_services_hold_nothing_up() -> None:
     """They are one commit, declared in small steps. How long the longest took is for benchmarks to say."""
     world = World()
