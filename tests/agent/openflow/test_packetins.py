@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import os
 import struct
+import time
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -112,9 +114,13 @@ async def test_a_flood_is_bounded_and_leaves_others_their_turn() -> None:
     """200,000 packets at once, each of 1,400 bytes: most are dropped, and DNS answers are not among them."""
     handled: dict[int, int] = {1: 0, 2: 0}
     over = asyncio.Event()
+    turns = 0
+    in_turn: Counter[int] = Counter()
 
     def handler(event: PacketIn) -> None:
         handled[event.userdata[0]] += 1
+        in_turn[turns] += 1
+        time.sleep(SLICE / 10)  # ten fill a slice, and fewer on a slow machine
 
     packets = PacketIns(rate=1000)
     packets.on(Category.POLICY, handler)
@@ -122,7 +128,6 @@ async def test_a_flood_is_bounded_and_leaves_others_their_turn() -> None:
     flood = packet_in(b"\x01\x01", bytes(1400))
     answer = received(packet_in(b"\x02"))
     task = await running(packets)
-    turns = 0
 
     async def others() -> None:
         nonlocal turns
@@ -147,4 +152,4 @@ async def test_a_flood_is_bounded_and_leaves_others_their_turn() -> None:
     assert handled == {1: 200_000 - packets.dropped[1], 2: 1}
     assert packets.dropped[1] > 150_000
     assert max(memory) - memory[0] < 32
-    assert turns > 10
+    assert max(in_turn.values()) <= 12, "others wait for one slice at most"
