@@ -6,6 +6,7 @@ python -m tests.agent.packets.dnsserver ADDRESS PORT '{"www.example.com": ["192.
 from __future__ import annotations
 
 import asyncio
+import errno
 import ipaddress
 import json
 import struct
@@ -56,11 +57,16 @@ class Server(asyncio.DatagramProtocol):
 
     async def open(self, address: str, port: int = 0) -> int:
         loop = asyncio.get_running_loop()
-        transport, _ = await loop.create_datagram_endpoint(lambda: self, local_addr=(address, port))
-        self._transport = transport
-        port = transport.get_extra_info("sockname")[1]
-        self._tcp = await asyncio.start_server(self._stream, address, port)
-        return port
+        while True:
+            self._tcp = await asyncio.start_server(self._stream, address, port)
+            local = self._tcp.sockets[0].getsockname()[:2]
+            try:
+                self._transport, _ = await loop.create_datagram_endpoint(lambda: self, local_addr=local)
+                return local[1]
+            except OSError as error:  # a port that is free for TCP may be in use for UDP
+                self._tcp.close()
+                if port or error.errno != errno.EADDRINUSE:
+                    raise
 
     def close(self) -> None:
         self._transport.close()
