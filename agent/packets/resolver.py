@@ -59,6 +59,7 @@ class Resolver:
         self._learn = learn
         self._server = address
         self._kinds = tuple(kind for kind, version in ((dns.A, 4), (dns.AAAA, 6)) if version in families)
+        self._lacking = {4, 6} - families
         self._later: dict[str, tuple[float, Backoff]] = {}  # names that could not be asked for
 
     async def run(self) -> None:
@@ -90,6 +91,9 @@ class Resolver:
                     answer = await self._resolve(name, kind)
                     self._learn(answer)
                     found += len(answer.addresses)
+            # Pods ask for these, too. An address that has ended and stays would keep its name due for ever.
+            for version in self._lacking:
+                self._learn(dns.Answer(0, name, version, {}))
             if found:
                 self._later.pop(name, None)
                 return

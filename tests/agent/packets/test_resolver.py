@@ -80,6 +80,36 @@ async def test_names_that_nobody_answers_for_hold_up_no_other(monkeypatch: pytes
         silent.close()
 
 
+async def test_an_ended_address_of_a_family_that_the_node_lacks_costs_one_question(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Pods ask for both families, whichever they have. ``clock.test`` is asked for in every round."""
+    monkeypatch.setattr(resolver, "SHORTEST", 0.01)
+    monkeypatch.setattr(dnsserver, "TTL", 3600)
+    server = dnsserver.Server({"www.example.com": ["192.0.2.1"], "clock.test": ["192.0.2.2"]})
+    port = await server.open("127.0.0.1")
+    names = NameCache()
+    names.select("rule", ["www.example.com", "clock.test"])
+    names.learn("www.example.com", {ip("192.0.2.1"): 3600}, 4)
+    names.learn("www.example.com", {ip("2001:db8::1"): 0}, 6)
+    answered: list[str] = []
+
+    def learn(answer: dns.Answer) -> None:
+        if answer.addresses:
+            answered.append(answer.name)
+        if answer.name != "clock.test":
+            names.learn(answer.name, answer.addresses, answer.version)
+
+    running = asyncio.create_task(Resolver(names, learn, ("127.0.0.1", port), frozenset((4,))).run())
+    try:
+        await until(lambda: answered.count("clock.test") > 3)
+        assert answered.count("www.example.com") == 1
+        assert names.addresses(["www.example.com"]) == {ip("192.0.2.1")}
+    finally:
+        running.cancel()
+        server.close()
+
+
 async def test_a_name_that_no_resolver_takes_stops_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resolver, "SHORTEST", 0.01)
     names = NameCache()
