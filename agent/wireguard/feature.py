@@ -61,7 +61,7 @@ class WireGuard(Encryption):
         self._silent: dict[str, float] = {}  # by Node without a handshake: since when
         agent.nodes.on_change(self._concern.notify)
         self._owners: Mapping[IPAddress, str] = {}  # of Egress IPs
-        self._carried: Mapping[IPAddress, str] = {}  # those that the peers have been given
+        self._carried: Mapping[IPAddress, str] | None = {}  # that the peers have been given; None: in doubt
         self._done: dict[str, Peer] = {}
         self._key = ""
         self._one_at_a_time = asyncio.Lock()
@@ -84,7 +84,7 @@ class WireGuard(Encryption):
     async def carry(self, owners: Mapping[IPAddress, str]) -> None:
         """Pods' packets go to these Egress IPs, which the named nodes have."""
         if owners != self._carried:
-            self._owners = dict(owners)
+            self._owners, self._carried = dict(owners), None
             await self._reconcile()
             self._carried = self._owners  # not where it failed: who asks tries again
 
@@ -122,6 +122,8 @@ class WireGuard(Encryption):
         async with self._one_at_a_time:
             peers, problems = peers_of(self.agent.node.name, known.values(), self._owners)
             changed = [key for key, peer in peers.items() if self._done.get(key) != peer]
+            for key in changed:  # a failure leaves it open which of them the kernel has taken
+                self._done.pop(key, None)
             await self.agent.host.run(lambda ipr: set_peers(peers, changed, self._port))
             self._done = peers
         self.problems = problems
