@@ -45,6 +45,7 @@ class PolicyStatistics(Feature):
         self.answers = {"/networkpolicystats": self._answer}
 
     def switch_is_empty(self) -> None:
+        self._totals.begin({})
         self._all_are_new = True
 
     def start(self, supervisor: Supervisor) -> None:
@@ -93,6 +94,8 @@ class PolicyStatistics(Feature):
             await asyncio.to_thread(self._totals.save, self._totals.document())
         if policies.connected:
             await self._reporter.report(self._totals.rules, changed)
+        else:
+            self._reporter.note(self._totals.rules, changed)
 
     def _meaning(self, counted: Container[int]) -> dict[int, set[Rule]]:
         """For whom these counters count."""

@@ -58,18 +58,27 @@ class Reporter:
         self._told = dict(known)
         self._unsent: set[Rule] = set()
         self._controller: str | None = None  # who takes sums; empty: it does not, None: nobody has been asked
+        self._doubted = False
 
     def ask_again(self) -> None:
         """It may be another controller now."""
-        self._controller = None
+        self._doubted = True
+
+    def note(self, rules: Mapping[Rule, Traffic], changed: Iterable[Rule]) -> None:
+        """These have changed, and are told with the next report."""
+        self._unsent.update(changed)
+        self._unsent.intersection_update(rules)
+        for gone in self._told.keys() - rules.keys():
+            del self._told[gone]
 
     async def report(self, rules: Mapping[Rule, Traffic], changed: Iterable[Rule]) -> None:
         """Raises ApiError and ConnectionFailed; what has not been told is told the next time."""
-        self._unsent.update(changed)
+        self.note(rules, changed)
+        if self._doubted:
+            self._doubted, self._controller = False, None
         client = await self._connect()
         if self._controller is None and await self._post(client, {}):
             self._unsent.update(rules)
-        self._unsent.intersection_update(rules)
         while self._unsent:
             part = {rule: rules[rule] for rule, _ in zip(self._unsent, range(AT_ONCE), strict=False)}
             if not self._controller:

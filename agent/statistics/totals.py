@@ -54,7 +54,7 @@ class Totals:
         self.rules: dict[Rule, Traffic] = dict(state.rules) if state is not None else {}
 
     def begin(self, counted: Mapping[int, Traffic]) -> None:
-        """Where there was no file: flows of an earlier agent have counted what nobody can date."""
+        """Counts from there on. Without a file, nobody can date what earlier flows have counted."""
         self._seen = counted
 
     def add(self, counted: Mapping[int, Traffic], meaning: Mapping[int, Iterable[Rule]]) -> set[Rule]:

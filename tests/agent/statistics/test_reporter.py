@@ -92,6 +92,42 @@ async def test_a_controller_that_begins_anew_is_told_everything(controllers: lis
         await client.close()
 
 
+async def test_so_is_one_that_takes_over_while_a_report_is_on_its_way(controllers: list[Recorded]) -> None:
+    class Replaced(RestClient):
+        async def create(self, path: str, body: Any, query: Any = None) -> bytes:
+            if "networkPolicies" in body:
+                reporter.ask_again()
+            return await super().create(path, body, query)
+
+    async with (
+        Replaced(Endpoint(controllers[0].url, headers=bearer("secret"))) as first,
+        RestClient(Endpoint(controllers[1].url, headers=bearer("secret"))) as second,
+    ):
+        clients = [first, second]
+
+        async def connect() -> RestClient:
+            return clients.pop(0)
+
+        rules = {WEB: Traffic(1, 5, 500)}
+        reporter = Reporter("n1", connect, "b1", {})
+        await reporter.report(rules, rules)
+        await reporter.report(rules, ())
+    assert traffic(controllers[1])[0] == {"sessions": 1, "packets": 5, "bytes": 500}
+
+
+async def test_a_rule_that_has_gone_is_forgotten(controllers: list[Recorded]) -> None:
+    """Should it come back, it counts from zero."""
+    async with EarlierClient(Endpoint(controllers[0].url, headers=bearer("secret"))) as client:
+
+        async def connect() -> RestClient:
+            return client
+
+        reporter = Reporter("n1", connect, "b1", {})
+        for rules in ({WEB: Traffic(1, 5, 500)}, {}, {WEB: Traffic(2, 7, 600)}):
+            await reporter.report(rules, rules)
+    assert traffic(controllers[0])[0] == {"sessions": 3, "packets": 12, "bytes": 1100}
+
+
 async def test_nodes_and_their_beginnings_are_added_up(controllers: list[Recorded]) -> None:
     async with RestClient(Endpoint(controllers[0].url, headers=bearer("secret"))) as client:
 
