@@ -8,7 +8,7 @@ from agent.egress.decision import Decision
 from agent.egress.inputs import Egress
 from agent.egress.placement import Place
 from agent.egress.ring import Ring
-from agent.egress.status import Report
+from agent.egress.status import Report, assignment
 from agent.model import IPAddress
 
 
@@ -23,7 +23,8 @@ def reports(
 ) -> dict[str, Report]:
     """Those whose address is on this node, and those whose address is on none, if the ring of all nodes
     elects this one to say so. Of those that people place: the ones that are said to be here, and no longer
-    are. ``local``: what the host really has, ``refused``: why it has not the rest."""
+    are; and, for the elected node, those that still say why no node had their address.
+    ``local``: what the host really has, ``refused``: why it has not the rest."""
     found = {}
     for name, egress in egresses.items():
         problem = decision.problems.get(name, "")
@@ -36,9 +37,16 @@ def reports(
             places.get(name, Place()).node or everybody.owner(egress.text)
         ):
             found[name] = Report(problem=problem, wanted=egress.text)
-        elif not egress.pool and egress.status.egress_node == node:
-            found[name] = Report(wanted=egress.text)
+        elif not egress.pool and node == _who_takes_back(egress, everybody):
+            found[name] = Report(wanted=egress.text, instead_of=egress.status.egress_node)
     return found
+
+
+def _who_takes_back(egress: Egress, everybody: Ring) -> str | None:
+    """The node that empties the status of an Egress without a pool, unless it has the address."""
+    if egress.status.egress_node:
+        return egress.status.egress_node
+    return everybody.owner(egress.text) if assignment(egress.status) is not None else None
 
 
 def moves(

@@ -39,6 +39,11 @@ INSIST, DOUBT = 1.0, 60.0  # seconds until a status that was contradicted is wri
 MOST_EVENTS = 1024  # that wait to be sent; of more the oldest are given up
 
 
+def assignment(status: EgressStatus) -> Condition | None:
+    """The condition that is the agents'."""
+    return next((one for one in status.conditions or () if one.type == IP_ASSIGNED), None)
+
+
 @dataclass(frozen=True, slots=True)
 class Report:
     """What the status of an Egress has to say. Without a node there is no address either."""
@@ -48,6 +53,7 @@ class Report:
     problem: str = ""
     managed: bool = False  # the address is of a pool: only then there is a condition
     wanted: str | None = field(default=None, compare=False)  # the address that the Egress had at that time
+    instead_of: str | None = field(default=None, compare=False)  # only while the status names this node
 
     @property
     def condition(self) -> Condition | None:
@@ -61,8 +67,7 @@ class Report:
 
     def is_in(self, status: EgressStatus) -> bool:
         """Whenever it was written."""
-        there = next((one for one in status.conditions or () if one.type == IP_ASSIGNED), None)
-        wanted = self.condition
+        there, wanted = assignment(status), self.condition
         same = (there is None) == (wanted is None) and (
             there is None
             or wanted is None
@@ -88,6 +93,15 @@ class Report:
         }
 
 
+@dataclass(slots=True)
+class _Refusal:
+    """A report that the API has not taken."""
+
+    report: Report
+    backoff: Backoff
+    until: float = 0.0  # when it is tried again
+
+
 class Reporter:
     """Writes what it was told last, again and again until it is there. ``run`` it."""
 
@@ -104,6 +118,7 @@ class Reporter:
         self._hears_most = hears_most
         self._clock = clock
         self._said: dict[str, tuple[Report, float]] = {}  # what was written last, and when
+        self._refused: dict[str, _Refusal] = {}
         self._node = node
         self._egresses = egresses
         self._reports: Mapping[str, Report] = {}
@@ -148,8 +163,11 @@ class Reporter:
                 await backoff.wait()
                 self._wake.set()
 
-    def _contradicted(self, name: str, report: Report) -> float:
-        """How many seconds this agent waits before it repeats itself; 0 where it says something new."""
+    def _pause(self, name: str, report: Report) -> float:
+        """How many seconds this agent waits before it repeats what was refused or contradicted; 0 where it
+        says something new."""
+        if (refusal := self._refused.get(name)) is not None and refusal.report == report:
+            return max(0.0, refusal.until - self._clock())
         said, when = self._said.get(name, (None, 0.0))
         if said != report:
             return 0.0
@@ -158,41 +176,46 @@ class Reporter:
     def _patience(self) -> float | None:
         """Until the first of those that wait to be repeated. Never at once: the watch may be a bit behind."""
         waits = [
-            self._contradicted(name, report)
+            self._pause(name, report)
             for name, report in self._reports.items()
-            if name in self._said
+            if (name in self._said or name in self._refused)
             and (egress := self._egresses.objects.get(name)) is not None
             and not report.is_in(egress.status)
         ]
         return max(0.2, min(waits)) if waits else None
 
     async def _write_all(self) -> bool:
-        """Whether everything is written; what is refused keeps nothing else from being written."""
-        problem = ""
+        """Whether the API was reached. What it refuses has a pause of its own, and keeps nobody waiting."""
+        for kept in (self._written, self._said, self._refused):
+            for name in kept.keys() - self._reports.keys():
+                del kept[name]
         for name, report in list(self._reports.items()):
             egress = self._egresses.objects.get(name)
             if egress is None or report.is_in(egress.status) or self._written.get(name) == egress.version:
                 continue
             if report.wanted not in (None, egress.text):
                 continue  # it has another address by now, and what to say of that follows
-            if self._contradicted(name, report):
+            if report.instead_of not in (None, egress.status.egress_node):
+                continue  # another node has the address by now
+            if self._pause(name, report):
                 continue
             try:
                 path = EGRESSES.path(name, subresource="status")
                 await self._client.patch(path, report.patch(egress))
                 self._written[name] = egress.version
                 self._said[name] = report, self._clock()
-            except ConnectionFailed as error:
-                problem = str(error)
-                break
+                self._refused.pop(name, None)
+            except ConnectionFailed:
+                return False
             except ApiError as error:
                 if error.status not in (404, 409):  # it has changed, which the watch is about to tell
-                    problem = str(error)
                     logger.warning("The status of Egress %s cannot be written: %s", name, error)
-        for kept in (self._written, self._said):
-            for name in kept.keys() - self._reports.keys():
-                del kept[name]
-        return not problem and await self._send_events()
+                    self._put_off(name, report)
+        return await self._send_events()
+
+    def _put_off(self, name: str, report: Report) -> None:
+        refusal = self._refused.setdefault(name, _Refusal(report, Backoff(initial=0.2, maximum=30.0)))
+        refusal.report, refusal.until = report, self._clock() + refusal.backoff.next()
 
     async def _send_events(self) -> bool:
         """Events are for people: one that is refused is not worth another attempt."""

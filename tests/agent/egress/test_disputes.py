@@ -111,3 +111,12 @@ async def test_what_was_true_before_an_egress_had_its_address_is_not_said_any_mo
         await api.change()
         await calm()
         assert api.writers == ["fast"]
+
+
+async def test_who_takes_back_what_was_said_leaves_the_word_of_a_new_owner() -> None:
+    api, clock = Api(), [0.0]
+    async with reporting(api, "slow", True, clock) as slow, reporting(api, "fast", True, clock) as fast:
+        slow.report({"e": Report(instead_of="")})
+        fast.report({"e": Report("fast", "1.1.1.1")})
+        await calm()
+        assert api.writers == ["fast"]
