@@ -28,7 +28,7 @@ from agent.egress.decision import Decision, decide
 from agent.egress.exceptions import Exceptions
 from agent.egress.inputs import Egress
 from agent.egress.marks import Marks
-from agent.egress.model import Subnet, UsedEgress
+from agent.egress.model import Subnet, UsedEgress, subnet_for
 from agent.egress.parts import Datapath, Groups
 from agent.egress.placement import Claim, Place, place
 from agent.egress.pools import EVERYBODY, JOINING, Pools
@@ -200,7 +200,8 @@ class EgressController:
             subnets = self._subnets()
             pooled = (egress for egress in self._egresses.objects.values() if egress.pool)
             await self._refusals.review(
-                {ip: subnets.get(egress.pool) for egress in pooled if (ip := egress.ip)}, decision.links
+                {ip: subnet_for(ip, subnets.get(egress.pool)) for egress in pooled if (ip := egress.ip)},
+                decision.links,
             )
 
     def _subnets(self) -> dict[str, Subnet | None]:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from agent.egress.inputs import Egress
-from agent.egress.model import Bandwidth, LocalIP, PodEgress, Subnet
+from agent.egress.model import Bandwidth, LocalIP, PodEgress, Subnet, subnet_for
 from agent.egress.placement import Place
 from agent.model import IPAddress, PodInterface
 
@@ -59,7 +59,8 @@ def decide(
     for egress in by_age:
         if egress.pool and (place := places.get(egress.name)) is not None:
             if place.node == node:
-                decision.links.setdefault(addresses[egress.name], subnets.get(egress.pool))
+                here = addresses[egress.name]
+                decision.links.setdefault(here, subnet_for(here, subnets.get(egress.pool)))
             elif not place.node:
                 decision.problems[egress.name] = place.problem
                 del addresses[egress.name]

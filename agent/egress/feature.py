@@ -98,6 +98,7 @@ def _datapath(agent: Agent, host: HostAddresses, concern: Concern) -> Datapath:
     random = value.egress.snat_fully_random_ports
     random = value.snat_fully_random_ports if random is None else random
     source_nat = SourceNAT(node, crossing, netlink, fully_random=random)
+    source_nat.again = concern.notify
     concern.tables = (source_nat.table, crossing.table)
     routes = EgressRoutes(netlink, node, crossing.rule_match, concern)
     return Datapath(host, routes, source_nat, flows, crossing, programmer, ends, _carry(agent, flows))

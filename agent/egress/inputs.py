@@ -91,7 +91,10 @@ def read_pool(raw: bytes | msgspec.Raw) -> Pool:
     info = spec.subnet_info
     if info is None:
         return Pool(selector, None)
-    return Pool(selector, Subnet(ipaddress.ip_address(info.gateway), info.prefix_length, info.vlan))
+    gateway = ipaddress.ip_address(info.gateway)
+    if not 0 <= info.prefix_length <= gateway.max_prefixlen:
+        raise ValueError(f"spec.subnetInfo.prefixLength is {info.prefix_length}, which {gateway} cannot have")
+    return Pool(selector, Subnet(gateway, info.prefix_length, info.vlan))
 
 
 class _Secret(msgspec.Struct):

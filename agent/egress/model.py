@@ -26,6 +26,12 @@ class Subnet(msgspec.Struct, frozen=True):
     vlan: int = 0  # 0: that of the node's transport interface
 
 
+def subnet_for(ip: IPAddress, of_pool: Subnet | None) -> Subnet | None:
+    """A pool's subnet is only for addresses of its family. An Egress may have another, such as that of an
+    earlier pool of the same name."""
+    return of_pool if of_pool is not None and of_pool.gateway.version == ip.version else None
+
+
 class Bandwidth(msgspec.Struct, frozen=True):
     """What all packets that leave with one address may take together; more than that is dropped."""
 

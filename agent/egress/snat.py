@@ -9,7 +9,7 @@ seen with the node's.
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 
 from agent.egress.connections import forget_connections
 from agent.egress.crossing import MASK, Crossing
@@ -22,6 +22,9 @@ from runtime import log
 logger = log.get(__name__)
 
 TABLE = "inet antrea-egress"
+PAUSES = (0.2, 0.5, 1.0, 2.0, 4.0)
+"""Seconds between attempts to forget an address's earlier connections. Later it would disturb more new ones
+than it mends."""
 
 
 class SourceNAT:
@@ -37,6 +40,10 @@ class SourceNAT:
         self._netlink = netlink
         self.table = Table(TABLE)
         self._present: frozenset[IPAddress] | None = None  # not known before the first time
+        self._unforgotten: frozenset[IPAddress] = frozenset()  # whose earlier connections may still be there
+        self._pauses = iter(PAUSES)
+        self.again: Callable[[float], None] = lambda pause: None
+        """Asks for another ``apply`` after so many seconds."""
 
     async def apply(self, ips: Collection[LocalIP]) -> None:
         """From now on these addresses are given to the packets with their marks. Raises NftError, OSError,
@@ -44,16 +51,26 @@ class SourceNAT:
         await self.table.replace(self.chains(ips))
         present = frozenset(local.ip for local in ips)
         if self._present is not None and (new := present - self._present):
-            try:
-                count = await self._netlink.run(lambda _: forget_connections(new))
-            except (OSError, TimeoutError) as error:
-                logger.warning(
-                    "Connections that left with %s before may hang: %s", ", ".join(map(str, new)), error
-                )
-            else:
-                if count:
-                    logger.info("%d connections are back with their addresses and picked up anew", count)
+            self._unforgotten, self._pauses = self._unforgotten | new, iter(PAUSES)
         self._present = present
+        self._unforgotten &= present
+        if self._unforgotten:
+            await self._forget(self._unforgotten)
+
+    async def _forget(self, ips: Collection[IPAddress]) -> None:
+        try:
+            count = await self._netlink.run(lambda _: forget_connections(ips))
+        except (OSError, TimeoutError) as error:
+            logger.warning(
+                "Connections that left with %s before may hang: %s", ", ".join(map(str, ips)), error
+            )
+            if (pause := next(self._pauses, None)) is not None:
+                self.again(pause)
+                return
+        else:
+            if count:
+                logger.info("%d connections are back with their addresses and picked up anew", count)
+        self._unforgotten = frozenset()
 
     def chains(self, ips: Collection[LocalIP]) -> str:
         gateway, random = self._node.gateway_name, " fully-random" if self._fully_random else ""

@@ -155,6 +155,16 @@ async def test_an_address_is_no_longer_of_a_pool() -> None:
     assert (world.leaves(), world.status("e")) == (["1.1.1.1"] * 3, "1.1.1.1 node2")
 
 
+async def test_why_no_node_had_the_address_of_a_pool_is_not_said_of_one_without() -> None:
+    world = await world_with(POOLED)
+    await world.pool(nodeSelector={"matchLabels": {"role": "none"}})
+    await world.settle()
+    assert world.status("e") == "AssignmentError"
+    await world.egress("e", {"egressIP": "1.1.1.1"})
+    await world.settle()
+    assert world.status("e") == ""
+
+
 async def test_an_address_without_a_pool_is_where_somebody_puts_it() -> None:
     world = await world_with({"egressIP": "1.1.1.1"})
     assert (world.leaves(), world.status("e")) == ([LOST] * 3, "")
@@ -223,6 +233,13 @@ async def test_addresses_of_another_subnet() -> None:
     await plain.pool(subnetInfo=info)
     await plain.settle()
     assert plain.hosts["node1"].links == {ip_address("1.1.1.1"): None}
+
+
+async def test_a_subnet_is_only_for_addresses_of_its_family() -> None:
+    world = await world_with(POOLED)
+    await world.pool(subnetInfo={"gateway": "2001:db8:1::1", "prefixLength": 64, "vlan": 10})
+    await world.settle()
+    assert world.hosts["node1"].links == {ip_address("1.1.1.1"): None}
 
 
 async def test_a_pod_keeps_its_egress_and_then_gets_the_oldest_of_the_others() -> None:

@@ -6,17 +6,22 @@ import ipaddress
 import json
 import subprocess
 import sys
+from collections.abc import Collection
 from dataclasses import replace
 
 import pytest
 
+from agent.egress import snat
 from agent.egress.crossing import Crossing
 from agent.egress.model import LocalIP, Subnet
 from agent.egress.snat import SourceNAT
+from agent.model import IPAddress
 from agent.nodes.netlink import Netlink
+from tests.agent.egress.test_controller import POOLED, world_with
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
+from tests.support.podnet import inside
 
 IPS = [
     LocalIP(ipaddress.ip_address("2001:db8::100"), 17),
@@ -94,6 +99,61 @@ asyncio.run(run())
     assert "snat ip6 to 2001:db8::100 fully-random" in rules
     assert "192.0.2.100" not in rules
     assert "0a:65:67:72:73:ff : 0x000000ff" in rules
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize(
+    ("address", "gateway", "length"),
+    [
+        ("2001:db8::100", "203.0.113.1", 24),
+        ("203.0.113.9", "2001:db8::1", 64),
+        ("203.0.113.9", "203.0.113.1", 64),
+    ],
+    ids=["IPv6 in IPv4", "IPv4 in IPv6", "no subnet"],
+)
+async def test_an_egress_that_does_not_fit_its_pool_costs_the_others_nothing(
+    address: str, gateway: str, length: int
+) -> None:
+    """Given a pool that was made anew, or stored while no controller checked it."""
+    world = await world_with(POOLED)
+    await world.lose("node2", "node3")
+    await world.pool("odd", subnetInfo={"gateway": gateway, "prefixLength": length})
+    await world.egress("odd", {"egressIP": address, "externalIPPool": "odd"})
+    await world.settle()
+    with Namespace(unique("aoeg")) as namespace, inside(namespace.path):
+        await source_nat().apply(world.hosts["node1"].ips)
+        assert "snat ip to 1.1.1.1" in namespace.run("nft", "list", "ruleset")
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize("failures", [1, 100])
+async def test_connections_that_could_not_be_forgotten_are_tried_again_for_a_while(
+    monkeypatch: pytest.MonkeyPatch, failures: int
+) -> None:
+    tried: list[set[IPAddress]] = []
+    pauses: list[float] = []
+
+    def forget(ips: Collection[IPAddress]) -> int:
+        tried.append(set(ips))
+        if len(tried) <= failures:
+            raise OSError("No buffer space available")
+        return 0
+
+    monkeypatch.setattr(snat, "forget_connections", forget)
+    netlink = Netlink()
+    nat = SourceNAT(NODE1, Crossing(NODE1), netlink)
+    nat.again = pauses.append
+    with Namespace(unique("aoeg")) as namespace, inside(namespace.path):
+        try:
+            await nat.apply([])
+            await nat.apply(IPS)
+            for _ in range(10):
+                await nat.apply(IPS[:1])
+        finally:
+            netlink.close()
+    assert tried[:2] == [{local.ip for local in IPS}, {IPS[0].ip}]
+    assert pauses == list(snat.PAUSES[:failures])
+    assert len(tried) == len(pauses) + 1
 
 
 @pytest.mark.lab
