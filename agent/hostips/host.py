@@ -185,6 +185,7 @@ class HostAddresses:
         for problem in problems:
             if problem not in self._problems:
                 logger.error("%s", problem)
+                self._watch.notify()  # ``_follow`` tries again, and may sleep for a minute
         self._problems = problems
 
 

@@ -20,10 +20,7 @@ from agent.nodes.netlink import Netlink
 from agent.openflow.codec.fields import ETH_ARP, ETH_IPV6
 from agent.packets.neighbors import answer, read_question, solicited_node
 from agent.packets.sockets import listen_for, open_device
-from runtime import log
 from runtime.reading import read_on
-
-logger = log.get(__name__)
 
 _AT_ONCE = 50
 _REST = 0.02  # seconds, after so many at once
@@ -41,16 +38,23 @@ class Responders:
         """Answer for exactly these. Raises OSError or TimeoutError; what could be done is done then."""
         for device in [device for device in self._responders if not wanted.get(device)]:
             await self._end(self._responders.pop(device))
+        failure = None
         for device, ips in wanted.items():
-            if not ips:
-                continue
-            if device not in self._responders:
-                made = await self._netlink.run(lambda _, device=device: Responder(device))  # type: ignore[misc]
-                self._responders[device] = made
-                made.start()
-            responder = self._responders[device]
-            if responder.ips != ips:
-                await self._netlink.run(lambda _, it=responder, ips=ips: it.answer_for(ips))  # type: ignore[misc]
+            try:
+                if ips:
+                    await self._answer_for(device, ips)
+            except OSError as error:
+                failure = error
+        if failure is not None:
+            raise failure
+
+    async def _answer_for(self, device: Device, ips: frozenset[IPAddress]) -> None:
+        if device not in self._responders:
+            self._responders[device] = await self._netlink.run(lambda _: Responder(device))
+            self._responders[device].start()
+        responder = self._responders[device]
+        if responder.ips != ips:
+            await self._netlink.run(lambda _: responder.answer_for(ips))
 
     async def close(self) -> None:
         while self._responders:
@@ -80,6 +84,8 @@ class Responder:
             raise
 
     def answer_for(self, ips: frozenset[IPAddress]) -> None:
+        """Raises OSError; ``ips`` is empty then, so that the rest is tried again."""
+        self.ips = frozenset()
         self._targets = frozenset(ip.packed for ip in ips)
         for ethertype, size in ((ETH_ARP, 4), (ETH_IPV6, 16)):
             targets = [target for target in self._targets if len(target) == size]
@@ -93,24 +99,22 @@ class Responder:
             if not groups:
                 return
             self._members = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
-        for change, option in (
-            (self._groups - groups, socket.IPV6_LEAVE_GROUP),
-            (groups - self._groups, socket.IPV6_JOIN_GROUP),
-        ):
-            for group in change:
-                try:
-                    self._members.setsockopt(
-                        socket.IPPROTO_IPV6, option, group + struct.pack("@i", self._device.index)
-                    )
-                except OSError as error:
-                    name = socket.inet_ntop(socket.AF_INET6, group)
-                    logger.warning(
-                        "The multicast group %s cannot be joined or left on %s: %s",
-                        name,
-                        self._device.name,
-                        error.strerror,
-                    )
-        self._groups = groups
+        index, failure = struct.pack("@i", self._device.index), ""
+        for group in self._groups - groups:
+            with suppress(OSError):  # the kernel does not have it any more
+                self._members.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_LEAVE_GROUP, group + index)
+        self._groups &= groups
+        for group in sorted(groups - self._groups):
+            try:
+                self._members.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group + index)
+                self._groups.add(group)
+            except OSError as error:
+                name = socket.inet_ntop(socket.AF_INET6, group)
+                failure = (
+                    f"the multicast group {name} cannot be joined on {self._device.name}: {error.strerror}"
+                )
+        if failure:
+            raise OSError(failure)
 
     def start(self) -> None:
         for sock in self._sockets.values():

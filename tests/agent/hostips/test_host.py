@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
+import socket
 import sys
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import Any
 
 import pytest
 
 from agent.egress.model import Subnet
+from agent.hostips import host as host_module
 from agent.packets.neighbors import announcement
 from agent.packets.sockets import open_device
 from tests.agent.hostips.restless import SERVICE
@@ -317,6 +321,27 @@ async def test_services_addresses_are_answered_for_and_on_no_link(hosts: Hosts) 
         for address in (V4, V6):
             await reaches(hosts.client, address, patience=1)
             assert neighbour(hosts.client, address) is None
+
+
+async def test_a_multicast_group_that_could_not_be_joined_is_tried_again(
+    hosts: Hosts, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Neither time nor chance news of links may be what mends it."""
+    refusals, setsockopt = [OSError(errno.ENOMEM, "Cannot allocate memory")], socket.socket.setsockopt
+
+    def refusing(sock: socket.socket, *option: Any) -> None:
+        if option[:2] == (socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP) and refusals:
+            raise refusals.pop()
+        setsockopt(sock, *option)
+
+    monkeypatch.setattr(socket.socket, "setsockopt", refusing)
+    monkeypatch.setattr(host_module, "RESYNC", 3600.0)
+    async with addresses_of(hosts.a, node_config(1)) as host:
+        monkeypatch.setattr(host._watch, "matters", lambda *_: False)
+        await eventually(lambda: host.local)
+        await host.answer_for([ip(V6)])
+        assert not refusals
+        await eventually(lambda: "ff02::1:ff00:100" in hosts.a.run("ip", "-6", "maddr", "show", "eth0"), 20)
 
 
 async def test_nobody_else_can_take_an_ipv6_address(hosts: Hosts) -> None:
