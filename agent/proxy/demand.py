@@ -19,7 +19,9 @@ VERSIONS = (4, 6)
 class Demand:
     """Every ``dict`` is by IP version."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, sctp: bool = True) -> None:
+        """``sctp``: whether the bridge balances it. Else its ports need nothing, and are kube-proxy's."""
+        self._sctp = sctp
         self.node_ports: dict[int, Counter[str]] = {version: Counter() for version in VERSIONS}
         self.external_ips: dict[int, Counter[str]] = {version: Counter() for version in VERSIONS}
         self._of: dict[PortKey, list[tuple[Counter[str], str]]] = {}
@@ -37,6 +39,8 @@ class Demand:
                 del counter[text]
 
     def _needed(self, key: PortKey, port: BalancedPort) -> Iterator[tuple[Counter[str], str]]:
+        if port.protocol == "SCTP" and not self._sctp:
+            return
         for frontend in port.frontends:
             if frontend.entrance is Entrance.NODE_PORT:
                 yield self.node_ports[key.version], f"{port.protocol.lower()} . {frontend.port}"

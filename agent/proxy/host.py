@@ -70,7 +70,7 @@ class HostServices:
         self._untouched = untouched
         self._kept: Collection[IPAddress] = ()  # ``untouched`` at the last look
         self._kept_texts: frozenset[str] = frozenset()
-        self._demand = Demand()
+        self._demand = Demand(sctp=not node.userspace_datapath)
         self._cluster_ips = cluster_ips or ClusterIPs()
         self._reached: frozenset[IPAddress] = frozenset()  # ``addresses``, and 127.0.0.1 from this host
         self._asked = False  # whether there was an ``apply``
@@ -148,7 +148,7 @@ class HostServices:
         while True:
             await self._table_watch.wait(RESYNC)
             async with self._one_at_a_time:
-                if not self._table.table.disturbed() or not self._asked:
+                if not self._table.in_doubt() or not self._asked:
                     continue
                 began = time.monotonic()
                 self._table.forget()

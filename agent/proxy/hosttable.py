@@ -38,13 +38,25 @@ def set_name(kind: str, version: int) -> str:
     return kind if version == 4 else f"{kind}-6"
 
 
+class _Table(Table):
+    watched = False  # whether the kernel has told of any change, if only of the agent's own
+
+    def heard(self, port: int) -> None:
+        self.watched = True
+        super().heard(port)
+
+
 class HostTable:
     """Keeps the table; a change of elements costs what has changed."""
 
     def __init__(self, node: NodeConfig) -> None:
-        self.table = Table(TABLE)
+        self.table = _Table(TABLE)
         self._node = node
         self._present: Elements | None = None  # None: not known
+
+    def in_doubt(self) -> bool:
+        """Whether somebody else has changed it since the last call, or could have without anybody hearing."""
+        return self.table.disturbed() or not self.table.watched
 
     def forget(self) -> None:
         """Somebody else has changed it: the next ``apply`` replaces it as a whole."""
@@ -78,6 +90,8 @@ def _difference(present: Elements, wanted: Elements) -> Iterator[str]:
 def contents(node: NodeConfig, elements: Elements) -> str:
     """What is in the table, as nft reads it."""
     gateway = f'"{node.gateway_name}"'
+    # The userspace datapath leaves SCTP to kube-proxy, which translates only what is tracked.
+    balanced = "meta l4proto != sctp " if node.userspace_datapath else ""
     lines = []
     chains: dict[str, list[str]] = {
         "raw-prerouting-proxy-all": ["type filter hook prerouting priority raw; policy accept;"],
@@ -101,7 +115,7 @@ def contents(node: NodeConfig, elements: Elements) -> str:
         # The node's own addresses stay tracked, whoever wants them for a Service: all of its traffic has
         # them.
         to_service, from_service = (
-            f"{family} {which} @{set_name('externalip', version)} fib {which} type != local notrack"
+            f"{family} {which} @{set_name('externalip', version)} fib {which} type != local {balanced}notrack"
             for which in ("daddr", "saddr")
         )
         before += [to_service, from_service]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from agent.nodes import nft
+from agent.nodes import hostwatch, nft
 from agent.nodes.netlink import Netlink
 from agent.proxy import host as host_module
 from agent.proxy.health import PATIENCE, HealthServers, Progress
@@ -137,6 +138,27 @@ async def test_a_table_that_could_not_be_put_back_is_tried_again(node: Node) -> 
     node.there.node.run("nft", "flush", "ruleset")
     await eventually(lambda: "tcp . 30001" in node.there.rules())
     assert not node.failures
+
+
+async def test_a_table_of_which_the_kernel_tells_nothing_is_put_back_in_time(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse() -> socket.socket:
+        raise PermissionError("Operation not permitted")
+
+    monkeypatch.setattr(hostwatch, "open_tables", refuse)
+    monkeypatch.setattr(host_module, "RESYNC", 0.05)
+    await node.host.apply(node_port("web", 30001))
+    node.supervisor.start("host", node.host.run)
+    for _ in range(2):
+        node.there.node.run("nft", "flush", "ruleset")
+        await eventually(lambda: "tcp . 30001" in node.there.rules(), 20)
+
+
+async def test_a_table_that_is_watched_is_not_replaced_without_a_reason(node: Node) -> None:
+    await node.netlink.watch.start()
+    await node.host.apply(node_port("web", 30001))
+    assert not node.host._table.in_doubt()
 
 
 async def test_a_change_that_succeeds_does_not_cancel_the_next_try(node: Node) -> None:
