@@ -11,10 +11,11 @@ minutes on two idle cores. ``--keep DIR`` keeps etcd's data there and uses it ag
   time; CPU is what the two processes used meanwhile.
 - **connect**: all nodes open three watches each at once (protobuf over TLS and HTTP/1.1, a ServiceAccount's
   token of its own for each node): seconds until the last has its full state, and by how much the
-  controller's RSS grows at its peak.
+  controller's RSS grows at its peak. Controller, kube-apiserver and the clients share the cores: CPU of each.
 - **policy**: policies created one after the other while 40 nodes watch: ms from the Kubernetes API's answer
   to the event in the watch of a node that has a selected pod. An event that is there before the answer counts
-  as negative. The controller's CPU is that for one policy created and deleted.
+  as negative. *API alone* is the median of the same in a watch of kube-apiserver itself, which is when any
+  controller hears of it. The controller's CPU is that for one policy created and deleted.
 - **kubectl**, **antctl**: the whole command by way of kube-apiserver, the median of three.
 
 With ``--upstream``, the programs antrea-controller and antctl of that directory take turns with ours in all
@@ -59,7 +60,7 @@ COMMANDS = (
 ROWS = [START, CONNECT, POLICY, *COMMANDS]
 COLUMNS = [
     "row", "s", "peak RSS MB", "RSS growth MB", "sent MB", "API alone s", "API share %", "controller CPU s",
-    "API CPU s", "command CPU s", "retries", "p50 ms", "p99 ms",
+    "API CPU s", "clients' CPU s", "command CPU s", "retries", "p50 ms", "p99 ms", "API alone ms",
 ]  # fmt: skip
 WATCHED = ("networkpolicies", "appliedtogroups", "addressgroups")
 WATCHERS = 40  # nodes that watch while policies are created
@@ -134,6 +135,10 @@ class Bench:
     def controller(self) -> Process:
         return Process(self.plane.processes["controller"].pid)
 
+    @property
+    def api(self) -> Process:
+        return Process(self._cluster.processes["apiserver"].pid)
+
     async def prepare(self) -> None:
         await self.plane.start_api()
         await self.plane.bootstrap()
@@ -174,8 +179,7 @@ class Bench:
     async def _start(self) -> common.Row:
         log = self.plane.directory / "controller.log"
         log.unlink(missing_ok=True)
-        api = Process(self._cluster.processes["apiserver"].pid)
-        api_before = api.cpu()
+        api_before = self.api.cpu()
         began = time.monotonic()
         await self.plane.start_controller(wait=False)
         text = ""
@@ -188,7 +192,7 @@ class Bench:
             "s": time.monotonic() - began,
             "peak RSS MB": self.controller.megabytes("VmHWM"),
             "controller CPU s": self.controller.cpu(),
-            "API CPU s": api.cpu() - api_before,
+            "API CPU s": self.api.cpu() - api_before,
         }
 
     async def start(self, repeat: int) -> common.Row:
@@ -257,7 +261,13 @@ class Bench:
         await asyncio.sleep(2)
         controller = self.controller
         controller.forget_peak()
-        before, cpu = controller.megabytes("VmRSS"), controller.cpu()
+        before = controller.megabytes("VmRSS")
+        busy = {
+            "controller CPU s": controller,
+            "API CPU s": self.api,
+            "clients' CPU s": Process(self.generator.pid),
+        }
+        cpu = {column: process.cpu() for column, process in busy.items()}
         found = await self.generator(
             "watch",
             target=load.bearer(self.plane.controller_port),
@@ -269,7 +279,7 @@ class Bench:
             "s": found["seconds"],
             "RSS growth MB": controller.megabytes("VmHWM") - before,
             "sent MB": found["bytes"] / 1e6,
-            "controller CPU s": controller.cpu() - cpu,
+            **{column: process.cpu() - cpu[column] for column, process in busy.items()},
             "retries": found["retries"],
         }
         await self.generator("leave")
@@ -282,13 +292,31 @@ class Bench:
         await self._running()
         await self._connect(WATCHERS)
         await asyncio.sleep(1)
+        cpu = self.controller.cpu()
+        cuts = statistics.quantiles(await self._events(samples), n=100)
+        cpu = (self.controller.cpu() - cpu) / (WARM_UP + samples)
+        await self.generator("leave")
+        row = {"p50 ms": cuts[49], "p99 ms": cuts[98], "controller CPU s": cpu}
+        return {**row, "API alone ms": await self._api_alone(samples)}
+
+    async def _api_alone(self, samples: int) -> float:
+        path = NETWORK_POLICIES.path()
+        version = (await self.plane.json(f"{path}?limit=1"))["metadata"]["resourceVersion"]
+        watches = [{"path": f"{path}?watch=true&resourceVersion={version}"}]
+        await self.generator("watch", target=self._administrator, watches=watches, accept=PROTOBUF)
+        times = await self._events(samples)
+        await self.generator("leave")
+        return statistics.median(times)
+
+    async def _events(self, samples: int) -> list[float]:
+        """For each policy, ms from the answer to the first event in the watches that are open."""
         watching = {filling.node_name(number) for number in range(WATCHERS)}
         places = [
             (namespace, key)
             for namespace, pods in self._content.namespaces.items()
             for key in sorted({key for key, node in pods if node in watching})
         ]
-        times, cpu = [], self.controller.cpu()
+        times = []
         for number in range(WARM_UP + samples):
             namespace, key = places[number % len(places)]
             name = f"measured-{number}"
@@ -308,10 +336,7 @@ class Bench:
             times.append((seen["first"] - seen["answer"]) * 1000)
             await self._change("DELETE", f"{path}/{name}", -1)
             await asyncio.sleep(0.02)
-        cpu = (self.controller.cpu() - cpu) / len(times)
-        await self.generator("leave")
-        cuts = statistics.quantiles(times[WARM_UP:], n=100)
-        return {"p50 ms": cuts[49], "p99 ms": cuts[98], "controller CPU s": cpu}
+        return times[WARM_UP:]
 
     async def _change(
         self, method: str, path: str, expect: int, body: dict[str, Any] | None = None, needle: str = ""

@@ -34,6 +34,10 @@ class Load:
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self._process = process
 
+    @property
+    def pid(self) -> int:
+        return self._process.pid
+
     async def __call__(
         self, do: str, *, on_progress: Callable[[int], None] | None = None, **fields: Any
     ) -> Answer:
