@@ -21,6 +21,7 @@ from agent.shared import Agent
 from agent.wireguard import way
 from agent.wireguard.device import DEVICE, Peer, dropped, make, read_handshakes, set_peers
 from agent.wireguard.peers import peers_of
+from apiserver.pace import paced
 from client.errors import ApiError, ConnectionFailed
 from client.resources import NODES
 from runtime import log
@@ -59,7 +60,8 @@ class WireGuard(Encryption):
         self._looking = Concern()
         self._pace = Backoff(initial=0.2, maximum=LOOKING)
         self._silent: dict[str, float] = {}  # by Node without a handshake: since when
-        agent.nodes.on_change(self._concern.notify)
+        self._ends: dict[str, tuple[str, tuple[IPAddress, ...]]] | None = None  # by Node: key and addresses
+        agent.nodes.on_change(self._nodes_changed)
         self._owners: Mapping[IPAddress, str] = {}  # of Egress IPs
         self._carried: Mapping[IPAddress, str] | None = {}  # that the peers have been given; None: in doubt
         self._done: dict[str, Peer] = {}
@@ -87,6 +89,15 @@ class WireGuard(Encryption):
             self._owners, self._carried = dict(owners), None
             await self._reconcile()
             self._carried = self._owners  # not where it failed: who asks tries again
+
+    def _nodes_changed(self) -> None:
+        """Labels, taints and the like are worth no look at all peers."""
+        if (known := self.agent.nodes.known) is None:
+            return
+        ends = {name: (node.wireguard_key, node.transport_ips) for name, node in known.items()}
+        if ends != self._ends:
+            self._ends = ends
+            self._concern.notify()
 
     async def _make(self) -> None:
         agent = self.agent
@@ -120,8 +131,9 @@ class WireGuard(Encryption):
         if known is None:
             return  # what an earlier agent has set stays
         async with self._one_at_a_time:
-            peers, problems = peers_of(self.agent.node.name, known.values(), self._owners)
-            changed = [key for key, peer in peers.items() if self._done.get(key) != peer]
+            own, nodes = self.agent.node.name, list(known.values())
+            peers, problems = await asyncio.to_thread(peers_of, own, nodes, self._owners)
+            changed = [key async for key, peer in paced(peers.items()) if self._done.get(key) != peer]
             for key in changed:  # a failure leaves it open which of them the kernel has taken
                 self._done.pop(key, None)
             await self.agent.host.run(lambda ipr: set_peers(peers, changed, self._port))

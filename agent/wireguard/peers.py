@@ -21,6 +21,9 @@ def peers_of(
     peers: dict[str, Peer] = {}
     names: dict[str, str] = {}
     problems: dict[str, str] = {}
+    owned: dict[str, list[IPAddress]] = {}
+    for ip, owner in owners.items():
+        owned.setdefault(owner, []).append(ip)
     nodes = sorted(nodes, key=lambda node: node.name)
     families = {ip.version for node in nodes if node.name == own for ip in node.transport_ips}
     for node in nodes:
@@ -34,7 +37,7 @@ def peers_of(
             problems[node.name] = f"it has the same key as Node {names[node.wireguard_key]}"
         else:
             names[node.wireguard_key] = node.name
-            inside = (*node.transport_ips, *(ip for ip, owner in owners.items() if owner == node.name))
+            inside = (*node.transport_ips, *owned.get(node.name, ()))
             endpoint = min(node.transport_ips, key=lambda ip: ip.version not in families)
             peers[node.wireguard_key] = Peer(endpoint, frozenset(ipaddress.ip_network(ip) for ip in inside))
     return peers, problems
