@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from agent.config import Settings
@@ -15,9 +15,12 @@ from agent.ipsec.config import DIRECTORY, VICI_SOCKET
 from agent.ipsec.psk import pre_shared_key
 from agent.model import IPAddress
 from agent.nodes.hostwatch import Concern
+from agent.nodes.objects import NodeFacts
 from agent.ovs import commands
+from agent.ovs.ports import Port
 from agent.shared import Agent
 from agent.traffic import ipsec_end
+from apiserver.pace import paced
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
@@ -39,10 +42,10 @@ class IPsec(Encryption):
 
     @classmethod
     async def tidy(cls, agent: Agent) -> None:
-        if ports.present(agent.switch.bridge):  # they go last: the next agent finishes what this one began
+        if await ports.present(agent.switch.bridge):  # they go last: the next agent finishes the rest
             await asyncio.to_thread(xfrm.remove)
             await _set_credentials(agent, {})
-            await ports.reconcile(agent.switch.bridge, "", {})
+            await ports.reconcile(agent.switch.bridge, "", ())
 
     def __init__(self, agent: Agent) -> None:
         from agent.ipsec.certificates import Certificates
@@ -81,7 +84,7 @@ class IPsec(Encryption):
             self._certificates.current = await asyncio.to_thread(
                 Credentials.read, agent.node.name, _files(agent), _credentials(agent)
             )
-        self._want_flows()
+        self._want_flows(await ports.present(agent.switch.bridge))
 
     def start(self, supervisor: Supervisor) -> None:
         super().start(supervisor)
@@ -110,29 +113,36 @@ class IPsec(Encryption):
     async def _configure(self) -> None:
         """The supervisor starts it again where OVSDB or the switch fail."""
         agent, value = self.agent, self.agent.settings.config
+        nodes: list[NodeFacts] = []
+        wanted: list[ports.Wanted] = []  # for these nodes: most turns are for a pod's port
         await agent.switch.programmer.commit()
         while True:
             if self._certificates is None:
                 await _set_credentials(agent, {})
             elif self._certificates.current is not None:
                 await _set_credentials(agent, self._certificates.current.settings(_files(agent)))
-            if agent.nodes.known is not None:  # else what an earlier agent has set stays
-                udp = value.ipsec.udp_encapsulation
-                wanted = {
-                    peer: ports.options(agent.node.name, peer, end, self._psk, udp=udp)
-                    for peer in agent.nodes.known
-                    if (end := self.end_of(peer)) is not None
-                }
-                await ports.reconcile(agent.switch.bridge, value.tunnel_type, wanted)
-            if self._want_flows():
+            if agent.nodes.known is None:  # what an earlier agent has set stays
+                present = await ports.present(agent.switch.bridge)
+            else:
+                if (known := list(agent.nodes.known.values())) != nodes:
+                    nodes, wanted = known, await asyncio.to_thread(self._ports_for, known)
+                present = await ports.reconcile(agent.switch.bridge, value.tunnel_type, wanted)
+            if self._want_flows(present):
                 await agent.switch.programmer.commit()
             await self._configuring.wait(RESYNC)
 
-    def _want_flows(self) -> bool:
-        """Whether they are others than before."""
-        ofports = {
-            port.ofport for port in ports.present(self.agent.switch.bridge).values() if port.ofport > 0
+    def _ports_for(self, nodes: Iterable[NodeFacts]) -> list[ports.Wanted]:
+        own, udp = self.agent.node, self.agent.settings.config.ipsec.udp_encapsulation
+        options = {
+            node.name: ports.options(own.name, node.name, end, self._psk, udp=udp)
+            for node in nodes
+            if node.name != own.name and (end := ipsec_end(own, node.transport_ips)) is not None
         }
+        return [ports.Wanted(name, node, options[node]) for node, name in ports.port_names(options).items()]
+
+    def _want_flows(self, present: Mapping[str, Port]) -> bool:
+        """Whether they are others than before."""
+        ofports = {port.ofport for port in present.values() if port.ofport > 0}
         if ofports == self._ofports:
             return False
         self.agent.switch.pods.install_tunnels(ofports)
@@ -145,7 +155,7 @@ class IPsec(Encryption):
         await self.agent.nodes.synced.wait()
         while True:
             others = [name for name in self.agent.nodes.known or () if name != self.agent.node.name]
-            peers = [name for name in others if self.end_of(name) is not None]
+            peers = [name async for name in paced(others) if self.end_of(name) is not None]
             own = self._certificates.problem if self._certificates else None
             try:
                 found = await self._negotiation.look(peers)

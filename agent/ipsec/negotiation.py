@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from agent.encryption.status import NEGOTIATING, Problem
 from agent.ipsec.charon import Charon, Tunnel
 from agent.ipsec.ports import port_names
+from apiserver.pace import paced
 from runtime.backoff import Backoff
 from runtime.workqueue import WorkQueue
 
@@ -95,9 +96,10 @@ class Negotiation:
 
     async def look(self, peers: Collection[str]) -> dict[str, Problem | None]:
         """By node; None: there are keys. Raises OSError where the daemon is away."""
+        ports = await asyncio.to_thread(port_names, peers)
         tunnels = await asyncio.to_thread(self._charon.tunnels)
         found, ending = {}, []
-        for peer, port in port_names(peers).items():
+        async for peer, port in paced(ports.items()):
             tunnel = tunnels.pop(port, None) or Tunnel()
             found[peer] = self._judge(peer, tunnel)
             # Under a new certificate the old keys serve until there are new ones. Under a new pre-shared key

@@ -7,18 +7,26 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Mapping
+from typing import NamedTuple
 
 from agent.ipsec.xfrm import request_id
 from agent.model import IPAddress
 from agent.ovs import commands
 from agent.ovs.bridge import OVSBridge
 from agent.ovs.ports import TYPE, Port
+from apiserver.pace import paced
 
 IPSEC_TUNNEL = "ipsec-tunnel"
 NODE_NAME = "node-name"
 # Pods' ARP and neighbour discovery are flooded within VLAN 0, so not to these ports. Unlike OpenFlow's
 # no-flood that holds from a port's first moment, and after a restart of vswitchd. No packet gets the tag.
 UNFLOODED = {"tag": [4094]}
+
+
+class Wanted(NamedTuple):
+    name: str
+    node: str
+    options: Mapping[str, str]
 
 
 def port_name(node: str) -> str:
@@ -57,20 +65,23 @@ def options(own: str, peer: str, address: IPAddress, psk: str, *, udp: bool) -> 
     return found | {"remote_name": peer, "ipsec_leftid": f"@{own}", "ipsec_rightid": f"@{peer}"}
 
 
-def present(bridge: OVSBridge) -> dict[str, Port]:
-    return {port.name: port for port in bridge.ports() if port.antrea_type == IPSEC_TUNNEL}
+async def present(bridge: OVSBridge) -> dict[str, Port]:
+    """What changes in OVSDB meanwhile may be missing."""
+    return {port.name: port async for port in paced(bridge.ports()) if port.antrea_type == IPSEC_TUNNEL}
 
 
-async def reconcile(bridge: OVSBridge, kind: str, wanted: Mapping[str, Mapping[str, str]]) -> None:
-    """There are ports with these options, by node, and no others: in one transaction, or in none where
-    nothing differs. Raises DatabaseError."""
-    others, changes = present(bridge), []
-    for node, name in port_names(wanted).items():
-        settings = wanted[node]
+async def reconcile(bridge: OVSBridge, kind: str, wanted: Iterable[Wanted]) -> dict[str, Port]:
+    """There are these ports and no others: in one transaction, or in none where nothing differs. Returns
+    those that are present then. Raises DatabaseError."""
+    found = await present(bridge)
+    others, changes = dict(found), []
+    async for name, node, settings in paced(wanted):
         port = others.pop(name, None)
         if port is None or (port.type, port.options) != (kind, settings):
             columns, ids = {"type": kind, "options": dict(settings)}, {TYPE: IPSEC_TUNNEL, NODE_NAME: node}
             changes.append(commands.ensure_port(bridge.name, name, columns, ids, UNFLOODED))
     changes += [commands.delete_port(bridge.name, name) for name in others]
-    if changes:
-        await bridge.database.transact(*changes)
+    if not changes:
+        return found
+    await bridge.database.transact(*changes)
+    return await present(bridge)
