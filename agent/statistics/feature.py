@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Container
+from collections.abc import Set
 from typing import Any
 
 import msgspec
@@ -20,6 +20,7 @@ from agent.policies.wire import rule_of
 from agent.shared import Agent
 from agent.statistics.reporter import LISTS, Reporter
 from agent.statistics.totals import WOULD_ALLOW, WOULD_DROP, Rule, Totals
+from apiserver.pace import paced
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.tasks import Supervisor
@@ -78,7 +79,7 @@ class PolicyStatistics(Feature):
         if not self._all_are_new:
             self._totals.begin(counted)
             self._all_are_new = True
-        changed = self._totals.add(counted, self._meaning(counted))
+        changed = await self._totals.add(counted, await self._meaning(self._totals.moved(counted)))
         for rule, packets, size in await self.agent.rules.counted():
             key = self._key(rule)
             self._totals.count(key, counters.Traffic(packets, packets, size))
@@ -97,13 +98,15 @@ class PolicyStatistics(Feature):
         else:
             self._reporter.note(self._totals.rules, changed)
 
-    def _meaning(self, counted: Container[int]) -> dict[int, set[Rule]]:
+    async def _meaning(self, counted: Set[int]) -> dict[int, set[Rule]]:
         """For whom these counters count."""
+        if not counted:
+            return {}
         ids, found = self.agent.switch.ids, defaultdict(set)
-        for rule in self.agent.policies.reconciler.installed:
+        async for rule in paced(list(self.agent.policies.reconciler.installed)):
             if rule.id in ids and ids.get(rule.id) in counted and rule.policy.type in LISTS:
                 found[ids.get(rule.id)].add(self._key(rule))
-        for number, rule in self.agent.switch.policies.staged.counters():
+        async for number, rule in paced(list(self.agent.switch.policies.staged.counters())):
             if -number in counted:
                 key = Rule(WOULD_DROP, rule.policy.uid, ISOLATED) if number & ISOLATION else self._key(rule)
                 found[-number].add(key)
@@ -129,6 +132,6 @@ class PolicyStatistics(Feature):
                 **traffic._asdict(),
                 **({"staged": rule.type} if rule.staged else {}),
             }
-            for rule, traffic in sorted(self._totals.rules.items())
+            async for rule, traffic in paced(sorted(self._totals.rules.items()))
             if rule.uid in references
         ]

@@ -32,7 +32,7 @@ LISTS: Mapping[str, str] = {
     WOULD_DROP: "wouldDrop",
     WOULD_ALLOW: "wouldAllow",
 }
-AT_ONCE = 5000  # rules in a request
+AT_ONCE = 500  # rules in a request: each side handles one in a single step
 
 
 class _Metadata(msgspec.Struct):

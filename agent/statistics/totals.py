@@ -16,6 +16,7 @@ import msgspec
 
 from agent.pipeline.cookies import write_atomically
 from agent.pipeline.counters import Traffic
+from apiserver.pace import paced
 from runtime import log
 
 logger = log.get(__name__)
@@ -57,12 +58,16 @@ class Totals:
         """Counts from there on. Without a file, nobody can date what earlier flows have counted."""
         self._seen = counted
 
-    def add(self, counted: Mapping[int, Traffic], meaning: Mapping[int, Iterable[Rule]]) -> set[Rule]:
+    def moved(self, counted: Mapping[int, Traffic]) -> set[int]:
+        """The counters that say something else than the last time."""
+        return {number for number, traffic in counted.items() if traffic != self._seen.get(number)}
+
+    async def add(self, counted: Mapping[int, Traffic], meaning: Mapping[int, Iterable[Rule]]) -> set[Rule]:
         """What flows have counted until now. Which rules have more than before."""
         changed = set()
-        for number, traffic in counted.items():
-            new = traffic.since(self._seen.get(number, Traffic()))
-            for rule in meaning.get(number, ()) if new.packets else ():
+        async for number in paced(counted.keys() & meaning.keys()):
+            new = counted[number].since(self._seen.get(number, Traffic()))
+            for rule in meaning[number] if new.packets else ():
                 self.count(rule, new)
                 changed.add(rule)
         self._seen = counted
