@@ -6,6 +6,7 @@ count. Each replica adds up what it is told itself, and knows the sums of the ot
 
 from __future__ import annotations
 
+import bisect
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -22,6 +23,7 @@ _COUNTERS: Final = ("packets", "bytes", "sessions")
 _Counters = dict[str, int]
 PROCESSES: Final = 32  # whose sums are kept for a policy: those of older ones lapse
 BEGINNINGS: Final = 4  # of a node: after that the sums of the oldest one lapse
+FEW: Final = 16  # sums of a policy: more are not added up each time that somebody asks
 MOST_NODES: Final = 100_000
 
 
@@ -33,6 +35,11 @@ class _Sum:
     total: Object = field(default_factory=dict)
     rules: dict[str, Object] = field(default_factory=dict)
 
+    def add(self, other: _Sum, sign: int = 1) -> None:
+        _count(self.total, other.total, sign)
+        for name, counters in other.rules.items():
+            _count(self.rules.setdefault(name, {}), counters, sign)
+
 
 @dataclass(slots=True)
 class _Policy:
@@ -41,32 +48,64 @@ class _Policy:
     uid: str
     since: str
     sums: dict[str, _Sum] = field(default_factory=dict)  # by replica, or by node and beginning
+    places: list[str] = field(default_factory=list)  # the keys of ``sums``, in order
+    whole: _Sum | None = None  # of all sums, once they are more than a few
 
     def put(self, place: str, one: _Sum) -> None:
         """Those of long ago make room."""
         is_new = place not in self.sums
-        self.sums[place] = one
+        self._set(place, one)
         if is_new:
             node, of_node, _ = place.partition("/")
             if of_node:
-                alike, most = [other for other in self.sums if other.startswith(f"{node}/")], BEGINNINGS
+                first, end = (bisect.bisect_left(self.places, node + mark) for mark in "/0")  # 0 follows /
+                alike, most = self.places[first:end], BEGINNINGS
             else:
-                alike, most = [other for other in self.sums if "/" not in other], PROCESSES
+                alike, most = [other for other in self.places if "/" not in other], PROCESSES
             if len(alike) > most:
-                del self.sums[min(alike)]
+                self.places.remove(alike[0])
+                lapsed = self.sums.pop(alike[0])
+                if self.whole is not None:
+                    self.whole.add(lapsed, -1)
+
+    def add(self, place: str, more: _Sum) -> None:
+        if place not in self.sums:
+            self._set(place, _Sum())
+        self.sums[place].stamp = more.stamp
+        self.sums[place].add(more)
+        if self.whole is not None:
+            self.whole.add(more)
+
+    def _set(self, place: str, one: _Sum) -> None:
+        before = self.sums.get(place)
+        self.sums[place] = one
+        if before is None:
+            bisect.insort(self.places, place)
+        if self.whole is not None:
+            self.whole.add(one)
+            if before is not None:
+                self.whole.add(before, -1)
+        elif len(self.sums) > FEW:
+            self.whole = self._added_up()
+
+    def _added_up(self) -> _Sum:
+        whole = _Sum()
+        for one in self.sums.values():
+            whole.add(one)
+        return whole
 
     def document(self) -> Object:
         place = {"namespace": self.namespace} if self.namespace else {}
         metadata = {"name": self.name, **place, "uid": self.uid, "creationTimestamp": self.since}
-        total: Object = {}
-        rules: dict[str, Object] = {}
-        for _, one in sorted(self.sums.items()):
-            _count(total, one.total)
-            for name, counters in one.rules.items():
-                _count(rules.setdefault(name, {}), counters)
-        found: Object = {"metadata": metadata, "trafficStats": total}
-        if rules:
-            found["ruleTrafficStats"] = [{"name": name, "trafficStats": each} for name, each in rules.items()]
+        whole = self.whole or self._added_up()
+        names: dict[str, Object] = {}  # in an order that all replicas agree on
+        for each in self.places:
+            names |= self.sums[each].rules
+        found: Object = {"metadata": metadata, "trafficStats": _counters(whole.total)}
+        if names:
+            found["ruleTrafficStats"] = [
+                {"name": name, "trafficStats": _counters(whole.rules[name])} for name in names
+            ]
         return found
 
 
@@ -118,17 +157,15 @@ class PolicyStatistics:
             policy = self._by_uid.get((report.get("networkPolicy") or {}).get("uid", ""))
             if policy is None:
                 continue
-            own = policy.sums.setdefault(replica, _Sum())
-            own.stamp = self._exchange.stamp()
-            self._exchange.tell(self._topic, (policy.uid, replica))
             total = report.get("trafficStats") or {}
-            _count(own.total, total)
-            rules = {rule.get("name", ""): rule for rule in report.get("ruleTrafficStats") or ()}
-            if total.get("bytes") or not rules:
-                continue  # agents of old count policies as a whole
-            for name, rule in rules.items():
-                for counters in (own.total, own.rules.setdefault(name, {})):
-                    _count(counters, rule.get("trafficStats") or {})
+            more = _Sum(self._exchange.stamp(), _counters(total))
+            if not total.get("bytes"):  # agents of old count policies as a whole
+                for rule in report.get("ruleTrafficStats") or ():
+                    more.rules[rule.get("name", "")] = _counters(rule.get("trafficStats"))
+            for counters in more.rules.values():
+                _count(more.total, counters)
+            policy.add(replica, more)
+            self._exchange.tell(self._topic, (policy.uid, replica))
 
     def take(self, node: str, beginning: str, reports: Iterable[Mapping[str, Any]]) -> None:
         """What a node has counted in all since it began, of the rules that are named. It counts from zero
@@ -203,11 +240,11 @@ def _counters(document: Mapping[str, Any] | None) -> Object:
     return found
 
 
-def _count(counters: Object, more: Mapping[str, Any]) -> None:
+def _count(counters: Object, more: Mapping[str, Any], sign: int = 1) -> None:
     for counter in _COUNTERS:
         amount = int(more.get(counter) or 0)
         if amount:
-            counters[counter] = counters.get(counter, 0) + amount
+            counters[counter] = counters.get(counter, 0) + sign * amount
 
 
 class Latest:
