@@ -112,10 +112,10 @@ def _seconds_left(trace: Traceflow) -> float:
     """The status names a whole second, and the trace may have begun at its end."""
     text = trace.status.start_time or trace.metadata.creation_timestamp
     try:
-        begun = datetime.fromisoformat(text)
-    except ValueError:
+        passed = datetime.now(UTC) - datetime.fromisoformat(text)
+    except (TypeError, ValueError):  # TypeError: it names no time zone
         return 0.0
-    return trace.spec.seconds + 1 - (datetime.now(UTC) - begun).total_seconds()
+    return trace.spec.seconds + 1 - passed.total_seconds()
 
 
 def _complain(name: str, error: Exception) -> None:

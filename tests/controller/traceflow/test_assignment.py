@@ -153,3 +153,14 @@ async def test_another_controller_goes_on(traces: Traces) -> None:
         await traces.until("a", lambda status: status.get("phase") == "Succeeded")
         assert await traces.runs("new") not in before.values()
         await traces.until("late", lambda status: status.get("phase") == "Failed")
+
+
+@pytest.mark.parametrize("begun", ["yesterday", "2024-01-01T00:00:00"])
+async def test_a_start_that_is_no_moment_ends_its_trace_alone(traces: Traces, begun: str) -> None:
+    async with assigning(traces.kube):
+        await traces.begin("odd")
+        await traces.runs("odd")
+        await traces.say("odd", startTime=begun)
+        await traces.until("odd", lambda status: status.get("phase") == "Failed")
+        await traces.begin("next")
+        assert await traces.runs("next")
