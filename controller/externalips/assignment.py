@@ -11,17 +11,20 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import heapq
 from contextlib import ExitStack
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from apis.antrea.egresses import Egress, ExternalIPPoolStatus, Usage
 from apis.kubernetes.loadbalancers import LoadBalancer
-from apiserver.pace import Pace
+from apiserver.pace import SORTED_AT_ONCE, in_order, paced
 from client.errors import ApiError, ConnectionFailed
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, SERVICES, Resource
 from client.rest import RestClient
+from controller.externalips.catching_up import caught_up
 from controller.externalips.egresses import Egresses
 from controller.externalips.known_pools import ExternalIPPools, KnownPool, PoolsNow
 from controller.externalips.ledger import Ledger
@@ -79,6 +82,7 @@ class Assignment:
     """One run of it: whoever starts again makes a new one."""
 
     def __init__(self, client: RestClient, tables: Tables) -> None:
+        self._client = client
         self._tables = tables
         self._now = PoolsNow(client)
         self._queue = WorkQueue(
@@ -99,6 +103,7 @@ class Assignment:
         # A server that starts may not have a resource yet, and without it nobody knows what is taken.
         while not all(table.listed and not table.missing for table in followed):
             await patience.wait()
+        await self._catch_up()
         with ExitStack() as listening:
             for table in followed:
                 listening.enter_context(table.told(functools.partial(self._changed, table.resource)))
@@ -107,24 +112,26 @@ class Assignment:
                 group.create_task(self._queue.run())
                 group.create_task(self._usages.run())
 
+    async def _catch_up(self) -> None:
+        pools, egresses, services = self._tables
+        await caught_up(self._client, pools, lambda pool: pool.version)
+        if egresses is not None:
+            await caught_up(self._client, egresses, lambda egress: egress.metadata.resource_version)
+        if services is not None:
+            await caught_up(self._client, services, lambda service: service.metadata.resource_version)
+
     async def _begin(self) -> None:
         """The ledger from what is written, and everybody's turn after that."""
-        pace = Pace()
         for key, pool in list(self._tables.pools.heard.items()):
             self._changed(EXTERNAL_IP_POOLS, key, None, pool)
-        written = []
-        for rules in self._rules.values():
-            for each in rules.written():
-                written.append(each)
-                if pace.due():
-                    await pace.rest()
-        for each in sorted(written, key=lambda one: one.rank):
+        written = [each for rules in self._rules.values() async for each in paced(rules.written())]
+        rank, starts = attrgetter("rank"), range(0, len(written), SORTED_AT_ONCE)
+        runs = [sorted(written[at : at + SORTED_AT_ONCE], key=rank) async for at in paced(starts)]
+        async for each in paced(heapq.merge(*runs, key=rank)):
             self._ledger.restore(each)
-            if pace.due():
-                await pace.rest()
         for table in (self._tables.egresses, self._tables.services):
             if table is not None:
-                for key in sorted(table.heard):
+                async for key in paced(await in_order(table.heard)):
                     self._queue.add(Target(table.resource, *key))
 
     # --- what happens ---

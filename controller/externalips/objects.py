@@ -59,9 +59,12 @@ class Objects(Generic[T]):
 
 
 def _version(thing: Versioned) -> int:
+    return numbered(thing.metadata.resource_version)
+
+
+def numbered(version: str) -> int:
     """Kubernetes' versions are numbers, the larger the newer."""
-    text = thing.metadata.resource_version
-    return int(text) if text.isdecimal() else 0
+    return int(version) if version.isdecimal() else 0
 
 
 def parsed(text: str) -> IPAddress | None:
