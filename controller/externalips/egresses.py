@@ -60,7 +60,7 @@ class Egresses:
         """Raises ApiError, ConnectionFailed, MsgspecError where it has to be tried again."""
         egress = self._objects.get(("", holder.name))
         if egress is None or not egress.spec.external_ip_pool:
-            self._ledger.release(holder)
+            self._ledger.forget(holder)
             self._replaced.pop(holder, None)
             if egress is not None:
                 await self._report(egress, None)

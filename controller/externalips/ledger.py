@@ -45,21 +45,21 @@ class Ledger:
         self._holdings: dict[Target, Holding] = {}
         self._holders: dict[Holding, set[Target]] = {}  # several Services may share one
         self._waiting: dict[str, dict[Target, None]] = {}  # by pool, in the order in which they came
+        self._awaited: dict[Target, str] = {}  # the pool of each of those
 
     # --- pools ---
 
     def define(self, name: str, ranges: Iterable[PoolRange] | None) -> None:
         """A pool has come, changed, or gone (None). Who has an address that it still has keeps it."""
+        held = [holding.address for holding in self._holders if holding.pool == name]
         if ranges is None:
             self._pools.pop(name, None)
         else:
-            pool = self._pools[name] = AddressPool(ranges)
-            for holding in self._holders:
-                if holding.pool == name and holding.address in pool:
-                    pool.take(holding.address)
+            self._pools[name] = AddressPool(ranges, held)
         self._used(name)
-        for holder in [each for each, holding in self._holdings.items() if holding.pool == name]:
-            self._chance(holder)
+        if ranges is None or self._pools[name].used < len(held):  # somebody has lost an address
+            for holder in [each for each, holding in self._holdings.items() if holding.pool == name]:
+                self._chance(holder)
         self.freed(name)
 
     def usage(self, name: str) -> tuple[int, int] | None:
@@ -73,6 +73,7 @@ class Ledger:
     def freed(self, name: str) -> None:
         """Those who wait for something of the pool may try again."""
         for holder in self._waiting.pop(name, {}):
+            del self._awaited[holder]
             self._chance(holder)
 
     # --- holders ---
@@ -134,7 +135,22 @@ class Ledger:
 
     def wait(self, holder: Target, pool: str) -> None:
         """Be told when the pool has changed or something of it has been released."""
-        self._waiting.setdefault(pool, {})[holder] = None
+        if self._awaited.get(holder) != pool:
+            self._stop_waiting(holder)
+            self._awaited[holder] = pool
+            self._waiting.setdefault(pool, {})[holder] = None
+
+    def forget(self, holder: Target) -> None:
+        """It is gone, or wants nothing of any pool."""
+        self._stop_waiting(holder)
+        self.release(holder)
+
+    def _stop_waiting(self, holder: Target) -> None:
+        pool = self._awaited.pop(holder, None)
+        if pool is not None:
+            del self._waiting[pool][holder]
+            if not self._waiting[pool]:
+                del self._waiting[pool]
 
     def _note(self, holder: Target, holding: Holding) -> None:
         self._holdings[holder] = holding

@@ -7,6 +7,7 @@ pool.take(address)          # PoolError where it is not the pool's to give, or t
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable
 from typing import Final
 
@@ -34,6 +35,16 @@ class _Part:
         offset = int(address) - self.first
         return offset if type(address) is self.kind and 0 <= offset < self.count else None
 
+    def fill(self, ordered: list[int]) -> list[int]:
+        """Of these addresses as numbers, its own are the taken ones; returns them."""
+        own = ordered[bisect_left(ordered, self.first) : bisect_left(ordered, self.first + self.count)]
+        bits = bytearray(self.count // 8 + 1)
+        for number in own:
+            offset = number - self.first
+            bits[offset >> 3] |= 1 << (offset & 7)
+        self.taken = int.from_bytes(bits, "little")
+        return own
+
     def lowest_free(self) -> IPAddress | None:
         offset = (~self.taken & (self.taken + 1)).bit_length() - 1
         return self.kind(self.first + offset) if offset < self.count else None
@@ -42,10 +53,18 @@ class _Part:
 class AddressPool:
     """The addresses of some ranges, first come, first served."""
 
-    def __init__(self, ranges: Iterable[PoolRange]) -> None:
+    def __init__(self, ranges: Iterable[PoolRange], taken: Iterable[IPAddress] = ()) -> None:
+        """``taken``: those of them that it has are not free. That costs far less than ``take`` for each."""
         self._parts = [_Part(each.given_out) for each in ranges if each.given_out is not None]
         self.total = sum(part.count for part in self._parts)
+        numbers: dict[type[IPAddress], set[int]] = {part.kind: set() for part in self._parts}
+        for address in taken:
+            if (some := numbers.get(type(address))) is not None:
+                some.add(int(address))
         self.used = 0
+        for kind, some in numbers.items():
+            ordered = sorted(some)
+            self.used += len({n for part in self._parts if part.kind is kind for n in part.fill(ordered)})
 
     def __contains__(self, address: IPAddress) -> bool:
         """Whether the pool gives the address out, taken or not."""

@@ -57,7 +57,7 @@ class Services:
         if service is None or not service.pool:
             if service and held and _present(service) == held.address:
                 await self._write(service, None)
-            self._ledger.release(holder)
+            self._ledger.forget(holder)
             self._complaints.pop(holder, None)
             return
         text = service.spec.load_balancer_ip

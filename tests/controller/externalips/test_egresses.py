@@ -9,6 +9,7 @@ import pytest
 from client.errors import ApiError
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS
 from client.rest import MERGE_PATCH, RestClient
+from tests.controller.control_plane import eventually
 from tests.controller.externalips.cluster import ALLOCATED, FULL, Cluster, assigning, refused
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -254,3 +255,17 @@ async def test_a_usage_that_arrives_late_changes_nothing(cluster: Cluster) -> No
     with pytest.raises(ApiError) as refusal:
         await cluster.kube.patch(*sent[0])
     assert refusal.value.status == 409
+
+
+async def test_who_is_deleted_while_it_waits_is_not_remembered(cluster: Cluster) -> None:
+    async with assigning(cluster.kube) as assignment:
+        await cluster.egress("a", "none")
+        await cluster.has("a", "", refused("ExternalIPPool none does not exist"))
+        await cluster.change("a", pool="other")
+        await cluster.has("a", "", refused("ExternalIPPool other does not exist"))
+        await cluster.kube.delete(EGRESSES.path("a"))
+
+        async def nobody_waits() -> bool:
+            return not assignment._ledger._waiting
+
+        await eventually(nobody_waits, "nobody waits")

@@ -150,3 +150,10 @@ def test_it_does_what_the_model_does(ranges: list[str], steps: list[tuple[str, I
             taken.add(wanted)
         assert found.used == len(taken)
         assert all((each in found) == (each in everything) for each in ADDRESSES)
+
+
+@given(st.lists(st.sampled_from([*RANGES, "10.0.0.3-10.0.0.17"])), st.lists(st.sampled_from(ADDRESSES)))
+def test_what_is_taken_from_the_beginning_is_not_given_out(ranges: list[str], taken: list[IPAddress]) -> None:
+    found, everything = AddressPool(map(written, ranges), taken), dict.fromkeys(model(ranges))
+    assert found.used == len(everything.keys() & taken)
+    assert given_out(found) == [str(each) for each in everything if each not in taken]
