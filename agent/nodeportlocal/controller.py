@@ -72,8 +72,14 @@ class NodePortLocal:
         self._told = ""  # what the rules are, unless somebody else has changed them
         self._told_at = 0.0
         self._wake = asyncio.Event()
-        for source in (services, pods, nodes):
-            source.on_change(self._wake.set)
+        services.on_change(self._wake.set)
+        nodes.on_change(self._wake.set)
+        pods.on_change(self._pods_changed)
+
+    def _pods_changed(self) -> None:
+        """While no Service asks for ports, nothing follows from a pod."""
+        if self._services.objects or not self._remembered:
+            self._wake.set()
 
     def wake(self) -> None:
         """Somebody else may have changed the rules."""

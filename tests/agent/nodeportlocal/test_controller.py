@@ -211,6 +211,7 @@ async def test_events_that_change_no_port_do_not_put_off_the_look_at_the_rules(
 ) -> None:
     """Where the kernel does not tell who has changed them, nothing else puts them back."""
     monkeypatch.setattr(controller, "RESYNC", 0.3)
+    await world.service("s", {"pod": "another"}, 80)
     running = asyncio.create_task(world.agent.run())
     try:
         async with asyncio.timeout(stretched(5)):
@@ -219,6 +220,27 @@ async def test_events_that_change_no_port_do_not_put_off_the_look_at_the_rules(
                 await asyncio.sleep(0)
                 if world.host.looks > 1:
                     break
+    finally:
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+
+
+async def test_pods_are_looked_at_only_while_a_service_asks_for_ports(world: World) -> None:
+    async def after(change: Any) -> list[str]:
+        await change
+        for _ in range(10):  # nothing here waits for more than its turn
+            await asyncio.sleep(0)
+        return list(world.numbers)
+
+    running = asyncio.create_task(world.agent.run())
+    try:
+        await after(world.pod("1"))
+        said = world.host.said
+        await after(world.pod("2"))
+        assert world.host.said is said, "it has not been worked out anew"
+        assert await after(world.service("s", {"all": "yes"}, 80)) == ["1", "2"]
+        assert await after(world.pod("1", labels={})) == ["2"]
+        assert await after(world.tell(world.services, "s", "DELETED")) == []
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
