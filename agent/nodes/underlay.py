@@ -89,7 +89,8 @@ class Underlay:
         self._kind = tunnel_type, tunnel_port
         self._table = Table(TABLE)
         self._addresses: set[IPAddress] = set()  # that need a route of their own
-        self._others: set[IPAddress] = set()  # those of them that stay, whoever is a peer
+        self._peers: set[IPAddress] = set()  # those of them that are other nodes'
+        self._others: set[IPAddress] = set()  # and those that are Egress IPs
         self._given_up: set[IPAddress] = set()  # that may still have one
         # Changes of the rules, devices and addresses that tunnels need.
         self._host = netlink.watch.follow(Concern(addresses=True, tables=(self._table,)))
@@ -100,15 +101,14 @@ class Underlay:
     # Who is at the other end.
 
     def follow(self, ips: Collection[IPAddress]) -> None:
-        """Tunnels lead to these addresses, too."""
-        new = {ip for ip in ips if ip.version == 6}
-        self._others |= new
-        if not new <= self._addresses:
-            self._lead_to(self._addresses | new)
+        """Tunnels lead to these addresses, too, and no longer to those of the last call."""
+        self._others = {ip for ip in ips if ip.version == 6}
+        self._lead_to(self._peers | self._others)
 
     def follow_peers(self, ips: Collection[IPAddress]) -> None:
         """Those of all other nodes. Nodes come and go without end, so earlier ones are forgotten."""
-        self._lead_to(self._others | {ip for ip in ips if ip.version == 6})
+        self._peers = {ip for ip in ips if ip.version == 6}
+        self._lead_to(self._peers | self._others)
 
     def _lead_to(self, addresses: set[IPAddress]) -> None:
         if addresses != self._addresses:

@@ -51,7 +51,7 @@ class EgressFlows:
         tunnelled: Callable[[Collection[IPAddress]], None] = lambda _: None,
     ) -> None:
         """``tunnelled`` is told to which addresses of other nodes pods are sent (userspace datapath:
-        ``TunnelEnds.follow``)."""
+        ``Underlay.follow``)."""
         self._programmer = programmer
         self._flows = EgressMarkFlows(programmer.builder(Category.EGRESS), node)
         self._tunnelled = tunnelled

@@ -55,15 +55,27 @@ async def settle(underlay: Underlay) -> None:
     raise AssertionError(underlay.problem)
 
 
+def ipv6_routes(ovs: OpenVSwitch) -> set[str]:
+    routes = [
+        line.split()[1] for line in ovs.appctl("ovs/route/show").splitlines() if line.startswith("User")
+    ]
+    return {route for route in routes if ":" in route}
+
+
 async def test_peers_that_are_gone_leave_no_routes(ovs: OpenVSwitch, underlay: Underlay) -> None:
     underlay.follow([ip("2001:db8::2")])  # an Egress IP as well
     for numbers in ((2, 3, 4), (4, 5)):
         underlay.follow_peers([ip(f"2001:db8::{number}") for number in numbers])
         await settle(underlay)
-    routes = [
-        line.split()[1] for line in ovs.appctl("ovs/route/show").splitlines() if line.startswith("User")
-    ]
-    assert {route for route in routes if ":" in route} == {f"2001:db8::{number}/128" for number in (2, 4, 5)}
+    assert ipv6_routes(ovs) == {f"2001:db8::{number}/128" for number in (2, 4, 5)}
+
+
+async def test_egress_ips_that_no_pod_uses_leave_no_routes(ovs: OpenVSwitch, underlay: Underlay) -> None:
+    underlay.follow_peers([ip("2001:db8::2")])
+    for numbers in ((2, 100), (101,)):
+        underlay.follow([ip(f"2001:db8::{number}") for number in numbers])
+        await settle(underlay)
+    assert ipv6_routes(ovs) == {"2001:db8::2/128", "2001:db8::101/128"}
 
 
 @pytest.mark.parametrize(
