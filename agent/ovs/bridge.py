@@ -124,15 +124,18 @@ class OVSBridge:
     def ports(self) -> Iterator[Port]:
         bridge = self.database.find("Bridge", self.name)
         for key in bridge["ports"] if bridge else ():
-            row = self.database.row("Port", key)
-            interface = (
-                self.database.row("Interface", row["interfaces"][0]) if row and row["interfaces"] else None
-            )
-            if row and interface:
-                yield _port(row, interface)
+            if port := self._port_of(self.database.row("Port", key)):
+                yield port
 
     def port(self, name: str) -> Port | None:
-        return next((port for port in self.ports() if port.name == name), None)
+        bridge, row = self.database.find("Bridge", self.name), self.database.find("Port", name)
+        return self._port_of(row) if bridge and row and row["_uuid"] in bridge["ports"] else None
+
+    def _port_of(self, row: Row | None) -> Port | None:
+        if row is None or not row["interfaces"]:
+            return None
+        interface = self.database.row("Interface", row["interfaces"][0])
+        return _port(row, interface) if interface else None
 
     def pod_interfaces(self) -> Iterator[PodInterface]:
         """What the external_ids say of the pods attached; ports that cannot be read are named and skipped."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from ovsdbapp.backend.ovs_idl import idlutils
 from ovsdbapp.backend.ovs_idl.command import BaseCommand
 
 _UNSET = object()  # a row that this transaction inserts has no attribute for a column not set yet
@@ -29,7 +30,13 @@ def _command(function: Callable[[Any, Any], Any]) -> Callable[[Any], BaseCommand
 
 
 def _find(api: Any, table: str, name: str) -> Any:
-    return next((row for row in api.tables[table].rows.values() if row.name == name), None)
+    return idlutils.row_by_value(api.idl, table, "name", name, None)
+
+
+def _is_elsewhere(api: Any, port: Any, bridge: Any) -> bool:
+    """A port lives only while a bridge has it. The others are asked: the list of br-int's ports may have
+    thousands, and the library makes it anew each time."""
+    return any(port in other.ports for other in api.tables["Bridge"].rows.values() if other != bridge)
 
 
 def _set(row: Any, columns: Mapping[str, Any]) -> None:
@@ -120,7 +127,7 @@ def ensure_port(
             port.name = name
             port.interfaces = [interface]
             bridge.addvalue("ports", port)
-        elif port not in bridge.ports:
+        elif _is_elsewhere(api, port, bridge):
             raise LookupError(f"the port {name} belongs to another bridge than {bridge_name}")
         else:
             interface = port.interfaces[0]
@@ -148,7 +155,7 @@ def delete_port(bridge_name: str, name: str) -> Callable[[Any], BaseCommand]:
     def run(api: Any, txn: Any) -> None:
         bridge = _find(api, "Bridge", bridge_name)
         port = _find(api, "Port", name)
-        if bridge is not None and port is not None and port in bridge.ports:
+        if bridge is not None and port is not None and not _is_elsewhere(api, port, bridge):
             bridge.delvalue("ports", port)
 
     return _command(run)

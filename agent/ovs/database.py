@@ -61,6 +61,8 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
     ),
 }
 
+NAMED = ("Bridge", "Port", "Interface")  # their rows have unique names, which never change
+
 QUEUE_LIMIT = 256  # transactions waiting for the thread; more than that are refused
 
 
@@ -112,6 +114,9 @@ class _Mirror(connection.OvsdbIdl):
 def _copy(row: Any, table: str) -> Row:
     values: Row = {"_uuid": row.uuid}
     for column in COLUMNS[table]:
+        if column == "ports":  # as an attribute, thousands of them would be checked, sorted and looked up
+            values[column] = [atom.value for atom in row._data[column].values]
+            continue
         value = getattr(row, column, None)
         if isinstance(value, dict):
             value = dict(value)
@@ -128,8 +133,11 @@ class _Api(Backend):
     lookup_table = idlutils._LOOKUP_TABLE
 
     def __init__(self, conn: Any) -> None:
+        """Before the connection is started: an index has only the rows that come after it."""
         self._conn = conn
-        super().__init__(conn, start=False)
+        super().__init__(conn, start=False, auto_index=False)
+        for table in NAMED:
+            self.create_index(table, "name")
 
     @property
     def ovsdb_connection(self) -> Any:
@@ -179,6 +187,7 @@ class Database:
         self.endpoint = f"unix:{self.run_dir / 'db.sock'}"
         self.timeout = timeout
         self._tables: dict[str, dict[uuid.UUID, Row]] = {name: {} for name in COLUMNS}
+        self._named: dict[str, dict[str, Row]] = {name: {} for name in NAMED}
         self._conn: Any = None
         self._api: _Api | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -222,9 +231,9 @@ class Database:
         # The library's queue holds one transaction and blocks the caller on the second.
         conn.txns.close()
         conn.txns = connection.TransactionQueue(QUEUE_LIMIT)
+        api = _Api(conn)
         conn.start()
-        self._api = _Api(conn)
-        self._conn = conn
+        self._api, self._conn = api, conn
 
     async def close(self) -> None:
         """Stop the thread; a transaction under way is not waited for."""
@@ -243,7 +252,7 @@ class Database:
 
     def find(self, table: str, name: str) -> Row | None:
         """The row of that name: bridges, ports and interfaces have unique names."""
-        return next((row for row in self._tables[table].values() if row["name"] == name), None)
+        return self._named[table].get(name)
 
     def subscribe(self, listener: Callable[[], None]) -> Callable[[], None]:
         """Call ``listener`` after each batch of changes; the result ends the subscription."""
@@ -276,8 +285,14 @@ class Database:
     def _apply(self, updated: list[Any], gone: list[Any]) -> None:
         for table, key, row in updated:
             self._tables[table][key] = row
+            if table in NAMED:
+                self._named[table][row["name"]] = row
         for table, key in gone:
-            self._tables[table].pop(key, None)
+            old = self._tables[table].pop(key, None)
+            if old is not None and table in NAMED:
+                name = old["name"]
+                if self.find(table, name) is old:  # else another has the name by now
+                    del self._named[table][name]
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
         for listener in list(self._listeners):

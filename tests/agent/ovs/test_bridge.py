@@ -12,6 +12,7 @@ import pytest
 import pytest_asyncio
 
 from agent.model import PodInterface
+from agent.ovs import commands
 from agent.ovs.bridge import OVSBridge
 from agent.ovs.database import Database, DatabaseError
 from tests.support.ovs import OpenVSwitch, unique
@@ -158,6 +159,33 @@ async def test_a_port_with_unreadable_ids_is_skipped(ovs: OpenVSwitch, bridge: O
     ovs.vsctl("add-port", "br-int", "plain", "--", "set", "interface", "plain", "type=internal")
     await bridge.database.wait_for("the ports", lambda: bridge.port("plain") and bridge.port("odd"), 60)
     assert list(bridge.pod_interfaces()) == []
+
+
+async def test_a_port_of_another_bridge_is_neither_seen_nor_taken_nor_removed(
+    ovs: OpenVSwitch, bridge: OVSBridge
+) -> None:
+    other = OVSBridge(bridge.database, "br-other", datapath_type="netdev")
+    await other.ensure()
+    await other.database.transact(commands.ensure_port(other.name, "theirs", {"type": "internal"}, {}))
+    await other.wait_ofport("theirs")
+    assert bridge.port("theirs") is None
+    with pytest.raises(DatabaseError, match="belongs to another bridge"):
+        await bridge.add_pod_port(pod("theirs"), "/run/netns/web-0")
+    await bridge.delete_port("theirs")
+    assert ovs.vsctl("list-ports", other.name).split() == ["theirs"]
+
+
+async def test_a_port_that_takes_the_name_of_another_in_one_transaction_is_found(
+    ovs: OpenVSwitch, bridge: OVSBridge
+) -> None:
+    ovs.vsctl("add-port", "br-int", "twice", "tag=1")
+    ovs.vsctl("del-port", "twice", "--", "add-port", "br-int", "twice", "external_ids:turn=second")
+    await bridge.database.wait_for(
+        "the second port", lambda: (port := bridge.port("twice")) and port.external_ids, stretched(5)
+    )
+    await bridge.delete_port("twice")
+    assert ovs.vsctl("list-ports", "br-int").split() == []
+    await bridge.database.wait_for("its end", lambda: not bridge.database.find("Port", "twice"), stretched(5))
 
 
 async def test_vswitchd_dead_does_not_block_ovsdb(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
