@@ -50,6 +50,7 @@ class PodConnectivity:
     def __init__(self, programmer: FlowProgrammer, node: NodeConfig) -> None:
         self._programmer = programmer
         self._flows = ConnectivityFlows(programmer.builder(Category.POD_CONNECTIVITY), node)
+        self._tunnels: set[int] = set()
 
     def install_static(self) -> None:
         """What holds for the node as a whole."""
@@ -57,7 +58,11 @@ class PodConnectivity:
 
     def install_tunnels(self, ofports: Iterable[int]) -> None:
         """Packets of other nodes arrive at these ports, too: IPsec has one for each."""
-        self._programmer.want("tunnels", [self._flows.from_tunnel(port) for port in ofports])
+        before, self._tunnels = self._tunnels, set(ofports)
+        for port in before - self._tunnels:
+            self._programmer.drop(f"tunnel/{port}")
+        for port in self._tunnels - before:
+            self._programmer.want(f"tunnel/{port}", [self._flows.from_tunnel(port)])
 
     def install_pod(self, pod: PodInterface) -> None:
         """Connects a pod, or follows a change of its addresses or its port."""

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from agent.model import NodeConfig, TrafficMode
 from agent.pipeline.building import Builder
 from agent.pipeline.cookies import Category
-from agent.pipeline.pod_connectivity import ConnectivityFlows
+from agent.pipeline.pod_connectivity import ConnectivityFlows, PodConnectivity
+from agent.pipeline.programmer import FlowProgrammer
 from agent.pipeline.tables import ARP_RESPONDER, L3_FORWARDING, Layout
 from tests.agent.pipeline.nodes import NODE1, NODE2, WEB0, ip, network, peer
 
@@ -66,6 +68,15 @@ CHAINED = replace(
     pod_cidrs=(),
     gateway_ips=(ip("192.0.2.1"),),
 )
+
+
+def test_packets_are_taken_from_the_tunnel_ports_that_were_named_last(tmp_path: Path) -> None:
+    programmer = FlowProgrammer(tmp_path / "none", NODE1, tmp_path)
+    pods, others = PodConnectivity(programmer, NODE1), set(programmer._desired.keys())
+    made = ConnectivityFlows(programmer.builder(Category.POD_CONNECTIVITY), NODE1)
+    for ports in ({3, 4}, {4, 5}, set(), {3}):
+        pods.install_tunnels(ports)
+        assert set(programmer._desired.keys()) - others == {made.from_tunnel(port).key for port in ports}
 
 
 def test_behind_another_plugin_everything_is_routed() -> None:
