@@ -23,7 +23,7 @@ from agent.nodes.objects import NodeFacts, decode_node
 from agent.nodes.routes import PROTOCOL, reconcile_routes
 from agent.nodes.transport import transport_devices
 from agent.traffic import Path, path_to
-from apiserver.pace import Pace
+from apiserver.pace import paced
 from client.watch import WatchFrame
 from runtime import log
 from runtime.backoff import Backoff
@@ -31,6 +31,8 @@ from runtime.backoff import Backoff
 logger = log.get(__name__)
 
 RESYNC = 60.0  # seconds between looks at the kernel without any event: somebody may have removed a route
+
+_Span = tuple[int, int, int]  # of a CIDR: IP version, its first address, the one after its last
 
 
 class NodeFlows(Protocol):
@@ -99,6 +101,7 @@ class NodeController:
         self._listing: set[str] | None = None
         self._listed = False
         self._differs = False  # something that the listeners have not been told yet
+        self._due = False  # and that flows, routes or the annotation follow from
         self._listeners: list[Callable[[], None]] = []
         self.synced = asyncio.Event()  # the flows for the nodes of the first list are wanted
 
@@ -116,10 +119,10 @@ class NodeController:
     async def list_finished(self) -> None:
         if self._listing is not None:
             for name in set(self._facts) - self._listing:
-                del self._facts[name]
-                self._differs = True
+                self._note(self._facts.pop(name), None)
         self._listing = None
-        self._differs = self._differs or not self._listed
+        if not self._listed:
+            self._differs = self._due = True
         self._listed = True
         self._tell()
 
@@ -133,11 +136,18 @@ class NodeController:
 
     def _tell(self) -> None:
         """Most events are kubelets' signs of life, which change nothing that is kept here."""
+        if self._due:
+            self._due = False
+            self._wake.set()
         if self._differs:
             self._differs = False
-            self._wake.set()
             for listener in self._listeners:
                 listener()
+
+    def _note(self, before: NodeFacts | None, now: NodeFacts | None) -> None:
+        """Labels, taints and the like are for the listeners alone."""
+        self._differs |= before != now
+        self._due |= (before and before.addresses) != (now and now.addresses)
 
     def _upsert(self, raw: bytes | msgspec.Raw) -> str | None:
         """The node's name; None where the object cannot be used: it is named, and everything else goes on."""
@@ -146,14 +156,14 @@ class NodeController:
         except ValueError as error:
             logger.warning("%s It is ignored.", error)
             return None
-        if self._facts.get(facts.name) != facts:
+        if (before := self._facts.get(facts.name)) != facts:
             self._facts[facts.name] = facts
-            self._differs = True
+            self._note(before, facts)
         return facts.name
 
     def _delete(self, raw: bytes | msgspec.Raw) -> None:
         try:
-            self._differs |= self._facts.pop(decode_node(raw).name, None) is not None
+            self._note(self._facts.pop(decode_node(raw).name, None), None)
         except ValueError as error:
             logger.warning("%s It is ignored.", error)
 
@@ -170,19 +180,18 @@ class NodeController:
 
     # Reconciliation.
 
-    @property
-    def peers(self) -> dict[str, RemoteNode]:
+    async def peers(self) -> dict[str, RemoteNode]:
         """The wanted peers by name; none where another CNI plugin connects nodes. Of two nodes with
         overlapping pod CIDRs the one installed first stays."""
         peers: dict[str, RemoteNode] = {}
         if self.config.traffic_mode.chained:
             return peers
-        taken = sorted(self.config.pod_cidrs, key=_beginning)
-        for name in sorted(self._facts, key=lambda name: (name not in self._installed, name)):
-            peer = self._facts[name].remote() if name != self.config.name else None
+        facts, taken = dict(self._facts), sorted(map(_span, self.config.pod_cidrs))
+        async for name in paced(sorted(sorted(facts), key=lambda name: name not in self._installed)):
+            peer = facts[name].remote() if name != self.config.name else None
             if peer is None:
                 continue
-            if small := next((cidr for cidr in peer.pod_cidrs if cidr.num_addresses < 2), None):
+            if small := next((cidr for cidr in peer.pod_cidrs if cidr.prefixlen == cidr.max_prefixlen), None):
                 logger.error(
                     "The podCIDR %s of Node %s has no room for a gateway: no route to it", small, name
                 )
@@ -194,7 +203,7 @@ class NodeController:
                 )
                 continue
             for cidr in peer.pod_cidrs:
-                bisect.insort(taken, cidr, key=_beginning)
+                bisect.insort(taken, _span(cidr))
             peers[name] = peer
         return peers
 
@@ -234,18 +243,16 @@ class NodeController:
     async def reconcile(self) -> None:
         """One pass: flows, routes, tunnels' ends, what peers are told. A part that fails keeps no other from
         being done; then the first error is raised."""
-        peers, pace = self.peers, Pace()
-        for name in [name for name in self._installed if name not in peers]:
+        peers = await self.peers()
+        async for name in paced([name for name in self._installed if name not in peers]):
             self._connectivity.uninstall_node(name)
             del self._installed[name]
             self._unsent = True
-        for name, peer in peers.items():
+        async for name, peer in paced(peers.items()):
             if self._installed.get(name) != peer:
                 self._connectivity.install_node(peer)
                 self._installed[name] = peer
                 self._unsent = True
-            if pace.due():
-                await pace.rest()
         wanted = list(peers.values())
         failure = None
         for part in (
@@ -276,7 +283,7 @@ class NodeController:
             self._ends.follow_peers(
                 [
                     ip
-                    for peer in wanted
+                    async for peer in paced(wanted)
                     if any(path_to(self.config, peer, cidr) is Path.TUNNEL for cidr in peer.pod_cidrs)
                     for ip in peer.transport_ips
                 ]
@@ -306,12 +313,13 @@ class NodeController:
             logger.info("Routes to pods: %d added, %d removed", changes.added, changes.removed)
 
 
-def _beginning(cidr: IPNetwork) -> tuple[int, int]:
-    return cidr.version, int(cidr.network_address)
+def _span(cidr: IPNetwork) -> _Span:
+    first = int(cidr.network_address)
+    return cidr.version, first, first + (1 << cidr.max_prefixlen - cidr.prefixlen)
 
 
-def _overlaps(cidr: IPNetwork, taken: Sequence[IPNetwork]) -> bool:
-    """``taken`` are in order and apart from one another, so only the two around it can."""
-    at = bisect.bisect(taken, _beginning(cidr), key=_beginning)
-    around = taken[max(0, at - 1) : at + 1]
-    return any(cidr.network_address in other or other.network_address in cidr for other in around)
+def _overlaps(cidr: IPNetwork, taken: Sequence[_Span]) -> bool:
+    """``taken`` are in order and apart from one another, so only the last that begins before its end can."""
+    version, first, end = _span(cidr)
+    at = bisect.bisect(taken, (version, end))
+    return at > 0 and taken[at - 1][0] == version and taken[at - 1][2] > first

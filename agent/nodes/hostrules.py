@@ -49,7 +49,7 @@ class HostRules:
         try:
             if self.table.disturbed() or (not self._known and not await self.table.exists()):
                 self._missed = True
-            await self.table.replace(chains(self._config, outside))
+            await self.table.replace(await asyncio.to_thread(chains, self._config, outside))
             self._known = True
             if self._missed and not self._config.no_snat:
                 await self._begin_anew([*self._config.pod_cidrs, *outside])
@@ -75,6 +75,10 @@ class HostRules:
         return ", and ".join(lost) or "the node hears what pods say to everybody"
 
 
+def _order(cidr: IPNetwork) -> tuple[int, int, int]:
+    return cidr.version, int(cidr.network_address), cidr.prefixlen
+
+
 def ruleset(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
     """The whole table as nft reads it."""
     return Table(TABLE).text(chains(config, peer_cidrs))
@@ -82,7 +86,7 @@ def ruleset(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
 
 def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
     """What is in the table; the same input gives the same text."""
-    everything = sorted({*config.pod_cidrs, *peer_cidrs}, key=lambda cidr: (cidr.version, cidr))
+    everything = sorted({*config.pod_cidrs, *peer_cidrs}, key=_order)
     lines = []
     if not config.userspace_datapath:
         lines += [

@@ -10,10 +10,15 @@ import errno
 import socket
 import struct
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from agent.nodes.gateway import FAMILY
-from agent.nodes.routes import ONLINK, SCOPE_LINK, Route
 
+if TYPE_CHECKING:
+    from agent.nodes.routes import Route
+
+SCOPE_LINK = 253
+ONLINK = 4  # RTNH_FONLINK
 AT_ONCE = 100  # so many answers fit into a socket's buffer as every kernel has it
 
 _MAIN_TABLE, _UNICAST = 254, 1

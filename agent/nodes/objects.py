@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TypeVar
 
 import msgspec
@@ -84,6 +84,11 @@ class NodeFacts(msgspec.Struct, frozen=True):
         """Made anew each time."""
         return _decode_labels(self.raw_labels or b"null") or {}
 
+    @property
+    def addresses(self) -> tuple[object, ...]:
+        """To be compared, by those whom labels, taints and the like do not concern."""
+        return self.name, self.node_ips, self.transport_ips, self.external_ips, self.pod_cidrs
+
     def suffices(self, needs_cidr: bool) -> bool:
         """Whether an agent can start from this; another CNI plugin needs no podCIDR of the Node."""
         return bool(self.node_ips and (self.pod_cidrs or not needs_cidr))
@@ -92,6 +97,11 @@ class NodeFacts(msgspec.Struct, frozen=True):
         """The node as a peer; None while it has no pod CIDR or no address to reach it."""
         cidrs = tuple(cidr for cidr in self.pod_cidrs if self.transport_ips)
         return RemoteNode(self.name, self.transport_ips, cidrs) if cidrs else None
+
+
+def addresses_of(known: Mapping[str, NodeFacts] | None) -> list[object] | None:
+    """Equal for as long as no node comes, goes or gets other addresses. None while nodes are not known."""
+    return None if known is None else [node.addresses for node in known.values()]
 
 
 def decode_node(raw: bytes | msgspec.Raw) -> NodeFacts:

@@ -8,6 +8,7 @@ Routes carry a protocol number of our own, so that the agent removes those that 
 from __future__ import annotations
 
 import ipaddress
+import os
 import socket
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
@@ -16,8 +17,10 @@ import msgspec
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
+from agent.hostips.dump import MAIN, read_table
 from agent.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
 from agent.nodes.gateway import FAMILY, link_index
+from agent.nodes.manyroutes import ONLINK, SCOPE_LINK, change_routes
 from agent.nodes.transport import transport_devices
 from agent.proxy.model import VIRTUAL_IP
 from agent.traffic import Path, next_hop, path_to
@@ -25,9 +28,6 @@ from agent.traffic import Path, next_hop, path_to
 PROTOCOL = 97  # rtnetlink's numbers 4–255 are for whoever takes one; iproute2 names none near this one
 VIRTUAL_MAC = "aa:bb:cc:dd:ee:ff"  # Antrea's global virtual MAC: stands for every peer gateway
 
-_MAIN_TABLE = 254
-SCOPE_LINK = 253
-ONLINK = 4  # RTNH_FONLINK
 _PERMANENT = 0x80  # NUD_PERMANENT
 
 
@@ -89,17 +89,21 @@ def reconcile_routes(
     gateway = link_index(ipr, node.gateway_name)
     wanted = wanted_routes(node, peers, gateway, transport_devices(ipr, node.transport_ips, gateway))
     wanted |= {Route(ipaddress.ip_network(ip), None, gateway) for ip in pods}
-    present, ours = _present(ipr)
-    surplus = ours - wanted
+    ours = _present(PROTOCOL)
+    surplus, lacking = ours - wanted, wanted - ours
+    if lacking:
+        lacking -= _present()  # the same route of somebody else's will do
     # The host route to an IPv6 gateway comes before the routes that go through it.
-    missing = sorted(wanted - present, key=lambda route: route.via is not None)
+    missing = sorted(lacking, key=lambda route: route.via is not None)
     refusal = None
-    for command, routes in (("del", surplus), ("replace", missing)):
-        for route in routes:
-            try:
-                change_route(ipr, command, route, gateway)
-            except NetlinkError as error:
-                refusal = refusal or OSError(error.code, f"the route to {route.destination}: {error}")
+    for route in surplus:  # through ``ipr``: the host's watch takes any other socket for somebody else's
+        try:
+            change_route(ipr, "del", route, gateway)
+        except NetlinkError as error:
+            refusal = refusal or OSError(error.code, f"the route to {route.destination}: {error}")
+    for route, code in zip(missing, change_routes("replace", missing, gateway, PROTOCOL), strict=True):
+        if code:
+            refusal = refusal or OSError(code, f"the route to {route.destination}: {os.strerror(code)}")
     changes = _reconcile_neighbors(
         ipr,
         gateway,
@@ -110,24 +114,10 @@ def reconcile_routes(
     return RouteChanges(len(missing) + changes.added, len(surplus) + changes.removed)
 
 
-def _present(ipr: IPRoute) -> tuple[set[Route], set[Route]]:
-    """All routes of the main table, and those among them that the agent made."""
-    present, ours = set(), set()
-    for family in (socket.AF_INET, socket.AF_INET6):
-        for message in ipr.get_routes(family=family, table=_MAIN_TABLE):
-            if message.get("table") != _MAIN_TABLE or message.get("oif") is None:
-                continue
-            destination = message.get("dst") or ("0.0.0.0" if family == socket.AF_INET else "::")
-            via = message.get("gateway")
-            route = Route(
-                ipaddress.ip_network(f"{destination}/{message['dst_len']}"),
-                ipaddress.ip_address(via) if via else None,
-                message.get("oif"),
-            )
-            present.add(route)
-            if message["proto"] == PROTOCOL:
-                ours.add(route)
-    return present, ours
+def _present(protocol: int = 0) -> set[Route]:
+    """The routes of the main table that lead to one device; with ``protocol`` those that have this number."""
+    found = (route for version in FAMILY for route in read_table(version, MAIN, protocol))
+    return {Route(route.destination, route.via, route.device) for route in found if route.device}
 
 
 def change_route(ipr: IPRoute, command: str, route: Route, gateway: int, protocol: int = PROTOCOL) -> None:
@@ -136,7 +126,7 @@ def change_route(ipr: IPRoute, command: str, route: Route, gateway: int, protoco
         "family": FAMILY[route.destination.version],
         "dst": str(route.destination),
         "oif": route.device,
-        "table": _MAIN_TABLE,
+        "table": MAIN,
         "proto": protocol,
     }
     if route.via is not None:

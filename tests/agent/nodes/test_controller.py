@@ -14,12 +14,12 @@ from client.watch import WatchFrame
 from tests.agent.pipeline.nodes import NODE1
 
 
-def event(name: str, cidr: str, heartbeat: str = "") -> WatchFrame:
+def event(name: str, cidr: str, heartbeat: str = "", **labels: str) -> WatchFrame:
     status = {
         "addresses": [{"type": "InternalIP", "address": "192.0.2.9"}],
         "conditions": [{"type": "Ready", "lastHeartbeatTime": heartbeat}],
     }
-    node = {"metadata": {"name": name}, "spec": {"podCIDRs": [cidr]}, "status": status}
+    node = {"metadata": {"name": name, "labels": labels}, "spec": {"podCIDRs": [cidr]}, "status": status}
     return WatchFrame("MODIFIED", json.dumps(node).encode())  # type: ignore[arg-type]
 
 
@@ -37,6 +37,15 @@ async def test_a_kubelets_sign_of_life_wakes_nobody() -> None:
     assert nodes._wake.is_set()
 
 
+async def test_a_label_is_told_to_the_listeners_and_costs_no_look_at_switch_and_kernel() -> None:
+    nodes, told = controller(), asyncio.Event()
+    await nodes.events([event("other", "10.77.2.0/24")])
+    nodes._wake.clear()
+    nodes.on_change(told.set)
+    await nodes.events([event("other", "10.77.2.0/24", rack="7")])
+    assert (told.is_set(), nodes._wake.is_set()) == (True, False)
+
+
 @given(st.lists(st.tuples(st.integers(0, 15), st.integers(20, 25)), max_size=9))
 def test_a_node_is_a_peer_unless_its_pods_overlap_with_those_of_one_before(
     drawn: list[tuple[int, int]],
@@ -47,4 +56,4 @@ def test_a_node_is_a_peer_unless_its_pods_overlap_with_those_of_one_before(
     for cidr in cidrs:
         if not any(map(cidr.overlaps, taken)):
             taken.append(cidr)
-    assert [peer.pod_cidrs[0] for peer in nodes.peers.values()] == taken[1:]
+    assert [peer.pod_cidrs[0] for peer in asyncio.run(nodes.peers()).values()] == taken[1:]

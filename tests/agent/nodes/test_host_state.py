@@ -120,6 +120,15 @@ async def test_a_pod_cidr_without_room_for_a_gateway_is_named_and_skipped(
         assert "10.77.2.0/32 of Node n2" in caplog.text
 
 
+async def test_a_route_that_somebody_else_has_made_alike_stays_his(host: Namespace, tmp_path: Path) -> None:
+    host.run("ip", "route", "add", "10.77.2.0/24", "via", "192.0.2.2", "proto", "bird")
+    host.run("ip", "route", "add", "10.77.3.0/24", "via", "192.0.2.99", "proto", "bird")
+    host.run("ip", "route", "add", "10.77.4.0/24", "via", "192.0.2.4", "proto", "97")
+    async with following(ROUTED, [node(2, "10.77.2.0/24"), node(3, "10.77.3.0/24")], tmp_path):
+        assert routes(host) == {"10.77.3.0/24"}
+        assert "10.77.2.0/24" in host.run("ip", "route", "show", "proto", "bird")
+
+
 async def test_rules_that_could_not_be_set_are_tried_again(
     host: Namespace, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
