@@ -12,7 +12,7 @@ from agent.encryption.status import Problem, Status
 from agent.feature import Feature
 from agent.nodes.hostwatch import Concern
 from agent.nodes.nft import NftError, Table
-from agent.nodes.objects import NodeFacts
+from agent.nodes.objects import NodeFacts, addresses_of
 from agent.shared import Agent
 from runtime import log
 from runtime.errors import ConfigurationError
@@ -43,7 +43,8 @@ class Encryption(Feature):
         self._ranges = PodRanges(settings.pod_cidrs, node.pod_cidrs, node.transport_ips, memory)
         self._guard = Guard(self.tunnels, UNENCRYPTED[settings.encryption], node.gateway_name, directory)
         self._guarded = agent.host.watch.follow(Concern(tables=(self._guard.table,)))
-        agent.nodes.on_change(self._guarded.notify)
+        self._addresses: list[object] | None = None  # of the nodes, when the guard last looked
+        agent.nodes.on_change(self._follow_addresses)
 
     async def restore(self) -> None:
         """Before the first flow leads into a tunnel. Raises ConfigurationError."""
@@ -88,13 +89,23 @@ class Encryption(Feature):
                 return Problem("PodRangesIncomplete", message)
         return None
 
+    def _follow_addresses(self) -> None:
+        if addresses_of(self.agent.nodes.known) != self._addresses:
+            self._guarded.notify()
+
     async def _keep_guard(self) -> None:
+        applied = None  # most turns are for the counters
         while True:
-            known = self.agent.nodes.known
-            nodes = None if known is None else list(known.values())
+            known, ranges = self.agent.nodes.known, self._ranges.known
+            self._addresses = addresses_of(known)
             try:
-                await self._guard.apply(self._ranges.known, nodes)
-                self.status.set_gap(await asyncio.to_thread(self._gap, nodes or ()))
+                if applied == (ranges, self._addresses) and not self._guard.outdated:
+                    await self._guard.keep()
+                else:
+                    applied, nodes = None, None if known is None else list(known.values())
+                    await self._guard.apply(ranges, nodes)
+                    self.status.set_gap(await asyncio.to_thread(self._gap, nodes or ()))
+                    applied = ranges, self._addresses
                 self.status.dropped |= await self._guard.dropped()
                 self.status.dropped["no_key"] = await self.dropped_without_key()
             except (NftError, OSError, TimeoutError) as error:

@@ -12,6 +12,7 @@ import contextlib
 import functools
 import ipaddress
 import json
+import math
 import socket
 import time
 from collections.abc import Collection, Iterable
@@ -170,17 +171,29 @@ class Guard:
         self._counted: dict[str, int] = {}  # by the present rules
         self._earlier = dict.fromkeys(COUNTERS, 0)  # by those that they have replaced
         self._applied = ""
+        self._wanted = ""
+        self._expiry = math.inf  # when the next pod CIDR is forgotten, in seconds since 1970
+
+    @property
+    def outdated(self) -> bool:
+        """Whether ``apply`` would make other rules of the same ranges and nodes by now."""
+        return time.time() >= self._expiry
 
     def _rules(self, ranges: Collection[IPNetwork], nodes: Collection[NodeFacts] | None) -> str:
         if nodes is not None:
             self._cidrs.update((cidr for node in nodes for cidr in node.pod_cidrs), time.time())
             self._addresses.update(nodes, ranges)
+            self._expiry = min(filter(None, self._cidrs.left.values()), default=math.inf) + REMEMBERED
         return self._ruleset([*ranges, *self._cidrs.left], self._addresses.spared)
 
     async def apply(self, ranges: Collection[IPNetwork], nodes: Collection[NodeFacts] | None) -> None:
         """``ranges``: the cluster's. None: nodes are not known. Raises NftError, OSError, TimeoutError."""
-        rules = await asyncio.to_thread(self._rules, ranges, nodes)
-        disturbed = self.table.disturbed()
+        self._wanted = await asyncio.to_thread(self._rules, ranges, nodes)
+        await self.keep()
+
+    async def keep(self) -> None:
+        """The rules of the last ``apply`` are there, whoever has changed them. Raises as that does."""
+        rules, disturbed = self._wanted, self.table.disturbed()
         if disturbed or rules != self._applied:
             if self._applied and not disturbed:
                 await self.dropped()
