@@ -54,6 +54,7 @@ class Memberlist:
         self._losses = Losses()
         self._known = KnownMembers(memory)
         self._peers: dict[str, IPAddress] | None = None
+        self._endpoints: dict[str, Endpoint] = {}  # theirs
         self._session: Session | None = None
         self._incarnation = 0
         self._urgent = True
@@ -71,12 +72,15 @@ class Memberlist:
 
     def set_peers(self, peers: Mapping[str, IPAddress]) -> None:
         """The Linux nodes that the Kubernetes API knows, without this one."""
-        self._peers = dict(peers)
+        if peers == self._peers:
+            return
+        before, self._peers = self._peers or {}, dict(peers)
+        self._endpoints = {  # to write out all addresses anew would take most of the time
+            name: self._endpoints[name] if before.get(name) is ip else (str(ip), self._port)
+            for name, ip in peers.items()
+        }
         if self._session is not None:
-            self._session.set_peers(self._endpoints(self._peers))
-
-    def _endpoints(self, peers: Mapping[str, IPAddress]) -> dict[str, Endpoint]:
-        return {name: (str(ip), self._port) for name, ip in peers.items()}
+            self._session.set_peers(self._endpoints)
 
     def set_urgent(self, urgent: bool) -> None:
         """Whether anything depends on who is alive. If not, a death takes seconds to be noticed."""
@@ -127,7 +131,7 @@ class Memberlist:
         )
         session.set_urgent(self._urgent)
         if self._peers is not None:
-            session.set_peers(self._endpoints(self._peers))
+            session.set_peers(self._endpoints)
         running, unkeyed = asyncio.create_task(session.run()), asyncio.create_task(self._unkeyed.wait())
         try:
             await asyncio.wait((running, unkeyed), return_when=asyncio.FIRST_COMPLETED)

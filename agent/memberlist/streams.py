@@ -124,6 +124,7 @@ class Streams:
                 match message[0]:
                     case Kind.PUSH_PULL:
                         entries = exchange.decode(message)
+                        await asyncio.sleep(0)  # with thousands of members each of the two is a long step
                         known = exchange.encode(self._gossip.members.entries(), join=False)
                         await self._write(writer, host, known)
                         await self._merge(entries)
@@ -146,8 +147,8 @@ class Streams:
 
     async def _merge(self, entries: list[Entry]) -> None:
         for start in range(0, len(entries), _STEP):
-            self._gossip.merge(entries[start : start + _STEP], time.monotonic())
             await asyncio.sleep(0)
+            self._gossip.merge(entries[start : start + _STEP], time.monotonic())
         self._gossip.joined()
         self._done()
 
