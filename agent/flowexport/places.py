@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from agent.flowexport.config import PROTOCOLS
 from agent.model import IPNetwork, NodeConfig
@@ -33,8 +33,12 @@ class Places:
         self._services: dict[_Frontend, str] = {}
         self._hosts: dict[bytes, Place] = {}
         self._ranges: _Ranges = {}
+        self._addresses: list[object] | None = None  # of the nodes that these two are made of
 
-    async def set_nodes(self, nodes: Iterable[NodeFacts]) -> None:
+    async def set_nodes(self, nodes: Collection[NodeFacts]) -> None:
+        addresses: list[object] = [node.addresses for node in nodes]
+        if addresses == self._addresses:
+            return
         hosts = {ip.packed: Place.NODE for ip in VIRTUAL_NODE_IP.values()}
         cidrs = list(self._configured)
         async for node in paced(nodes):
@@ -49,7 +53,7 @@ class Places:
         async for cidr in paced(cidrs):
             bits = cidr.max_prefixlen - cidr.prefixlen
             ranges.setdefault((cidr.max_prefixlen // 8, bits), set()).add(int(cidr.network_address) >> bits)
-        self._hosts, self._ranges = hosts, ranges
+        self._hosts, self._ranges, self._addresses = hosts, ranges, addresses
 
     def of(self, address: bytes) -> Place:
         if address in self._hosts:
