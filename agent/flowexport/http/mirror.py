@@ -70,6 +70,7 @@ class Mirror:
         self._build = programmer.builder(Category.FLOW_EXPORT)
         self._interfaces = interfaces
         self._mirrored: set[tuple[PodInterface, str]] = set()
+        self._unsent = False  # whether their flows still need a commit
         self._wake = asyncio.Event()
         self.pods.on_change(self._wake.set)
         self.namespaces.on_change(self._wake.set)
@@ -84,8 +85,10 @@ class Mirror:
             async for pod, direction in paced(self._mirrored - before):
                 self._programmer.want(f"l7-export/{pod.name}", list(self._flows(pod, direction)))
             (self.needed.set if self._mirrored else self.needed.clear)()
-            if before != self._mirrored:
+            self._unsent |= before != self._mirrored
+            if self._unsent:
                 await self._programmer.commit()
+                self._unsent = False
             await self._wake.wait()
 
     def _chosen(self) -> Iterator[tuple[PodInterface, str]]:
