@@ -75,7 +75,7 @@ class EgressController:
         self._egresses = egresses
         self._pools = pools
         self._exceptions = exceptions
-        self._excepted: tuple[IPNetwork, ...] | None = None  # what the flows know of them
+        self._excepted: frozenset[IPNetwork] | None = None  # what the flows know of them
         self._groups = groups
         self._interfaces = interfaces
         self._datapath = datapath
@@ -274,7 +274,7 @@ class EgressController:
         if moved:
             await datapath.source_nat.apply([*ips, *leaving])
             await datapath.crossing.apply([local.mark for local in (*ips, *leaving)])
-        if self._excepted != (excepted := self._exceptions.networks()):
+        if self._excepted != (excepted := await self._exceptions.networks()):
             datapath.flows.install_static(excepted)
             self._excepted = excepted
         staying = {ip: subnet for ip, subnet in self._linked.items() if ip in decision.links}

@@ -8,7 +8,7 @@ Service is left to it, by kube-proxy behind it. So no packet to one may be taken
 
 from __future__ import annotations
 
-import functools
+import asyncio
 from collections.abc import Callable, Iterable
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
 from typing import Protocol
@@ -16,6 +16,8 @@ from typing import Protocol
 from agent.egress.pools import Nodes
 from agent.model import IPAddress, IPNetwork
 from agent.services.clusterips import ClusterIPs
+
+_Given = tuple[list[IPNetwork], list[IPAddress]]
 
 
 class Followed(Protocol):
@@ -38,7 +40,9 @@ class Exceptions:
         self._nodes = nodes
         self._services = services
         self._cluster_ips = cluster_ips
-        self._networks: tuple[IPNetwork, ...] | None = None
+        self._networks: frozenset[IPNetwork] = frozenset()
+        self._given: _Given = ([], [])  # of which they are made
+        self._wanted: _Given | None = None  # and are to be made; None: that has to be looked up
         self._listeners: list[Callable[[], None]] = []
         for source in (nodes, services, cluster_ips):
             source.on_change(self._changed)
@@ -48,7 +52,7 @@ class Exceptions:
         self._listeners.append(listener)
 
     def _changed(self) -> None:
-        self._networks = None
+        self._wanted = None
         for listener in self._listeners:
             listener()
 
@@ -56,19 +60,21 @@ class Exceptions:
     def known(self) -> bool:
         return self._services.synced and self._nodes.known is not None
 
-    def networks(self) -> tuple[IPNetwork, ...]:
-        """Neighbours are put together: a thousand nodes need few flows."""
-        if self._networks is None:
-            networks = {*self._configured, *self._cluster_ips.networks}
-            for node in (self._nodes.known or {}).values():
-                networks.update(_host(ip) for ip in (*node.node_ips, *node.transport_ips))
-            self._networks = (
-                *collapse_addresses([one for one in networks if isinstance(one, IPv4Network)]),
-                *collapse_addresses([one for one in networks if isinstance(one, IPv6Network)]),
-            )
+    async def networks(self) -> frozenset[IPNetwork]:
+        """For one caller at a time. Most changes of nodes leave them as they are."""
+        if self._wanted is None:
+            nodes = (self._nodes.known or {}).values()
+            hosts = [ip for node in nodes for ip in (*node.node_ips, *node.transport_ips)]
+            self._wanted = [*self._configured, *self._cluster_ips.networks], hosts
+        if (wanted := self._wanted) != self._given:
+            self._networks = await asyncio.to_thread(_collapsed, *wanted)
+        self._given = wanted
         return self._networks
 
 
-@functools.lru_cache(maxsize=4096)
-def _host(ip: IPAddress) -> IPNetwork:
-    return ip_network(ip)
+def _collapsed(cidrs: Iterable[IPNetwork], hosts: Iterable[IPAddress]) -> frozenset[IPNetwork]:
+    """Neighbours are put together: a thousand nodes need few flows."""
+    networks = {*cidrs, *map(ip_network, set(hosts))}
+    ipv4 = collapse_addresses([one for one in networks if isinstance(one, IPv4Network)])
+    ipv6 = collapse_addresses([one for one in networks if isinstance(one, IPv6Network)])
+    return frozenset((*ipv4, *ipv6))

@@ -56,6 +56,7 @@ class EgressFlows:
         self._flows = EgressMarkFlows(programmer.builder(Category.EGRESS), node)
         self._tunnelled = tunnelled
         self._owners: set[str] = set()
+        self._excepted: set[IPNetwork] = set()
         self._limited: set[int] = set()
         self._keyed = node.ipsec
         self._ambiguous: set[IPAddress] = set()
@@ -66,7 +67,12 @@ class EgressFlows:
     def install_static(self, excepted: Collection[IPNetwork]) -> None:
         """What holds without any Egress. Where packets of selected pods go with the node's address all the
         same: exceptCIDRs, the nodes and the Service CIDRs; call it again when these change."""
-        self._programmer.want(STATIC, list(self._flows.static(excepted)))
+        self._programmer.want(STATIC, list(self._flows.static()))
+        before, self._excepted = self._excepted, set(excepted)
+        for cidr in before - self._excepted:
+            self._programmer.drop(f"{STATIC}/except/{cidr}")
+        for cidr in self._excepted - before:
+            self._programmer.want(f"{STATIC}/except/{cidr}", self._flows.excepted(cidr))
 
     def hold_back(self, pods: Iterable[PodInterface]) -> None:
         """Nobody knows yet with which address these pods leave. Until ``apply`` they do not leave at all."""
@@ -119,7 +125,10 @@ class EgressMarkFlows:
         self._families = families(build.layout)
         self.limits = t.EGRESS_QOS in build.layout
 
-    def static(self, excepted: Collection[IPNetwork]) -> Iterator[Flow]:
+    def excepted(self, cidr: IPNetwork) -> list[Flow]:
+        return [self._to_host(HIGH, m.nw_dst(cidr))] if cidr.version in self._families else []
+
+    def static(self) -> Iterator[Flow]:
         flow, gateway = self._build.flow, self._node.gateway_mac
         for version in self._families:
             from_tunnel = r.PKT_SOURCE.match(r.FROM_TUNNEL)
@@ -135,9 +144,6 @@ class EgressMarkFlows:
             # Somebody still tunnels to an address that has left: it must not go on with this node's.
             for new in self._tracked(version, "+new+trk"):
                 yield flow(t.EGRESS_MARK, LOW, *new, from_tunnel)
-        for cidr in excepted:
-            if cidr.version in self._families:
-                yield self._to_host(HIGH, m.nw_dst(cidr))
         yield self._to_host(MISS)
         yield flow(
             t.L2_FORWARDING_CALC, NORMAL, m.masked(f.ETH_DST, CARRIERS, CARRIERS_MASK),

@@ -12,10 +12,10 @@ async def test_all_together() -> None:
     await world.begin()
     await world.settle()
     host = world.hosts["node1"]
-    assert list(map(str, host.excepted)) == ["10.0.0.0/8", "192.0.2.1/32", "192.0.2.2/31"]
+    assert sorted(map(str, host.excepted)) == ["10.0.0.0/8", "192.0.2.1/32", "192.0.2.2/31"]
     await world.service("s", clusterIPs=["172.20.0.1", "fd00::1"])
     await world.node("node3", 4)
     await world.settle()
-    assert list(map(str, host.excepted)) == [
+    assert sorted(map(str, host.excepted)) == [
         "10.0.0.0/8", "172.20.0.1/32", "192.0.2.1/32", "192.0.2.2/32", "192.0.2.4/32", "fd00::1/128",
     ]  # fmt: skip

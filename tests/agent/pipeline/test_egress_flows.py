@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import ip_network
 from pathlib import Path
 
 from agent.egress.model import Bandwidth, LocalIP, PodEgress
@@ -28,6 +29,17 @@ def test_who_is_held_back_leaves_as_soon_as_it_is_known_how(tmp_path: Path) -> N
     assert held.endswith("actions=drop")
     egress.apply([], [])
     assert programmer.flows("egress/held") == ()
+
+
+def test_an_exception_has_its_flow_for_as_long_as_it_is_named(tmp_path: Path) -> None:
+    programmer = FlowProgrammer("/nowhere", NODE, tmp_path)
+    egress = EgressFlows(programmer, NODE)
+    first, both, second = (ip_network(f"198.51.100.{number}/30") for number in (0, 8, 16))
+    egress.install_static([first, both])
+    egress.install_static([both, second])
+    assert programmer.flows(f"egress/except/{first}") == ()
+    for cidr in (both, second):
+        assert f"nw_dst={cidr}" in text(programmer, f"egress/except/{cidr}")
 
 
 def test_what_is_not_named_again_ends(tmp_path: Path) -> None:

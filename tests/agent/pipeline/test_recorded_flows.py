@@ -280,7 +280,8 @@ def ours(name: str, which: str, features: dict[str, bool]) -> set[str]:
     if node.egress:
         leaving = EgressMarkFlows(Builder(layout, ROUND, Category.EGRESS), node)
         excepted = [SERVICE_CIDRS.get(name, "10.96.0.1/32"), *node.transport_ips, *other.transport_ips]
-        desired.want("egress", list(leaving.static([network(cidr) for cidr in excepted])))
+        desired.want("egress", list(leaving.static()))
+        desired.want("exceptions", [flow for cidr in excepted for flow in leaving.excepted(network(cidr))])
         local, selected = EGRESS.get((name, which), ([], []))
         desired.want("egress ips", [flow for one in local for flow in leaving.ip(one)])
         desired.want("egress pods", [flow for one in selected for flow in leaving.pod(one)])
