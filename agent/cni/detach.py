@@ -16,6 +16,7 @@ from agent.cni.naming import suffix
 from agent.cni.parts import Parts
 from agent.cni.requests import Request
 from agent.model import PodInterface
+from apiserver.pace import paced
 
 
 class Detacher:
@@ -71,7 +72,7 @@ class Detacher:
             raise CNIError(
                 CONFIG_INTERFACE_FAILURE, f"The network devices cannot be listed: {error}"
             ) from error
-        for port in self._parts.bridge.ports():
+        async for port in paced(self._parts.bridge.ports()):  # with IPsec there is one for each node
             if port.leads_to(request.container_id, request.ifname):
                 names[port.name] = None
             elif port.name in names and port.leads_elsewhere(request.container_id, request.ifname):

@@ -15,7 +15,7 @@ from agent.ipsec.config import DIRECTORY, VICI_SOCKET
 from agent.ipsec.psk import pre_shared_key
 from agent.model import IPAddress
 from agent.nodes.hostwatch import Concern
-from agent.nodes.objects import NodeFacts
+from agent.nodes.objects import NodeFacts, addresses_of
 from agent.ovs import commands
 from agent.ovs.ports import Port
 from agent.shared import Agent
@@ -113,7 +113,7 @@ class IPsec(Encryption):
     async def _configure(self) -> None:
         """The supervisor starts it again where OVSDB or the switch fail."""
         agent, value = self.agent, self.agent.settings.config
-        nodes: list[NodeFacts] = []
+        nodes: list[object] | None = None
         wanted: list[ports.Wanted] = []  # for these nodes: most turns are for a pod's port
         await agent.switch.programmer.commit()
         while True:
@@ -124,8 +124,9 @@ class IPsec(Encryption):
             if agent.nodes.known is None:  # what an earlier agent has set stays
                 present = await ports.present(agent.switch.bridge)
             else:
-                if (known := list(agent.nodes.known.values())) != nodes:
-                    nodes, wanted = known, await asyncio.to_thread(self._ports_for, known)
+                if (addresses := addresses_of(agent.nodes.known)) != nodes:
+                    known = list(agent.nodes.known.values())
+                    nodes, wanted = addresses, await asyncio.to_thread(self._ports_for, known)
                 present = await ports.reconcile(agent.switch.bridge, value.tunnel_type, wanted)
             if self._want_flows(present):
                 await agent.switch.programmer.commit()
