@@ -39,6 +39,7 @@ FROM_CHECKOUT = (
     "cluster.py",
     "upstream.py",
     "filling.py",
+    "load.py",
     "computation.py",
     "shapes.py",
     "footprint.py",
@@ -185,9 +186,10 @@ def export(revision: str, target: Path) -> Path:
     subprocess.run(["tar", "-x", "-C", str(target)], input=packed.stdout, check=True)
     for name in FROM_CHECKOUT:
         shutil.copy(CHECKOUT / "benchmarks" / name, target / "benchmarks")
-    # Both sides use the same kube-apiserver, and the revision builds none of its own.
+    # Both sides use the same kube-apiserver and load generator, and the revision builds none of its own.
     (target / "tests/kubernetes").mkdir(parents=True, exist_ok=True)
-    shutil.copy(CHECKOUT / "tests/kubernetes/binaries.py", target / "tests/kubernetes")
+    for name in ("binaries.py", "clients.py"):
+        shutil.copy(CHECKOUT / "tests/kubernetes" / name, target / "tests/kubernetes")
     return target
 
 
