@@ -97,6 +97,8 @@ class _Policy:
     def document(self) -> Object:
         place = {"namespace": self.namespace} if self.namespace else {}
         metadata = {"name": self.name, **place, "uid": self.uid, "creationTimestamp": self.since}
+        if not self.sums:  # as of most policies in a long list
+            return {"metadata": metadata, "trafficStats": {}}
         whole = self.whole or self._added_up()
         names: dict[str, Object] = {}  # in an order that all replicas agree on
         for each in self.places:
