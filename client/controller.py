@@ -1,9 +1,8 @@
-"""Finding antrea-controller: its address, the CA of its certificate, and the name in it.
+"""Locate antrea-controller: its address, its CA and its TLS server name.
 
-Antrea's convention: the controller publishes its CA in the ConfigMap ``antrea-ca`` of its namespace (key
-``ca.crt``) and is reached directly at an address of the Service ``antrea``, under the TLS server name
-``antrea.<namespace>.svc``. The address must not be the Service's own: the agent that makes Services work is
-the one that asks.
+As in Antrea, the controller publishes its CA in the ConfigMap ``antrea-ca`` (key ``ca.crt``) and uses the
+name ``antrea.<namespace>.svc``. Clients connect directly to an endpoint of the Service ``antrea``. They
+cannot use the ClusterIP, because the agent itself implements Services.
 """
 
 from __future__ import annotations
@@ -32,9 +31,9 @@ SERVICE = "antrea"
 CA_CONFIG_MAP = "antrea-ca"
 CA_KEY = "ca.crt"
 
-QUICK = 2.0  # seconds for the Kubernetes API to answer when something is known from before
-AT_ONCE = 0.2  # the same when a controller has just failed and there are others
-FORGIVEN = 60.0  # seconds after a failure
+QUICK = 2.0  # Kubernetes API timeout in seconds, when there is a cached result
+AT_ONCE = 0.2  # that timeout during failover to another controller
+FORGIVEN = 60.0  # seconds for which a failed address is avoided
 
 
 def server_name(namespace: str) -> str:
@@ -72,26 +71,27 @@ class _Slices(msgspec.Struct):
 
 
 @dataclass(frozen=True, slots=True)
-class Whereabouts:
-    """What is known of the controllers: their CA (PEM) and their addresses (host:port)."""
+class ControllerLocation:
+    """The controllers' CA (PEM) and addresses (host:port)."""
 
     ca: str = ""
     addresses: tuple[str, ...] = ()
 
 
 class Memory(Protocol):
-    """Keeps the last known whereabouts over a restart. Both methods block, and neither raises."""
+    """Persists the controllers' CA and addresses across restarts. Both methods block; neither raises."""
 
-    def load(self) -> Whereabouts | None: ...
+    def load(self) -> ControllerLocation | None: ...
 
-    def save(self, known: Whereabouts) -> None: ...
+    def save(self, known: ControllerLocation) -> None: ...
 
 
 class Rotation:
-    """Which of several addresses to use: the one that has not failed, or whose last failure is longest ago.
+    """Chooses an address that has not failed recently, or else the one whose failure is oldest.
 
-    Among equals each process has an order of its own, drawn once, so that clients spread; and they do again
-    when a controller is back, each at its next connection, a while after the failure."""
+    Ties follow a random per-process order, which spreads clients over the controllers. After a controller
+    recovers, its clients return at their next connection.
+    """
 
     def __init__(self) -> None:
         self.addresses: tuple[str, ...] = ()
@@ -104,7 +104,7 @@ class Rotation:
         self._order = {address: self._order.get(address, random.random()) for address in addresses}
 
     def choose(self) -> str:
-        """There must be an address."""
+        """Return the best address. There must be at least one."""
         now = time.monotonic()
 
         def rank(address: str) -> tuple[float, float]:
@@ -119,11 +119,10 @@ class Rotation:
 
 
 class ControllerLocator:
-    """Answers where a controller is. Ask again before each connection: controllers come and go.
+    """Finds a controller. Call ``locate`` before each connection, and ``failed`` if it does not work.
 
-    ``override`` (host:port or a URL) replaces the look-up of the address; the CA still comes from the
-    ConfigMap. When the Kubernetes API cannot be asked, the last answer stands, and before the first one what
-    ``memory`` has kept of an earlier process. Whoever cannot use an answer says so with ``failed``.
+    ``override`` (host:port or a URL) replaces the address lookup; the CA still comes from the ConfigMap.
+    While the Kubernetes API is unavailable, the last result is used, initially the one saved in ``memory``.
     """
 
     def __init__(
@@ -140,15 +139,15 @@ class ControllerLocator:
         self._namespace = namespace
         self._override = override
         self._memory = memory
-        self._remembered: Whereabouts | None = None  # what the memory holds
-        self._known = Whereabouts()
+        self._remembered: ControllerLocation | None = None  # as last loaded or saved
+        self._known = ControllerLocation()
         self._tls: ssl.SSLContext | None = None
         self._rotation = Rotation()
         self._hurry = False  # a controller has failed, and there are others
         self._lock = asyncio.Lock()
 
     async def locate(self) -> Endpoint:
-        """Raises ConnectionFailed with a sentence if nothing is known yet."""
+        """Return a controller's endpoint. Raises ConnectionFailed if no CA or address is known yet."""
         async with self._lock:
             await self._recall()
             found = await asyncio.gather(
@@ -166,34 +165,33 @@ class ControllerLocator:
         return Endpoint(url, self._tls, server_name(self._namespace), self._headers)
 
     def failed(self, endpoint: Endpoint) -> None:
-        """There was no use in this endpoint: where there are others, the next answer is another one."""
+        """Report a failed endpoint, so that ``locate`` prefers another."""
         self._rotation.failed(endpoint.url.removeprefix("https://"))
         self._hurry = len(self._rotation.addresses) > 1
 
     @property
     def several(self) -> bool:
-        """Whether the next connection may reach another controller: what ``override`` names may be a
-        Service's address."""
+        """Whether the next connection may reach another controller (``override`` may be a Service)."""
         return bool(self._override) or len(self._rotation.addresses) > 1
 
     async def everywhere(self) -> dict[str, Endpoint]:
-        """All controllers by address. Raises ConnectionFailed."""
+        """Return an endpoint for each controller replica, keyed by address. Raises ConnectionFailed."""
         one = await self.locate()
         return {address: replace(one, url=f"https://{address}") for address in self._rotation.addresses}
 
-    # --- what an earlier process knew ---
+    # --- saved state ---
 
     async def _recall(self) -> None:
         if self._memory is None or self._remembered is not None:
             return
         known = await asyncio.to_thread(self._memory.load)
-        self._remembered = known or Whereabouts()
+        self._remembered = known or ControllerLocation()
         if known is None:
             return
         try:
             self._adopt(known.ca)
         except ValueError as error:
-            logger.warning("What was remembered of the controller is of no use: %s", error)
+            logger.warning("Ignoring the saved controller CA and addresses: %s", error)
             return
         self._take_addresses(known.addresses)
 
@@ -202,7 +200,7 @@ class ControllerLocator:
             self._remembered = self._known
             await asyncio.to_thread(self._memory.save, self._known)
 
-    # --- what the Kubernetes API says; each gives the failure that leaves nothing to go on with ---
+    # --- Kubernetes API lookups; each returns an error only if there is no earlier result ---
 
     @property
     def _patience(self) -> float | None:
@@ -220,7 +218,7 @@ class ControllerLocator:
         except (ApiError, ConnectionFailed, msgspec.DecodeError) as error:
             if self._tls is None:
                 return ConnectionFailed(f"The controller's CA is not known: {place}: {error}")
-            logger.log(log.V(2), "Cannot read the %s, the last one stands: %s", place, error)
+            logger.log(log.V(2), "Cannot read the %s, keeping the previous CA: %s", place, error)
             return None
         try:
             self._adopt(ca)
@@ -242,7 +240,7 @@ class ControllerLocator:
         except (ApiError, ConnectionFailed, msgspec.DecodeError) as error:
             if not self._known.addresses:
                 return ConnectionFailed(f"The controller's address is not known: {place}: {error}")
-            logger.log(log.V(2), "Cannot read the endpoints of %s, the last ones stand: %s", place, error)
+            logger.log(log.V(2), "Cannot read the endpoints of %s, keeping the old ones: %s", place, error)
             return None
         if found:
             self._take_addresses(tuple(sorted(found)))
@@ -258,7 +256,7 @@ class ControllerLocator:
             raise ValueError("there is no certificate")  # without one, the system's CAs would be trusted
         try:
             if self._tls is not None and _certificates(self._known.ca) <= _certificates(ca):
-                # Nothing is distrusted: clients in use can go on, and trust what comes next.
+                # CAs were only added, so update the context in place for existing clients.
                 self._tls.load_verify_locations(cadata=ca)
             else:
                 self._tls = tls_context(ca_data=ca)

@@ -1,11 +1,12 @@
-"""Where a server is and how to prove who one is: what a kubeconfig, a service account or a lookup yields."""
+"""A server's address, TLS settings and credentials."""
 
 from __future__ import annotations
 
 import base64
 import ssl
 import time
-from collections.abc import Awaitable, Callable
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,8 +17,20 @@ if TYPE_CHECKING:
 TOKEN_RELOAD_SECONDS = 60.0  # kubelet renews projected tokens long before they expire
 
 
+class RenewableCredentials(ABC):
+    """Cached credentials that are fetched again after a server has rejected them."""
+
+    @abstractmethod
+    async def __call__(self) -> dict[str, str]:
+        """Return the request headers. Does not block a running event loop."""
+
+    @abstractmethod
+    def reject(self, authorization: str | None) -> None:
+        """Drop the cached credentials if they are the ones that gave this Authorization header."""
+
+
 class TokenFile:
-    """A bearer token in a file that somebody else renews: read again once a minute."""
+    """A bearer token file that another process renews. It is reread once a minute."""
 
     def __init__(self, path: str | Path) -> None:
         self.path = Path(path)
@@ -32,7 +45,7 @@ class TokenFile:
                 self._token = self.path.read_text(encoding="utf-8-sig").strip()
             except OSError:
                 if not self._token:
-                    raise  # a token that vanishes for a moment is no reason to drop the one in hand
+                    raise  # only without a cached token: the file may be missing briefly
             self._read_at = now
         return {"Authorization": f"Bearer {self._token}"}
 
@@ -68,13 +81,18 @@ class Endpoint:
     tls: ssl.SSLContext | None = None  # None for http://
     server_name: str | None = None  # the name in the server's certificate, if it is not the host of the URL
     headers: Headers = field(default=no_headers)
-    # Header lines that ask to be taken for somebody else (``kubectl --as``); a name may come several times.
+    # Impersonation headers (``kubectl --as``); a name may repeat.
     acting_as: tuple[tuple[str, str], ...] = ()
     proxy: str | None = None
-    session: Callable[[], aiohttp.ClientSession] | None = None  # a pool made by another library
+    session: Callable[[], aiohttp.ClientSession] | None = None  # for other programs that bring their own pool
 
     def __post_init__(self) -> None:
         self.url = self.url.rstrip("/")
+
+    def note_response(self, status: int, sent: Mapping[str, str]) -> None:
+        """Report the status of a request with the headers ``sent``, so that a 401 renews the credentials."""
+        if status == 401 and isinstance(self.headers, RenewableCredentials):
+            self.headers.reject(sent.get("Authorization"))
 
 
 def tls_context(
@@ -96,7 +114,7 @@ def tls_context(
         return context
     context = ssl.create_default_context(cafile=ca_file, cadata=ca_data)
     context.check_hostname = check_hostname
-    # A published bundle may hold the leaf beside its CA, or an intermediate without its root.
+    # A published bundle may hold both the leaf and its CA, or an intermediate without its root.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     # CAs of clusters need not follow RFC 5280 to the letter: those of older EKS have no key identifiers. Go's
     # clients take them; Python 3.13 and newer would not.

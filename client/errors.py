@@ -1,4 +1,4 @@
-"""What a request to a Kubernetes-style API can end with."""
+"""Errors from requests to a Kubernetes-style API."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from apis.envelope import MAGIC, EnvelopeError, fields, unwrap
 
 
 class Status(msgspec.Struct, rename="camel"):
-    """The fields of a metav1.Status that callers decide by."""
+    """The fields of a metav1.Status that callers use."""
 
     message: str = ""
     reason: str = ""
@@ -16,8 +16,7 @@ class Status(msgspec.Struct, rename="camel"):
 
 
 def _status(body: bytes) -> Status:
-    """The Status that a body is; an empty one where it is something else. An answer to a request that asked
-    for protobuf has its errors in protobuf as well."""
+    """Decode a JSON or protobuf Status. Returns an empty one for any other body."""
     try:
         if not body.startswith(MAGIC):
             return msgspec.json.decode(body, type=Status)
@@ -46,13 +45,15 @@ class ApiError(Exception):
         text = parsed.message or phrase
         if not parsed.message and not body.startswith(
             (b"{", MAGIC)
-        ):  # a proxy's or a plain handler's own words
+        ):  # plain text from a proxy or a non-API handler
             text = body[:500].decode("utf-8", "replace").strip() or phrase
         return cls(status, parsed.reason, text, body, url)
 
     @property
     def gone(self) -> bool:
-        """The version asked for is no longer in the server's history: list again."""
+        """Whether the requested resourceVersion has expired (410 Gone), so that the client must
+        list again.
+        """
         return self.status == 410
 
     def __str__(self) -> str:
@@ -64,4 +65,4 @@ class ConnectionFailed(Exception):
 
 
 class Silent(ConnectionFailed):
-    """A stream on which nothing came for longer than its reader was willing to wait."""
+    """A stream received no data within its idle timeout."""

@@ -1,4 +1,4 @@
-"""Events, as `kubectl describe` shows them below an object."""
+"""Build Kubernetes Events, which `kubectl describe` shows below an object."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from client.resources import GROUP_EVENTS
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """Whom an event is about."""
+    """The object that an Event is about."""
 
     api_version: str
     kind: str
@@ -22,7 +22,7 @@ class Subject:
 
     @property
     def path(self) -> str:
-        """Where its events are created. Those about objects without a namespace are in default."""
+        """The API path for creating its Events; cluster-scoped objects use the default Namespace."""
         return GROUP_EVENTS.path(namespace=self.namespace or "default")
 
     @property
@@ -34,10 +34,10 @@ class Subject:
 def event(
     subject: Subject, reporter: str, instance: str, action: str, reason: str, note: str, kind: str = "Normal"
 ) -> dict[str, Any]:
-    """To be created at ``subject.path``. ``instance``: which of the reporters; ``kind``: or Warning."""
+    """Build an Event for ``subject.path``. ``instance`` names the replica; ``kind`` is Normal or Warning."""
     return {
         "metadata": {
-            "name": f"{subject.name}.{time.time_ns():x}",
+            "name": f"{subject.name[:236].rstrip('.-')}.{time.time_ns():x}",  # at most 253 characters
             "namespace": subject.namespace or "default",
         },
         "eventTime": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%f}Z",

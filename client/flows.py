@@ -1,5 +1,4 @@
-"""Flows from the aggregator's store, through the Kubernetes API. ``apis.flow.query.unserved`` has the
-sentence for an ApiError."""
+"""Query the flow aggregator through the Kubernetes API. ``apis.flow.query.unserved`` explains ApiErrors."""
 
 from __future__ import annotations
 
@@ -24,7 +23,7 @@ class _Event(msgspec.Struct):
 
 
 async def list_flows(rest: RestClient, query: FlowQuery) -> list[Flow]:
-    """The newest records, the newest last; with ``top`` FlowSums. Raises ApiError, ConnectionFailed."""
+    """Return the latest records, oldest first, or FlowSums for ``top``. Raises ApiError, ConnectionFailed."""
     return [*msgspec.json.decode(await rest.get(query.path(), query.parameters()), type=FlowList).items]
 
 
@@ -35,11 +34,12 @@ async def follow_flows(
     tell: Callable[[str], None] = lambda _: None,
     told: str = "",
 ) -> AsyncGenerator[list[Flow], None]:
-    """Records as they come, each once: from now on, or from ``after``, the resourceVersion of a list.
+    """Yield batches of new records, each once, starting now or at the resourceVersion ``after``.
 
-    Raises ApiError or ConnectionFailed if it cannot begin, or is refused. An aggregator that goes away is
-    waited for; ``tell`` hears of that, of a store that cannot write, and "" when all is well again.
-    ``told`` is the problem that the caller knows of already."""
+    Raises ApiError or ConnectionFailed if the watch cannot start or is rejected; later outages are retried.
+    ``tell`` receives a message for an outage or a store write error, and "" on recovery. ``told`` is a
+    problem that the caller has already reported.
+    """
     backoff, begun = Backoff(maximum=5), False
 
     def report(problem: str) -> None:

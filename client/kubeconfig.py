@@ -1,8 +1,7 @@
-"""From a kubeconfig file, or from a Pod's service account, to an Endpoint.
+"""Build an Endpoint from a kubeconfig or a Pod's service account.
 
-The ways to authenticate that need no program and no other server are read here: token, tokenFile, client
-certificate, user name and password. For exec plugins and auth providers kubernetes_asyncio's loader is used
-(see client.kubernetes_asyncio_light).
+This module handles tokens, token files, client certificates and basic authentication. client.execplugin runs
+exec plugins, and client.kubernetes_asyncio_light handles auth providers.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from runtime import memoryfile, userfiles
 from runtime.errors import ConfigurationError
 from runtime.userfiles import UserFileError
 
-_HEADER_NAME = "!#$&'*+-.^_`|~"  # beside letters and digits; all else is escaped
+_HEADER_NAME = "!#$&'*+-.^_`|~"  # left unescaped, like letters and digits
 _OTHER_CREDENTIALS = ("token", "tokenFile", "username", "exec", "auth-provider")
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
@@ -42,7 +41,7 @@ async def load(path: str | None = None, context: str | None = None, server: str 
 
 
 def load_simple(path: str, context: str | None = None, server: str | None = None) -> Endpoint | None:
-    """``load`` without an event loop; None when the user authenticates by an exec plugin or auth provider."""
+    """Load a kubeconfig synchronously. Return None if its user needs an exec plugin or auth provider."""
     document = read(path)
     user = _user(document, context, path)
     if "exec" in user or "auth-provider" in user:
@@ -50,8 +49,49 @@ def load_simple(path: str, context: str | None = None, server: str | None = None
     return from_document(document, path, context, server)
 
 
+def load_with_plugin(
+    path: str, context: str | None = None, server: str | None = None, **options: Any
+) -> Endpoint | None:
+    """Return the endpoint of a kubeconfig whose user authenticates by an exec plugin, else None.
+
+    ``options`` are passed to ExecPlugin. Blocks while the plugin runs. Raises ConfigurationError.
+    """
+    document = read(path)
+    user = _user(document, context, path)
+    if not user.get("exec") or any(map(user.get, ("token", "tokenFile", "auth-provider"))):
+        return None
+    from client.execplugin import ExecPlugin
+
+    endpoint = from_document(document, path, context, server)
+    cluster = _named(
+        document, "clusters", _context(document, context, path).get("cluster", ""), "cluster", path
+    )
+    ca = _data(cluster, "certificate-authority", path)
+
+    def use_certificate(pem: str) -> None:
+        tls = _trust(ca, cluster, path)  # a new context, so that pooled connections are not reused
+        with memoryfile.temporary_path(pem.encode()) as file:
+            tls.load_cert_chain(file)
+        endpoint.tls = tls
+
+    endpoint.headers = ExecPlugin(user["exec"], _cluster_info(cluster, ca), path, use_certificate, **options)
+    return endpoint
+
+
+def _cluster_info(cluster: dict[str, Any], ca: str | None) -> dict[str, Any]:
+    """Describe the cluster to an exec plugin that sets provideClusterInfo."""
+    keys = ("server", "tls-server-name", "insecure-skip-tls-verify", "proxy-url")
+    info = {key: cluster[key] for key in keys if key in cluster}
+    if ca:
+        info["certificate-authority-data"] = base64.b64encode(ca.encode()).decode()
+    for entry in cluster.get("extensions") or ():
+        if isinstance(entry, dict) and entry.get("name") == "client.authentication.k8s.io/exec":
+            info["config"] = entry.get("extension")
+    return info
+
+
 def cluster_tls(path: str, context: str | None = None) -> ssl.SSLContext:
-    """How the certificate of a kubeconfig's cluster is checked."""
+    """Return a TLS context that verifies the kubeconfig's cluster."""
     document = read(path)
     cluster = _named(
         document, "clusters", _context(document, context, path).get("cluster", ""), "cluster", path
@@ -61,18 +101,17 @@ def cluster_tls(path: str, context: str | None = None) -> ssl.SSLContext:
 
 
 def cluster_name(path: str, context: str | None = None) -> str:
-    """How a kubeconfig calls the cluster. Raises ConfigurationError."""
+    """Return the cluster name of a kubeconfig context. Raises ConfigurationError."""
     return str(_context(read(path), context, path).get("cluster", ""))
 
 
 def namespace(path: str, context: str | None = None) -> str:
-    """The Namespace in which kubectl works with a kubeconfig. Raises ConfigurationError."""
+    """Return the default Namespace of a kubeconfig context. Raises ConfigurationError."""
     return str(_context(read(path), context, path).get("namespace") or "default")
 
 
 def present_certificate(path: str, tls: ssl.SSLContext, context: str | None = None) -> None:
-    """Load the client certificate of a kubeconfig's user, if it has one, into the context for another server
-    than the kubeconfig's. Raises ConfigurationError."""
+    """Load the user's client certificate, if any, into another TLS context. Raises ConfigurationError."""
     _load_certificate(tls, _user(read(path), context, path), path)
 
 
@@ -135,12 +174,12 @@ def _headers(user: dict[str, Any]) -> Headers:
 
 
 def acting_as(path: str, context: str | None = None) -> tuple[tuple[str, str], ...]:
-    """The header lines for whom a kubeconfig's user wants to be taken. Raises ConfigurationError."""
+    """Return the impersonation headers of a kubeconfig's user. Raises ConfigurationError."""
     return _acting_as(_user(read(path), context, path), path)
 
 
 def _acting_as(user: dict[str, Any], path: str) -> tuple[tuple[str, str], ...]:
-    """Keys and headers are kubectl's."""
+    """Convert a user's ``as*`` keys to impersonation headers, as kubectl does."""
     groups, extra = user.get("as-groups") or [], user.get("as-user-extra") or {}
     if not isinstance(groups, list) or not isinstance(extra, dict):
         raise ConfigurationError(
@@ -156,7 +195,7 @@ def _acting_as(user: dict[str, Any], path: str) -> tuple[tuple[str, str], ...]:
         return (("Impersonate-User", str(user["as"])), *found)
     if found:
         raise ConfigurationError(
-            f"The kubeconfig {path} says with which groups, uid or extra to act, and not as whom: add `as`."
+            f"The kubeconfig {path} sets as-groups, as-uid or as-user-extra without a user: add `as`."
         )
     return ()
 
@@ -199,7 +238,7 @@ def _url(server: str) -> str:
 
 
 def _data(entry: dict[str, Any], key: str, path: str) -> str | None:
-    """PEM text given inline in base64, or in a file."""
+    """Return a kubeconfig's certificate or key as PEM, from its inline base64 data or its file."""
     try:
         if entry.get(f"{key}-data"):
             text = "".join(str(entry[f"{key}-data"]).split())
@@ -220,11 +259,11 @@ def _load_certificate(tls: ssl.SSLContext, user: dict[str, Any], path: str) -> N
         )
     if not certificate or not key:
         return
-    with memoryfile.holding(f"{certificate}\n{key}".encode()) as file:
+    with memoryfile.temporary_path(f"{certificate}\n{key}".encode()) as file:
         try:
             tls.load_cert_chain(file)
         except OSError as error:
-            if "ENCRYPTED" in key:  # OpenSSL has asked at the terminal, if there is one
+            if "ENCRYPTED" in key:  # OpenSSL has already prompted, if there is a terminal
                 raise ConfigurationError(
                     f"The client key of the kubeconfig {path} is encrypted, and its passphrase was not "
                     "given: decrypt it with `openssl pkey`."

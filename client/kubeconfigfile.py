@@ -1,7 +1,7 @@
-"""The kubeconfig as a person has it: in one file, or in those that $KUBECONFIG lists.
+"""Read a kubeconfig from one file, or merge the files in $KUBECONFIG.
 
-Several are merged as kubectl merges them: for each cluster, user, context, and for the current context, the
-first file that has it counts, and files that are missing or empty are passed over.
+As in kubectl, the first definition of each cluster, user, context and current-context wins, and missing or
+empty files are skipped.
 """
 
 from __future__ import annotations
@@ -19,20 +19,20 @@ _FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFil
 
 
 def present(paths: str) -> list[str]:
-    """Which of the files that ``paths`` lists are there. A name with a colon may be a single file."""
+    """Return the existing files in a colon-separated list, or ``paths`` itself if it is a file."""
     listed = [paths] if os.path.exists(paths) else paths.split(os.pathsep)
     return [path for path in listed if path and os.path.exists(path)]
 
 
 def read(paths: str) -> dict[str, Any]:
-    """The merged content, in which names of files are absolute. Raises ConfigurationError."""
+    """Return the merged kubeconfig, with absolute file paths. Raises ConfigurationError."""
     merged: dict[str, Any] = {}
     files = present(paths) or [paths]
     for path in files:
         document = _read(path, alone=len(files) == 1)
         for key, value in document.items():
             if key in _NAMED:
-                merged.setdefault(key, []).extend(value or ())  # whoever looks for a name takes the first
+                merged.setdefault(key, []).extend(value or ())  # lookups use the first match
             elif not merged.get(key):
                 merged[key] = value
     return merged
@@ -63,7 +63,7 @@ def _read(path: str, *, alone: bool) -> dict[str, Any]:
 
 
 def _anchor(settings: dict[str, Any], base: Path) -> None:
-    """Names of files are relative to the file that has them; so is a plugin's, unless it is found in PATH."""
+    """Resolve file paths, and a plugin command with a slash, relative to the kubeconfig's directory."""
     for key in _FILES:
         if settings.get(key):
             settings[key] = str(base / str(settings[key]))

@@ -1,15 +1,15 @@
-"""kubernetes_asyncio's configuration, authentication and REST layer, without its 700 generated models.
+"""Load cluster configuration and credentials with kubernetes_asyncio, without its 700 generated models.
 
-Importing ``kubernetes_asyncio`` the ordinary way runs a package initializer that loads every API class and
-model: 72 MB and most of a second, for classes that this project never uses (it decodes raw bytes). The parts
-wanted here (kubeconfig and in-cluster loading with exec plugins and auth providers, ``Configuration``,
-``RESTClientObject``) are ordinary modules below that initializer: while they are imported,
-empty packages stand in for the three initializers, and go away right afterwards, so that a full import
-elsewhere in the process still works. Costs 2 MB.
+The library's package initializers import every API class and model. That costs 72 MB and most of a second,
+and this project decodes raw bytes instead. So empty packages replace the three initializers while the
+needed modules are imported. They are removed afterwards, so a full import still works.
+
+If a release of the library has a layout with which this fails, the library is imported normally.
 """
 
 from __future__ import annotations
 
+import asyncio
 import importlib
 import importlib.machinery
 import importlib.util
@@ -21,51 +21,62 @@ import time
 import types
 import urllib.parse
 import urllib.request
+from contextlib import suppress
 from functools import cache
 from typing import Any
 
-import aiohttp
-
 from client import kubeconfigfile
-from client.endpoint import Endpoint, TokenFile
-from runtime import imports
+from client.endpoint import Endpoint, tls_context
+from client.kubeconfig import acting_as, load_with_plugin, token_file
+from runtime import log
 from runtime.errors import ConfigurationError
 
+logger = log.get("client")
+
 PACKAGES = ("kubernetes_asyncio", "kubernetes_asyncio.client", "kubernetes_asyncio.client.models")
-RELOAD_SECONDS = 240.0  # exec plugins and auth providers: tokens live an hour, ask well before that
+RELOAD_SECONDS = 240.0  # auth provider tokens last an hour; refresh well before that
 
 
+@cache
 def modules() -> types.SimpleNamespace:
-    """The library's modules: ``configuration``, ``rest``, ``config``."""
-    global _loaded
-    if _loaded is None:
-        _loaded = _import()
-        if hasattr(os, "memfd_create"):
-            _loaded.config.kube_config.FileOrData._create_temp_file_with_content = staticmethod(_in_memory)
-    return _loaded
-
-
-_loaded: types.SimpleNamespace | None = None
+    """Import and return the library's modules ``configuration``, ``rest`` and ``config``."""
+    library = _import()
+    if hasattr(os, "memfd_create"):
+        with suppress(AttributeError):  # with another layout, the library uses its own temporary files
+            library.config.kube_config.FileOrData._create_temp_file_with_content = staticmethod(_in_memory)
+    return library
 
 
 @cache
 def _in_memory(content: bytes | str) -> str:
-    """A file for a kubeconfig's inline certificate or key. The library's own would be in /tmp, and stay there
-    when the process is killed."""
+    """Return the path of an in-memory file for an inline certificate or key.
+
+    The library's own files would remain in /tmp if the process were killed.
+    """
     with open(os.memfd_create("kubeconfig"), "wb", closefd=False) as file:
         file.write(content.encode() if isinstance(content, str) else content)
         return f"/proc/self/fd/{file.fileno()}"
 
 
 def _import() -> types.SimpleNamespace:
-    if PACKAGES[1] in sys.modules:  # somebody has paid for the whole library already
+    if PACKAGES[1] in sys.modules:  # the whole library is already imported
         return _collect()
     spec = importlib.util.find_spec(PACKAGES[0])
     if spec is None or not spec.submodule_search_locations:
         raise ConfigurationError(
             "The library kubernetes_asyncio is not installed: install antrea-py's dependencies."
         )
-    root = next(iter(spec.submodule_search_locations))
+    try:
+        return _import_without_models(next(iter(spec.submodule_search_locations)))
+    except Exception as error:
+        logger.warning("Importing all of kubernetes_asyncio, because its layout is unexpected: %s", error)
+    for name in list(sys.modules):
+        if name.startswith(f"{PACKAGES[0]}."):  # these modules refer to the empty packages
+            del sys.modules[name]
+    return _collect()
+
+
+def _import_without_models(root: str) -> types.SimpleNamespace:
     stand_ins = {}
     for name in PACKAGES:
         stand_in = types.ModuleType(name)
@@ -75,7 +86,6 @@ def _import() -> types.SimpleNamespace:
         stand_in.__spec__.submodule_search_locations = [path]
         stand_ins[name] = stand_in
     sys.modules.update(stand_ins)
-    imports.postpone("urllib3")  # of use for a password only
     try:
         client = stand_ins[PACKAGES[1]]
         stand_ins[PACKAGES[0]].client = client  # type: ignore[attr-defined]
@@ -91,7 +101,7 @@ def _import() -> types.SimpleNamespace:
 
 
 def _api_client(*arguments: Any, **named: Any) -> Any:
-    """The loaders name this class, which is of use with the models only: who makes one imports them."""
+    """Stand in for the ApiClient that the loaders reference, importing the models only when called."""
     return importlib.import_module(PACKAGES[1]).ApiClient(*arguments, **named)
 
 
@@ -104,7 +114,7 @@ def _collect() -> types.SimpleNamespace:
 
 
 class _Credentials:
-    """The headers that a Configuration yields; renews what the kubeconfig's plugins gave."""
+    """Returns a Configuration's authentication headers, reloading the kubeconfig periodically."""
 
     def __init__(self, configuration: Any, path: str | None, context: str | None) -> None:
         self._configuration = configuration
@@ -150,59 +160,43 @@ async def _load(configuration: Any, path: str | None, context: str | None) -> No
 async def load(path: str | None, context: str | None = None, server: str | None = None) -> Endpoint:
     """The endpoint of a kubeconfig, or of the Pod's service account; ``server`` replaces the URL.
 
-    Sessions come from the library's own REST client. Raises ConfigurationError.
+    Raises ConfigurationError.
     """
+    if path and (endpoint := await asyncio.to_thread(load_with_plugin, path, context, server)):
+        endpoint.proxy = endpoint.proxy or _proxy_from_environment(endpoint.url)
+        return endpoint
     library = modules()
     configuration = library.configuration.Configuration()
-    # The library thinks that the loggers named "client" are its own, and keeps them to warnings.
+    # The library sets the logger "client", which this package also uses, to WARNING. Undo that.
     logging.getLogger("client").setLevel(logging.NOTSET)
     await _load(configuration, path, context)
     if server:
         configuration.host = server if "://" in server else f"https://{server}"
-
-    def session() -> aiohttp.ClientSession:
-        try:
-            made: aiohttp.ClientSession = library.rest.RESTClientObject(configuration).pool_manager
-        except (OSError, ssl.SSLError) as error:
-            source = path or "the Pod's service account"
-            raise ConfigurationError(f"The certificates of {source} cannot be used: {error}") from error
-        # Else aiohttp reads ~/.netrc and the environment in a thread, anew for each request.
-        made._trust_env = False
-        return made
-
-    configuration.connection_pool_maxsize = 0  # each watch holds a connection: no limit
     return Endpoint(
         configuration.host,
+        await asyncio.to_thread(_tls, configuration, path or "the Pod's service account"),
         server_name=configuration.tls_server_name,
-        headers=_token_file(path) or _Credentials(configuration, path, context),
-        acting_as=_acting_as(path, context),
+        # The library reads a tokenFile only once, and ignores impersonation.
+        headers=(token_file(path) if path else None) or _Credentials(configuration, path, context),
+        acting_as=acting_as(path, context) if path else (),
         proxy=configuration.proxy or _proxy_from_environment(configuration.host),
-        session=session,
     )
 
 
+def _tls(configuration: Any, source: str) -> ssl.SSLContext:
+    try:
+        context = tls_context(ca_file=configuration.ssl_ca_cert, insecure=not configuration.verify_ssl)
+        if configuration.cert_file:
+            context.load_cert_chain(configuration.cert_file, configuration.key_file)
+    except OSError as error:
+        raise ConfigurationError(f"The certificates of {source} cannot be used: {error}") from error
+    return context
+
+
 def _proxy_from_environment(url: str) -> str | None:
-    """What HTTPS_PROXY and NO_PROXY say; aiohttp speaks to proxies without TLS only."""
+    """Return the URL's proxy from HTTPS_PROXY and NO_PROXY. aiohttp supports only http:// proxies."""
     parts = urllib.parse.urlsplit(url)
     if parts.hostname is None or urllib.request.proxy_bypass(parts.hostname):
         return None
     proxy = urllib.request.getproxies().get(parts.scheme)
     return proxy if proxy and proxy.startswith("http://") else None
-
-
-def _acting_as(path: str | None, context: str | None) -> tuple[tuple[str, str], ...]:
-    """The library passes over this part of a kubeconfig."""
-    if not path:
-        return ()
-    from client.kubeconfig import acting_as
-
-    return acting_as(path, context)
-
-
-def _token_file(path: str | None) -> TokenFile | None:
-    """A kubeconfig's tokenFile is read again while the process runs; the library reads it once."""
-    if not path:
-        return None
-    from client.kubeconfig import token_file
-
-    return token_file(path)

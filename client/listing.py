@@ -1,7 +1,7 @@
-"""Cutting a list into its objects while it arrives.
+"""Split a JSON list response into raw objects as it arrives.
 
-A whole list is one JSON text of any size (100,000 Pods: 400 MB). It is never held: pieces are decoded as raw
-objects as soon as they are complete, and the text before them is forgotten.
+A list can be huge (400 MB for 100,000 Pods), so complete objects are returned early and dropped from the
+buffer.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import msgspec
 
 from client.nesting import decoded
 
-PIECE = 1 << 20  # bytes of objects handed over at a time
+PIECE = 1 << 20  # bytes per batch
 _ITEMS = b'"items":['
 _FIRST_KEY = re.compile(rb'\{"[^"\\]*":')
 _ATTEMPTS = 8
@@ -35,22 +35,21 @@ _decode_items = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
 
 class ListSplitter:
-    """Feed it the text as it comes; ``finish`` at its end.
+    """An incremental list parser: call ``feed`` with each chunk, then ``finish``.
 
-    All objects of a list begin with the same key, so the places where one may end and the next begin are
-    quickly found. Whether it is such a place is not guessed: what is before it has to be valid JSON, which it
-    is not inside of an object. Text without such places (indented, say) is decoded at its end.
+    All items start with the same key, so candidate boundaries are quick to find. One is accepted only if the
+    text before it is valid JSON. Text without candidates, such as indented JSON, is decoded by ``finish``.
     """
 
     def __init__(self, piece: int = PIECE) -> None:
         self._piece = piece
-        self._due = piece  # bytes from which on a look at the buffer is worth while
+        self._due = piece  # buffer size at which to try the next split
         self._buffer = bytearray()
         self._head: bytes | None = None  # everything up to the first object
         self._mark: bytes | None = None
 
     def feed(self, data: bytes) -> list[msgspec.Raw]:
-        """The objects that are complete now and were not handed over before; often none."""
+        """Add data and return the next batch of complete objects, often empty."""
         self._buffer += data
         if len(self._buffer) < self._due:
             return []
@@ -65,7 +64,7 @@ class ListSplitter:
                 break
             try:
                 items = decoded(_decode_items, b"[" + self._buffer[: end + 1] + b"]")
-            except msgspec.DecodeError:  # inside an object that holds others which begin alike
+            except msgspec.DecodeError:  # the candidate was between nested objects
                 end = self._buffer.rfind(mark, 0, end)
                 continue
             del self._buffer[: end + 2]

@@ -1,7 +1,7 @@
-"""JSON that is nested too deeply for Python.
+"""Decode JSON that exceeds Python's recursion limit.
 
-kube-apiserver takes 10,000 levels, and has fields in which it keeps whatever it is given. The decoder gives
-up at about 1,000, even on what it only skips: one such object would make its whole list unreadable.
+kube-apiserver accepts 10,000 levels in free-form fields. The decoder fails at about 1,000, even in skipped
+fields, so one such object would make its whole list unreadable.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _BRACKET = re.compile(rb'(?:[^"\[\]{}]++|"(?:[^"\\]++|\\.)*+")*+([\[\]{}])')
 
 
 def shallow(text: bytes | msgspec.Raw) -> bytes:
-    """With null for each list and object below MAX_DEPTH. Slow: for after a RecursionError."""
+    """Replace lists and objects deeper than MAX_DEPTH with null. Slow: use only after a RecursionError."""
     text = bytes(text)
     parts = []
     depth = start = at = 0
@@ -41,7 +41,7 @@ def shallow(text: bytes | msgspec.Raw) -> bytes:
 
 
 def decoded(decode: Callable[[bytes | msgspec.Raw], T], text: bytes | msgspec.Raw) -> T:
-    """``decode(text)``, however deep the text is."""
+    """Return ``decode(text)``, truncating deep nesting if necessary."""
     try:
         return decode(text)
     except RecursionError:

@@ -1,9 +1,8 @@
-"""Cutting a list in protobuf into parts while it arrives, as client.listing does it with JSON.
+"""Split a protobuf list response into batches as it arrives, like client.listing for JSON.
 
-The body is ``k8s\\0`` and a runtime.Unknown around the list's message; that has the list's metadata (field 1)
-and its objects (field 2). A message that is cut between two fields is two messages, so what is handed over
-are pieces of the text as it came, each of which can be parsed as a list: to cut out every object by itself
-would cost as much as to parse it.
+The body is the magic prefix and a runtime.Unknown around the list: metadata (field 1) and items (field 2). A
+message cut between fields gives two valid messages, so each batch is a slice that parses as a list.
+Extracting single objects would cost as much as parsing them.
 """
 
 from __future__ import annotations
@@ -13,8 +12,8 @@ from typing import NamedTuple
 from apis.envelope import MAGIC, EnvelopeError, fields
 from client.listing import ListMeta
 
-PIECE = 1 << 18  # bytes of objects handed over at a time
-MAX_OBJECT = 64 << 20  # bytes; etcd takes 1.5 MB unless it is told otherwise
+PIECE = 1 << 18  # bytes per batch
+MAX_OBJECT = 64 << 20  # bytes; etcd's default limit is 1.5 MB
 _MAX_AROUND = 4096  # bytes of the envelope before the list and after it
 _TYPE, _MESSAGE = 0x0A, 0x12  # fields 1 and 2 of the envelope, with their wire type
 _METADATA, _ITEM = 0x0A, 0x12  # likewise of the list
@@ -22,14 +21,14 @@ _HEADER = 11  # bytes: a tag and the longest length
 
 
 class MessageList(NamedTuple):
-    """The end of a list: its metadata, and the objects that were not handed over before."""
+    """A list's metadata and its last batch of objects."""
 
     metadata: ListMeta
     items: bytes
 
 
 class MessageSplitter:
-    """Feed it the body as it comes; ``finish`` at its end. Both raise EnvelopeError."""
+    """An incremental list parser: call ``feed`` with each chunk, then ``finish``. Raises EnvelopeError."""
 
     def __init__(self, piece: int = PIECE, max_object: int = MAX_OBJECT) -> None:
         self._piece = piece
@@ -40,7 +39,7 @@ class MessageSplitter:
         self._metadata = ListMeta()
 
     def feed(self, data: bytes) -> bytes:
-        """A part of the list, with the objects that are complete now; often empty."""
+        """Add data and return the next batch of complete objects, often empty."""
         self._buffer += data
         if self._left < 0 and not self._begin():
             return b""
@@ -48,7 +47,7 @@ class MessageSplitter:
         return self._part() if self._whole >= self._piece else b""
 
     def finish(self) -> MessageList:
-        """The rest of the list."""
+        """Finish parsing, and return the list's metadata and remaining objects."""
         if self._left < 0 or self._whole < self._left:
             raise EnvelopeError("the list ends in the middle")
         part = self._part()
@@ -57,7 +56,7 @@ class MessageSplitter:
         return MessageList(self._metadata, part)
 
     def _begin(self) -> bool:
-        """Leave out what is before the list. Whether its beginning is there."""
+        """Skip the envelope header, and return whether the start of the list has arrived."""
         buffer = self._buffer
         if not buffer.startswith(MAGIC[: len(buffer)]):
             raise EnvelopeError("it does not start with the Kubernetes protobuf prefix k8s\\0")
@@ -100,7 +99,9 @@ class MessageSplitter:
             raise EnvelopeError("the answer goes on after the list")
 
     def _header(self, at: int, end: int) -> tuple[int, int, int] | None:
-        """Tag and length of the field at ``at``, and where its content begins; None: not there yet."""
+        """Return the tag, length and content offset of the field at ``at``, or None if more data is
+        needed.
+        """
         buffer = self._buffer
         length = shift = 0
         for place in range(at + 1, min(at + _HEADER, end)):

@@ -1,19 +1,18 @@
-"""List and watch one resource for ever, as raw bytes, and tell a handler what happened.
+"""List and watch one resource, passing raw objects to a handler, which decodes them.
 
-The loop of every Kubernetes informer: list, watch from the list's version, go on from the last version seen
-when the watch ends, list again when the server no longer knows that version (410). Between failures it waits,
-with jitter. Decoding is the handler's: it knows which fields matter.
+This is the Kubernetes informer loop: list, watch from the last version seen, and list again after 410.
+Failures are retried with jittered backoff.
 
-As client-go does, a list asks for any state that is not older than what was seen before: kube-apiserver has
-it in memory, while a list of the newest state, or one in pages, is read from etcd and costs it four times as
-much. Where that fails, the next attempt is a list in pages of the newest state.
+As in client-go, a list requests any state not older than the last one seen. kube-apiserver serves that from
+memory; a consistent or paginated list reads etcd and costs four times as much, so it is only the fallback.
 
-To write a list in protobuf takes kube-apiserver a quarter of the CPU that JSON takes it. Who follows many
-objects can have lists so, from servers that offer it; watches carry little, and are always JSON.
+Lists can use protobuf, which costs kube-apiserver a quarter of JSON's CPU time. Watches carry little data and
+always use JSON.
 """
 
 from __future__ import annotations
 
+import copy
 import logging
 import random
 from collections.abc import Awaitable, Callable, Iterator, Sequence
@@ -32,25 +31,26 @@ from client.rest import JSON, PROTOBUF, RestClient
 from client.watch import WatchFrame, error_of, watch
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.clustersize import max_reconnect_delay
 
 logger = log.get("client.reflector")
 
-# Servers send a BOOKMARK about every minute: a watch that is silent for longer is a connection to nobody.
+# Servers send a BOOKMARK about every minute, so longer silence means a dead connection.
 IDLE_SECONDS = 150.0
 LIST_IDLE_SECONDS = 30.0
 PAGE_SIZE = 500  # objects per list request; a page of 3 kB Pods is 1.5 MB and decodes in a few ms
 
 
-# To inflate a list takes longer than to receive it, inside of a cluster.
+# Within a cluster, decompressing a list takes longer than transferring it uncompressed.
 _UNCOMPRESSED = {"Accept-Encoding": "identity"}
 
 
 class Handler(Protocol):
-    """What a reflector tells. All calls come one after the other; each may await (and so slice its work).
+    """Receives a reflector's lists and events. Calls are sequential, and each may await.
 
-    A list is ``list_started``, ``list_page`` for each part of it, ``list_finished``: what was there before
-    and is on no page has been deleted meanwhile. A list that fails half-way is simply started again. An
-    exception from the handler ends the reflector: it must deal with malformed objects itself.
+    A list is ``list_started``, one ``list_page`` per batch, then ``list_finished``; known objects on no page
+    have been deleted. A failed list starts over. An exception stops the reflector, so the handler must deal
+    with malformed objects itself.
     """
 
     async def list_started(self) -> None: ...
@@ -60,7 +60,7 @@ class Handler(Protocol):
     async def list_finished(self) -> None: ...
 
     async def events(self, events: Sequence[WatchFrame]) -> None:
-        """A batch of ADDED, MODIFIED and DELETED, in order; never empty."""
+        """Handle a non-empty, ordered batch of ADDED, MODIFIED and DELETED events."""
 
 
 class _Meta(msgspec.Struct, rename="camel"):
@@ -75,15 +75,14 @@ _decode_object = msgspec.json.Decoder(_Object).decode
 
 
 class Reflector:
-    """Follows the objects under one collection path.
+    """Lists and watches the objects under one collection path.
 
-    ``take_messages`` is called in place of the handler's ``list_page`` where a list comes in protobuf, with a
-    part of its message (see client.protobuf_listing). Without it lists are asked for in JSON.
+    ``take_messages`` enables protobuf lists, and receives their batches instead of ``list_page`` (see
+    client.protobuf_listing).
 
-    With ``optional`` the resource may be one that the server does not have, until somebody installs it: the
-    handler then hears of an empty list at first, and of the objects as soon as there can be any. If it
-    goes again, deletions that were missed are made up for once the CustomResourceDefinition named
-    ``definition`` is seen to be gone; that takes the right to list those.
+    An ``optional`` resource need not be installed: the handler gets an empty list first, and the objects once
+    it is. If it is uninstalled, the handler gets an empty list once the CustomResourceDefinition
+    ``definition`` is confirmed gone. That check needs permission to list CRDs.
     """
 
     def __init__(
@@ -103,7 +102,7 @@ class Reflector:
         self.client = client
         self.path = path
         self.handler = handler
-        self.synced = False  # the first list has been handed over; it never becomes False again
+        self.synced = False  # True forever once the first list has been delivered
         self.missing = False  # the server does not serve the resource (404), so none of its objects exist
         self.unlisted = False  # it was missing, and has not been listed since: the handler may know nothing
         self.version = ""  # the last resourceVersion seen
@@ -119,11 +118,12 @@ class Reflector:
         self._definition = definition
         self._handed_over = False  # the handler may have objects
         self._backoff = backoff or Backoff(initial=0.1, maximum=10, reset_after=20)
+        self._reconnect_backoff = copy.copy(self._backoff)  # while the server is unreachable
         self._in_pages = False  # the last attempt at a whole list has failed
         self._complaint = ""  # the last failure logged: the same one is not repeated
 
     async def run(self) -> None:
-        """Never returns; cancel it."""
+        """List and watch until cancelled."""
         fresh = True
         while True:
             try:
@@ -135,7 +135,7 @@ class Reflector:
             except ApiError as error:
                 self.missing = error.status == 404
                 self.unlisted = self.unlisted or self.missing
-                fresh = fresh or self.missing  # should it come back, its objects are others
+                fresh = fresh or self.missing  # a reinstalled resource has different objects
                 if error.gone or (error.status == 504 and error.reason == "Timeout"):
                     logger.info("%s: version %s is gone, listing again", self.path, self.version)
                     fresh = True
@@ -147,14 +147,17 @@ class Reflector:
                 else:
                     self._complain(str(error))
             except Silent:
-                logger.log(log.V(1), "The watch of %s was silent and is opened anew", self.path)
+                logger.log(log.V(1), "The watch of %s received no data, reconnecting", self.path)
             except ConnectionFailed as error:
                 self._complain(str(error))
+                limit = max_reconnect_delay(self.client.cluster_size())
+                self._reconnect_backoff.maximum = min(limit, self._backoff.maximum)
+                await self._reconnect_backoff.wait()
+                continue
             await self._backoff.wait()
 
     async def _wait_for_it(self) -> None:
-        """The server does not have the resource. What was known of its objects stays known while it is
-        defined: a server that starts may answer so for a moment."""
+        """Handle a 404. Keep known objects while the CRD exists: a starting server may briefly return 404."""
         if not self.synced or (self._handed_over and await self._undefined()):
             self._handed_over = False
             await self.handler.list_started()
@@ -162,7 +165,7 @@ class Reflector:
             self.synced = True
         if self._complaint != "missing":
             self._complaint = "missing"
-            logger.info("The server does not have %s; it is followed as soon as it does", self.path)
+            logger.info("The server does not have %s; waiting for it to be installed", self.path)
 
     async def _undefined(self) -> bool:
         """Whether the server says that the resource's definition does not exist."""
@@ -178,12 +181,13 @@ class Reflector:
 
     def _complain(self, sentence: str) -> None:
         level = log.V(2) if sentence == self._complaint else logging.WARNING
-        logger.log(level, "Cannot follow %s: %s", self.path, sentence)
+        logger.log(level, "Failed to list or watch %s: %s", self.path, sentence)
         self._complaint = sentence
 
     def _recovered(self) -> None:
         self._complaint = ""
         self._backoff.reset()
+        self._reconnect_backoff.reset()
 
     async def _list(self) -> None:
         self.lists += 1
@@ -193,13 +197,13 @@ class Reflector:
         try:
             metadata = await self._receive(page if in_pages else {"resourceVersion": self.version or "0"})
             version = metadata.resource_version
-            while metadata.continue_:  # also of a whole list: a server may send less than it was asked for
+            while metadata.continue_:  # a server may paginate even without a limit
                 metadata = await self._receive({**page, "continue": metadata.continue_})
         except ApiError as error:
-            # Whether it does not have what it was asked for.
+            # Fall back to pagination if the server cannot serve the requested version.
             self._in_pages = in_pages or error.status in (400, 410, 504)
             raise
-        except Silent as error:  # a server may make all of an answer before it sends any
+        except Silent as error:  # the server may build the whole list before sending any
             self._in_pages = True
             raise ConnectionFailed(str(error)) from error
         await self.handler.list_finished()
@@ -210,7 +214,7 @@ class Reflector:
         logger.log(log.V(1), "Listed %s at version %s", self.path, version)
 
     async def _receive(self, query: dict[str, str | int]) -> ListMeta:
-        """One answer, handed over while it comes."""
+        """Send one list request, stream its objects to the handler, and return the list metadata."""
         splitter: ListSplitter | MessageSplitter = ListSplitter()
         take: Callable[[Any], Awaitable[None]] = self.handler.list_page
         async with self.client.stream(
@@ -225,7 +229,7 @@ class Reflector:
             if self._take_messages is not None and stream.content_type == PROTOBUF:
                 splitter, take = MessageSplitter(), self._take_messages
             async for chunk in stream:
-                self._in_pages = True  # unless it comes to its end
+                self._in_pages = True  # reset when the list completes
                 with self._reading():
                     items = splitter.feed(chunk)
                 if items:
@@ -238,7 +242,7 @@ class Reflector:
 
     @contextmanager
     def _reading(self) -> Iterator[None]:
-        """Around what raises where the answer is no list."""
+        """Convert list decoding errors to ConnectionFailed."""
         try:
             yield
         except (msgspec.DecodeError, UnicodeDecodeError, EnvelopeError) as error:
@@ -259,7 +263,7 @@ class Reflector:
                 self._recovered()
 
     async def _hand_over(self, batch: list[WatchFrame]) -> None:
-        """Pass a batch on; an ERROR in it is raised after what came before it."""
+        """Deliver a batch to the handler. An ERROR event is raised after the events before it."""
         error: ApiError | None = None
         changes: list[WatchFrame] = []
         for event in batch:

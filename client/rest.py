@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 import sys
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any
@@ -41,7 +41,7 @@ class Response:
 
 @dataclass(slots=True)
 class Stream:
-    """An answer that is read piece by piece: ``async for chunk in stream``."""
+    """A streamed response: ``async for chunk in stream``."""
 
     content_type: str
     chunks: AsyncIterator[bytes]
@@ -51,15 +51,17 @@ class Stream:
 
 
 class RestClient:
-    """Requests to one endpoint over a pool of connections. Close it, or use it as a context manager.
+    """Sends requests to one endpoint over pooled connections. Close it, or use it as a context manager.
 
-    Paths start with ``/`` and are joined to the endpoint's URL. Answers of 400 and more raise ApiError;
-    no answer raises ConnectionFailed. Bodies are bytes, or anything that msgspec encodes as JSON.
+    Paths start with ``/`` and are appended to the endpoint's URL. Status 400 and above raises ApiError; no
+    response raises ConnectionFailed. Bodies are bytes, or anything that msgspec encodes as JSON.
     """
 
     def __init__(self, endpoint: Endpoint, user_agent: str = "antrea-py") -> None:
         self.endpoint = endpoint
         self.user_agent = user_agent
+        # The number of Nodes with such a client. The more there are, the more slowly reflectors reconnect.
+        self.cluster_size: Callable[[], int] = lambda: 0
         self._session: aiohttp.ClientSession | None = None
 
     async def __aenter__(self) -> RestClient:
@@ -107,7 +109,7 @@ class RestClient:
         timeout: float | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Response:
-        """One request and its whole answer. ``timeout`` in seconds for all of it; 0 means none."""
+        """Send a request and read the whole response. ``timeout`` is the total in seconds; 0 disables it."""
         data = None
         if body is not None:
             data = body if isinstance(body, bytes) else msgspec.json.encode(body)
@@ -135,10 +137,10 @@ class RestClient:
         idle_timeout: float | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> AsyncIterator[Stream]:
-        """An answer read piece by piece, for as long as it lasts: ``async with … as stream``.
+        """Open a streamed response: ``async with … as stream``.
 
-        ``idle_timeout``: seconds without a byte after which the connection counts as broken. Without it only
-        TCP's own keep-alive (about half a minute) finds a peer that has vanished.
+        Raises Silent after ``idle_timeout`` seconds without data. Otherwise only TCP keepalive detects a dead
+        peer, in about 12 s.
         """
         timeout = aiohttp.ClientTimeout(sock_connect=CONNECT_TIMEOUT, sock_read=idle_timeout)
         try:
@@ -149,9 +151,12 @@ class RestClient:
                         response.status, response.reason or "", payload, str(response.url)
                     )
                 yield Stream(response.content_type, response.content.iter_any())
-        except aiohttp.SocketTimeoutError as error:
-            raise Silent(f"{self.endpoint.url}{path}: nothing came for {idle_timeout:g} s") from error
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
+            # The response keeps the error, whose traceback keeps the response. A long-lived response is
+            # frozen (see ``runtime.garbage``), so that cycle would leak.
+            error.with_traceback(None)
+            if isinstance(error, aiohttp.SocketTimeoutError):
+                raise Silent(f"{self.endpoint.url}{path}: nothing came for {idle_timeout:g} s") from error
             raise self._failure(path, error) from error
 
     @asynccontextmanager
@@ -178,6 +183,8 @@ class RestClient:
             options["timeout"] = aiohttp.ClientTimeout(total=timeout or None, sock_connect=CONNECT_TIMEOUT)
         if self.endpoint.server_name:
             options["server_hostname"] = self.endpoint.server_name
+        if self.endpoint.tls is not None:  # an exec plugin replaces it with each new client certificate
+            options["ssl"] = self.endpoint.tls
         if self.endpoint.proxy:
             options["proxy"] = self.endpoint.proxy
         if query:
@@ -190,6 +197,7 @@ class RestClient:
             allow_redirects=False,
             **options,
         ) as response:
+            self.endpoint.note_response(response.status, all_headers)
             yield response
 
     def _failure(self, path: str, error: BaseException) -> ConnectionFailed:
@@ -198,7 +206,7 @@ class RestClient:
             reason = "no answer in time"
         return ConnectionFailed(f"{self.endpoint.url}{path.partition('?')[0]}: {reason}")
 
-    # The verbs of the Kubernetes API; each returns the answer's body.
+    # Kubernetes API verbs; each returns the response body.
 
     async def get(self, path: str, query: Query | None = None, accept: str = JSON) -> bytes:
         return (await self.request("GET", path, query=query, accept=accept)).body
@@ -221,13 +229,16 @@ def _text(value: str | int | bool) -> str:
 
 
 def _socket(address: aiohttp.AddrInfoType) -> socket.socket:
-    """A socket that notices within half a minute that the other end is gone without a word."""
+    """Create a socket whose TCP keepalive detects a dead peer within 12 s.
+
+    If a connection outlived a longer outage, its peer's next retransmission could be as long again away.
+    """
     family, kind, protocol, _, _ = address
     made = socket.socket(family, kind, protocol)
     made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     if sys.platform == "linux":
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 15)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 30_000)
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 8)
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1)
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 4)
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 12_000)
     return made

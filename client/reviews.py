@@ -1,8 +1,6 @@
-"""Asking the Kubernetes API who a token belongs to and what a user may do.
+"""Send TokenReviews and SubjectAccessReviews, for delegated authentication and authorization.
 
-An aggregated server knows no users of its own (Kubernetes' delegated authentication and authorization):
-TokenReview names the user behind a bearer token, SubjectAccessReview says whether a user may do something.
-Nothing is remembered here: that is for whoever serves the requests.
+Caching the results is up to the caller.
 """
 
 from __future__ import annotations
@@ -31,6 +29,7 @@ class TokenUser(msgspec.Struct, frozen=True):
 class _TokenStatus(msgspec.Struct):
     authenticated: bool = False
     user: TokenUser | None = None
+    audiences: list[str] | None = None
 
 
 class _TokenReview(msgspec.Struct):
@@ -47,15 +46,20 @@ class _AccessReview(msgspec.Struct):
     status: _AccessStatus = msgspec.field(default_factory=_AccessStatus)
 
 
-async def review_token(client: RestClient, token: str) -> TokenUser | None:
-    """The token's user, or None for a token that is not valid. Raises ApiError, ConnectionFailed."""
-    answer = await _ask(client, TOKEN_REVIEWS, "TokenReview", {"token": token})
-    status = _decode(answer, _TokenReview).status
-    return status.user if status.authenticated else None
+async def review_token(client: RestClient, token: str, audience: str = "") -> TokenUser | None:
+    """Return the token's user, or None if it is not valid. Raises ApiError, ConnectionFailed.
+
+    The token must be meant for ``audience``; the default is the Kubernetes API.
+    """
+    spec = {"token": token, "audiences": [audience]} if audience else {"token": token}
+    status = _decode(await _ask(client, TOKEN_REVIEWS, "TokenReview", spec), _TokenReview).status
+    return status.user if status.authenticated and audience in ("", *(status.audiences or ())) else None
 
 
 async def review_access(client: RestClient, spec: Mapping[str, Any]) -> tuple[bool, str]:
-    """Whether what the spec describes is allowed, and the reason given. Raises ApiError, ConnectionFailed."""
+    """Send a SubjectAccessReview, and return the decision and its reason. Raises ApiError,
+    ConnectionFailed.
+    """
     answer = await _ask(client, SUBJECT_ACCESS_REVIEWS, "SubjectAccessReview", spec)
     status = _decode(answer, _AccessReview).status
     return status.allowed and not status.denied, status.reason

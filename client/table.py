@@ -1,13 +1,12 @@
-"""The objects of one kind, as a watch says them: what several parts of a process read together.
+"""A shared informer cache for the objects of one kind.
 
-reflector ─▶ Table ─┬▶ on_object: each change, with what was there before
-                    ├▶ on_change: once for all that came at once
-                    └▶ part: those that somebody makes something of
+reflector ─▶ Table ─┬▶ on_object: each change, with the old and new value
+                    ├▶ on_change: once per batch
+                    └▶ part: a filtered view
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
 
@@ -16,10 +15,10 @@ import msgspec
 from client.nesting import decoded
 from client.watch import WatchFrame
 from runtime import log
+from runtime.pace import paced
 
 logger = log.get(__name__)
 
-AT_ONCE = 25  # objects of a list: an EndpointSlice takes up to half a millisecond
 
 T = TypeVar("T")
 S = TypeVar("S")
@@ -39,11 +38,10 @@ _decode_name = msgspec.json.Decoder(_Named).decode
 
 
 class Table(Generic[T]):
-    """A handler for a ``client.reflector.Reflector``.
+    """Caches the objects that a ``client.reflector.Reflector`` delivers.
 
-    ``read`` makes of an object what is kept of it, or None where nothing is; it may raise ValueError. Then
-    the object stays as it was before, unless that was another of its name. Listeners must be quick and must
-    not raise.
+    ``read`` converts an object to the cached value, or None to omit it. If it raises ValueError, the previous
+    value stays unless the UID has changed. Listeners must be fast and must not raise.
     """
 
     def __init__(self, kind: str, read: Callable[[bytes | msgspec.Raw], T | None]) -> None:
@@ -51,35 +49,32 @@ class Table(Generic[T]):
         self.synced = False
         self._kind = kind
         self._read = read
-        self._uids: dict[str, int] = {}  # their hashes, of what is kept
+        self._uids: dict[str, int] = {}  # UID hashes of the cached objects
         self._differs = False
         self._listeners: list[Callable[[], None]] = []
         self._object_listeners: list[Callable[[str, T | None, T | None], None]] = []
         self._listing: set[str] | None = None
 
     def on_change(self, listener: Callable[[], None]) -> None:
-        """Call it whenever something that is kept has changed, and when the first list is complete."""
+        """Call ``listener`` after the first list, and after each batch that changes the cache."""
         self._listeners.append(listener)
 
     def on_object(self, listener: Callable[[str, T | None, T | None], None]) -> None:
-        """Call it with the key of each object that changes, and what was and is kept of it. It comes before
-        ``on_change``, also while the first list is not complete."""
+        """Call ``listener(key, old, new)`` for each change, before ``on_change`` and even before sync."""
         self._object_listeners.append(listener)
 
     def part(self, choose: Callable[[T], S | None]) -> Part[S]:
-        """What ``choose`` makes of the objects, without those of which it makes nothing."""
+        """Return a view that maps each object through ``choose``, omitting None results."""
         part: Part[S] = Part(lambda: self.synced)
         self.on_object(lambda key, _, now: part.put(key, None if now is None else choose(now)))
-        self.on_change(part.tell)
+        self.on_change(part.notify)
         return part
 
     async def list_started(self) -> None:
         self._listing = set()
 
     async def list_page(self, items: Sequence[msgspec.Raw]) -> None:
-        for number, raw in enumerate(items, 1):
-            if number % AT_ONCE == 0:
-                await asyncio.sleep(0)
+        async for raw in paced(items):
             key = self._take(raw)
             if self._listing is not None:
                 self._listing.add(key)
@@ -90,7 +85,7 @@ class Table(Generic[T]):
         self._listing = None
         self._differs = self._differs or not self.synced
         self.synced = True
-        self._tell()
+        self._notify()
 
     async def events(self, events: Sequence[WatchFrame]) -> None:
         for event in events:
@@ -98,7 +93,7 @@ class Table(Generic[T]):
                 self._put(_identity(event.object)[0], None)
             else:
                 self._take(event.object)
-        self._tell()
+        self._notify()
 
     def _take(self, raw: bytes | msgspec.Raw) -> str:
         key, uid = _identity(raw)
@@ -111,7 +106,7 @@ class Table(Generic[T]):
             logger.error(
                 "%s %s cannot be used and is ignored: %s", self._kind, key or "without a name", error
             )
-            if uid and self._uids.get(key) != hash(uid):  # a list does not say that the earlier one has gone
+            if uid and self._uids.get(key) != hash(uid):  # recreated: a list has no deletion event
                 self._put(key, None)
         return key
 
@@ -128,7 +123,7 @@ class Table(Generic[T]):
         for listener in self._object_listeners:
             listener(key, before, value)
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         if self._differs and self.synced:
             self._differs = False
             for listener in self._listeners:
@@ -136,12 +131,12 @@ class Table(Generic[T]):
 
 
 class Part(Generic[S]):
-    """Made by ``Table.part``. Who reads it is not disturbed by the table's other objects."""
+    """A view from ``Table.part``. Its listeners run only when the view changes."""
 
     def __init__(self, synced: Callable[[], bool]) -> None:
         self.objects: dict[str, S] = {}
         self._synced = synced
-        self._differs = True  # the end of the first list is told, too
+        self._differs = True  # also notify after the first list
         self._listeners: list[Callable[[], None]] = []
 
     @property
@@ -160,7 +155,7 @@ class Part(Generic[S]):
         else:
             self.objects[key] = value
 
-    def tell(self) -> None:
+    def notify(self) -> None:
         if self._differs:
             self._differs = False
             for listener in self._listeners:
@@ -168,7 +163,7 @@ class Part(Generic[S]):
 
 
 def _identity(raw: bytes | msgspec.Raw) -> tuple[str, str]:
-    """Key and uid."""
+    """Return the object's key and UID, or empty strings if it is malformed."""
     try:
         metadata = decoded(_decode_name, raw).metadata
     except (ValueError, msgspec.DecodeError):

@@ -1,4 +1,4 @@
-"""A watch as batches of events: whatever one read from the connection completes is one batch."""
+"""Read a watch as batches of events, one batch per socket read."""
 
 from __future__ import annotations
 
@@ -38,11 +38,10 @@ async def watch(
     idle_timeout: float | None = None,
     max_frame: int = MAX_FRAME,
 ) -> AsyncGenerator[list[WatchFrame], None]:
-    """The events of one watch, in batches, until the server ends it (then the iterator ends as well).
+    """Yield batches of watch events until the server ends the watch or the iterator is closed.
 
-    ``query`` carries what the server needs (``watch=1``, ``resourceVersion`` …). Objects are JSON text, or
-    enveloped protobuf bodies (``apis.envelope.unwrap``). Raises ApiError, ConnectionFailed, and
-    ConnectionFailed too for bytes that are no watch. Close the iterator (``aclosing``) to end the watch.
+    ``query`` must include ``watch=1`` and any ``resourceVersion``. Objects are JSON text or enveloped
+    protobuf (``apis.envelope.unwrap``). Raises ApiError, or ConnectionFailed (also for a malformed stream).
     """
     decoder = ProtobufWatchDecoder(max_frame) if protobuf else _JSONDecoder(max_frame)
     accept = f"{PROTOBUF};stream=watch, {PROTOBUF}" if protobuf else JSON

@@ -1,4 +1,4 @@
-"""How long to wait before trying again."""
+"""Exponential backoff with jitter."""
 
 from __future__ import annotations
 
@@ -8,12 +8,11 @@ import time
 
 
 class Backoff:
-    """Delays in seconds that grow from ``initial`` to ``maximum`` and are spread by jitter.
+    """Retry delays that grow from ``initial`` to ``maximum`` seconds.
 
-    ``jitter`` is the part of each delay that is random: 0.5 draws from the upper half of it. Jitter keeps a
-    thousand agents that lost the same controller from coming back in the same millisecond. ``reset`` is for
-    the caller to call once the thing works again; whoever cannot tell uses ``reset_after``: a pause between
-    two failures longer than that starts over.
+    ``jitter`` is the random fraction of each delay (0.5 draws from its upper half), so that agents do not all
+    reconnect at once. Call ``reset`` after a success, or set ``reset_after`` to start over after that many
+    seconds without a failure.
     """
 
     __slots__ = ("_failed_at", "_next", "factor", "initial", "jitter", "maximum", "reset_after")
@@ -38,7 +37,7 @@ class Backoff:
         self._next = self.initial
 
     def next(self) -> float:
-        """The delay due after one more failure."""
+        """Record a failure and return the delay before the retry."""
         now = time.monotonic()
         if self.reset_after is not None and now - self._failed_at > self.reset_after + self._next:
             self.reset()

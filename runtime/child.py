@@ -1,7 +1,7 @@
-"""One supervised process: started in the foreground, watched through a pidfd, started again at once.
+"""Run a foreground child process, watch it through a pidfd, and restart it when it exits.
 
-The pidfd fires when the last thread is gone and the pid file's lock is free; the zombie state in /proc
-comes up to 60 ms earlier, and an Open vSwitch daemon that is started then gives up ("already running").
+The pidfd fires once the last thread has exited and the pid file is unlocked. /proc shows a zombie up to 60 ms
+earlier, when a new Open vSwitch daemon would still fail with "already running".
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ from pathlib import Path
 
 from runtime.timeouts import wait_for
 
-# A process that lived at least this long has not died in a loop: it is started again at once.
+# A process that ran for this many seconds is not crash-looping, and is restarted immediately.
 STABLE_AFTER = 2.0
 BACKOFF_FIRST = 0.2
 BACKOFF_MAX = 10.0
 STOP_GRACE = 5.0
-LOG_LIMIT = 20_000_000  # bytes; a longer log is moved aside at the next start
+LOG_LIMIT = 20_000_000  # bytes; a larger log is rotated at the next start
 
 
 @dataclass(frozen=True)
 class ProcessSpec:
-    """What to run. ``netns`` is the path of a network namespace; the process starts inside it."""
+    """How to start a process. ``netns`` is the path of the network namespace to run it in."""
 
     name: str
     argv: tuple[str, ...]
@@ -55,7 +55,7 @@ class Child:
         self._pidfd = -1
         self._wanted = False
         self._started_at = 0.0
-        self._failures = 0  # deaths in a row that came too soon
+        self._failures = 0  # consecutive early exits
         self._retry: asyncio.TimerHandle | None = None
         self._gone = asyncio.Event()
         self._gone.set()
@@ -79,14 +79,14 @@ class Child:
         return "stopped"
 
     def start(self) -> None:
-        """Start now, unless it runs already."""
+        """Start the process unless it is already running."""
         self._wanted = True
         if self._process is None:
             self._cancel_retry()
             self._spawn()
 
     async def stop(self, grace: float = STOP_GRACE) -> None:
-        """SIGTERM, and SIGKILL after ``grace`` seconds; returns when the process is gone."""
+        """Send SIGTERM, then SIGKILL after ``grace`` seconds, and wait for the process to exit."""
         self._wanted = False
         self._cancel_retry()
         if self._process is None:
@@ -100,7 +100,7 @@ class Child:
             await self._gone.wait()
 
     def signal(self, signum: int) -> None:
-        """Send a signal to the running process; it is started again when that ends it."""
+        """Send a signal to the process. If the process exits as a result, it is restarted."""
         if self._pidfd >= 0:
             with contextlib.suppress(ProcessLookupError):
                 signal.pidfd_send_signal(self._pidfd, signum)
@@ -150,11 +150,12 @@ class Child:
         self._schedule(too_soon=lived < STABLE_AFTER)
 
     def _schedule(self, too_soon: bool) -> None:
-        # The first early death may be somebody's single kill: only from the second on there is a delay.
+        # One early exit may be a manual kill, so back off only from the second.
         self._failures = self._failures + 1 if too_soon else 0
         delay = 0.0
         if self._failures > 1:
-            delay = min(BACKOFF_MAX, BACKOFF_FIRST * 2 ** (self._failures - 2)) * random.uniform(0.75, 1.25)
+            doublings = min(self._failures - 2, 32)  # an unbounded power would overflow a float
+            delay = min(BACKOFF_MAX, BACKOFF_FIRST * 2**doublings) * random.uniform(0.75, 1.25)
         self._retry = asyncio.get_running_loop().call_later(delay, self._spawn)
 
     def _cancel_retry(self) -> None:

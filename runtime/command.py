@@ -26,18 +26,18 @@ class Settings(Protocol):
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """Sentences to be logged once."""
+        """Warnings to log at startup."""
 
     @property
     def source(self) -> str:
-        """Where it comes from: a path, or "the defaults"."""
+        """The configuration file's path, or "the defaults"."""
 
 
 S = TypeVar("S", bound=Settings)
 
 
 def _log_files(command: Callable[..., int]) -> Callable[..., int]:
-    """klog's flags for log files, under the names that manifests of Antrea give them."""
+    """Add klog's log file flags, named as in Antrea's manifests."""
     for option in (
         click.option("--log_dir", "directory", default="", metavar="DIR", help="keep log files here"),
         click.option(
@@ -62,12 +62,16 @@ def _log_files(command: Callable[..., int]) -> Callable[..., int]:
 
 
 def daemon(
-    name: str, about: str, load: Callable[[str], S], serve: Callable[[Supervisor, S], Awaitable[None]]
+    name: str,
+    about: str,
+    load: Callable[..., S],
+    serve: Callable[[Supervisor, S], Awaitable[None]],
+    parameters: Sequence[click.Parameter] = (),
 ) -> click.Command:
-    """A command that reads the configuration file and serves until it is stopped.
+    """Build a command that loads the configuration, serves until stopped, and returns the exit status.
 
-    ``load`` gets the path ("" for none) and raises ConfigurationError, whose sentence goes to stderr. The
-    result of the command is the exit status of the process.
+    ``load`` takes the path ("" for none), then the values of the daemon's own ``parameters``.
+    A ConfigurationError from it is printed to stderr.
     """
 
     @click.command(name, help=about, context_settings={"help_option_names": ["-h", "--help"]})
@@ -76,6 +80,7 @@ def daemon(
     @_log_files
     @click.version_option(version.FULL, prog_name=name, message="%(prog)s %(version)s")
     def command(path: str, verbosity: int, **files: Any) -> int:
+        values = [files.pop(str(each.name)) for each in parameters]
         log.setup(verbosity)
         try:
             log.to_files(name, log.Files(**files))
@@ -84,7 +89,7 @@ def daemon(
             return 1
         metrics.forget_default_registry()
         try:
-            settings = load(path)
+            settings = load(path, *values)
         except ConfigurationError as error:
             click.echo(f"{name}: {error}", err=True)
             return 1
@@ -93,6 +98,7 @@ def daemon(
         logger.info("%s %s starts with %s", name, version.FULL, settings.source)
         return process.run(name, lambda supervisor: serve(supervisor, settings))
 
+    command.params += parameters
     return command
 
 

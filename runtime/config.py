@@ -1,15 +1,18 @@
-"""Configuration files: YAML into a typed structure, or a sentence that says what to correct.
+"""Load YAML configuration files into typed structures (see ``Section``).
 
-A file's shape is a ``msgspec.Struct`` with ``rename="camel"`` (see ``Section``). A key that is not in the
-structure, a value of the wrong type, a key written twice and malformed YAML each raise ConfigurationError
-naming key and file. A key that upstream knows and this project gives no effect is annotated with ``Inert``:
-it is accepted, type and all, and reported once by ``load``.
+An unknown or duplicate key, a wrong type or malformed YAML raises ConfigurationError naming the key and file.
+``Inert`` marks an upstream key that has no effect here: it is type-checked and reported by ``load``.
+
+The daemons load with ``strict=False``, so that they start with the file of a newer version: an unknown key is
+then ignored with a warning. In a list entry it remains an error, because a rule or filter without one of its
+keys would match more than intended.
 """
 
 from __future__ import annotations
 
 import difflib
 import typing
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
@@ -29,34 +32,37 @@ _INERT = msgspec.Meta(extra={"inert": True})
 Value = TypeVar("Value")
 
 Inert = Annotated[Value, _INERT]
-"""``key: Inert[str] = ""``: accepted, checked for its type, and without effect."""
+"""Marks a configuration key that is type-checked but has no effect: ``key: Inert[str] = ""``."""
 
 
 class Loaded(typing.Generic[T]):
-    """A configuration and the keys in the file that have no effect, as dotted paths."""
+    """A configuration and the keys in the file that have no effect, as dotted paths.
 
-    def __init__(self, value: T, inert: list[str]) -> None:
+    ``warnings`` has one message for each unknown key that was ignored."""
+
+    def __init__(self, value: T, inert: list[str], warnings: Sequence[str] = ()) -> None:
         self.value = value
+        self.warnings = tuple(warnings)
         self.inert = inert
 
     def inert_sentence(self, path: str) -> str | None:
-        """One line for the log, or None."""
+        """Return a warning that lists the keys without effect, or None if there are none."""
         if not self.inert:
             return None
         return f"{path} sets keys that are known but have no effect in antrea-py: {', '.join(self.inert)}."
 
 
-def load(path: str | Path, shape: type[T]) -> Loaded[T]:
+def load(path: str | Path, shape: type[T], *, strict: bool = True) -> Loaded[T]:
     """Read a configuration file. Raises ConfigurationError."""
     try:
         text = userfiles.read(path)
     except UserFileError as error:
         raise ConfigurationError(f"The configuration file {error}.") from error
-    return parse(text, shape, str(path))
+    return parse(text, shape, str(path), strict=strict)
 
 
-def parse(text: str, shape: type[T], source: str) -> Loaded[T]:
-    """``load`` for text at hand; ``source`` names it in error sentences."""
+def parse(text: str, shape: type[T], source: str, *, strict: bool = True) -> Loaded[T]:
+    """Parse configuration text, like ``load``. ``source`` names it in error messages."""
     try:
         data = userfiles.document(text, source, strict=True) if text else None
     except UserFileError as error:
@@ -70,16 +76,28 @@ def parse(text: str, shape: type[T], source: str) -> Loaded[T]:
         )
     _refuse_config_map(data, source)
     inert: list[str] = []
-    _walk(data, shape, "", source, inert)
+    unknown: list[tuple[str, str]] = []
+    _walk(data, shape, "", unknown, inert)
+    warnings = [_unknown_key_message(source, key, nearest, ignored=not strict) for key, nearest in unknown]
+    if strict and warnings:
+        raise ConfigurationError(warnings[0])
     try:
         value = msgspec.convert(data, shape)
     except msgspec.ValidationError as error:
         raise ConfigurationError(_sentence(error, source)) from error
-    return Loaded(value, inert)
+    return Loaded(value, inert, warnings)
+
+
+def _unknown_key_message(source: str, key: str, nearest: str, *, ignored: bool) -> str:
+    effect = " and is ignored" if ignored else ""
+    hint = f"; did you mean {nearest}?" if nearest else "."
+    return (
+        f"{source} has the key {key!r}, which is not known{effect}: remove it or correct its spelling{hint}"
+    )
 
 
 def _refuse_config_map(data: dict[str, Any], source: str) -> None:
-    """What `kubectl get configmap antrea-config -o yaml` prints has the configuration inside."""
+    """Reject a whole ConfigMap (`kubectl get configmap -o yaml`) given in place of the file inside it."""
     inside = data.get("data") if isinstance(data.get("data"), dict) else data
     files = [str(key) for key in inside or () if str(key).endswith(".conf")]
     if data.get("kind") == "ConfigMap" or files:
@@ -89,35 +107,38 @@ def _refuse_config_map(data: dict[str, Any], source: str) -> None:
         )
 
 
-def _walk(data: dict[str, Any], shape: type[Section], prefix: str, source: str, inert: list[str]) -> None:
-    """Find unknown keys and those without effect; an empty value is dropped and means the default."""
+def _walk(
+    data: dict[str, Any], shape: type[Section], prefix: str, unknown: list[tuple[str, str]], inert: list[str]
+) -> None:
+    """Remove empty values and unknown keys from ``data``.
+
+    Collects each unknown key with the nearest known one in ``unknown``, and keys without effect in ``inert``.
+    """
     fields = {field.encode_name: field for field in msgspec.structs.fields(shape)}
     for key in list(data):
         path = f"{prefix}{key}"
         field = fields.get(key)
         if field is None:
             close = difflib.get_close_matches(key, fields, n=1)
-            hint = f"; did you mean {prefix}{close[0]}?" if close else ""
-            raise ConfigurationError(
-                f"{source} has the key {path!r}, which is not known: remove it or correct its spelling{hint}"
-                + ("" if hint else ".")
-            )
+            unknown.append((path, prefix + close[0] if close else ""))
+            del data[key]
+            continue
         kind, is_inert = unwrap(field.type)
         if data[key] is None:
-            del data[key]  # "key:" with nothing behind it is what a commented-out value leaves
+            del data[key]  # "key:" with its value commented out
         elif isinstance(kind, type) and issubclass(kind, Section) and isinstance(data[key], dict):
             if is_inert:
                 ignored: list[str] = []
-                _walk(data[key], kind, path + ".", source, ignored)
+                _walk(data[key], kind, path + ".", unknown, ignored)
                 inert.append(path)
             else:
-                _walk(data[key], kind, path + ".", source, inert)
+                _walk(data[key], kind, path + ".", unknown, inert)
         elif is_inert:
             inert.append(path)
 
 
 def unwrap(annotation: Any) -> tuple[Any, bool]:
-    """The type inside Annotated and ``| None``, and whether it is marked inert."""
+    """Return the type inside Annotated and ``| None``, and whether the key is marked as having no effect."""
     inert = False
     while True:
         if typing.get_origin(annotation) is Annotated:
@@ -163,6 +184,6 @@ def _yaml_name(data: Any) -> str:
 
 
 def check(condition: bool, key: str, source: str, value: object, remedy: str) -> None:
-    """State a rule on a value. Raises ConfigurationError naming key, file, value and remedy."""
+    """Unless ``condition`` holds, raise ConfigurationError naming the key, file, value and remedy."""
     if not condition:
         raise ConfigurationError(f"The value of {key} in {source} is {value!r}: {remedy}.")

@@ -1,4 +1,4 @@
-"""Durations as Go writes them."""
+"""Parse Go durations."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ _DURATION = re.compile(r"(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)")
 
 
 def duration(text: str) -> float:
-    """Seconds of a duration as Go writes it (``1h30m``). Raises ValueError."""
+    """Convert a Go duration such as ``1h30m`` to seconds. Raises ValueError."""
+    if text == "0":  # the only number that needs no unit
+        return 0.0
     if not re.fullmatch(f"(?:{_DURATION.pattern})+", text):
         raise ValueError(f'the duration "{text[:40]}" is not of the form 1h30m')
     return sum(float(number) * _UNITS[unit] for number, unit in _DURATION.findall(text))

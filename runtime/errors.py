@@ -1,4 +1,4 @@
-"""The one exception that ends a start: its text is a sentence for the person who wrote the configuration."""
+"""The startup error, whose message is shown to the administrator."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Feature gates: what each is called, when it came, and which are on in this process.
+"""Feature gates: their names, stages, defaults and state in this process.
 
-The table is the contract of Antrea v2.7 (34 gates), plus those that v1.15 to v2.6 knew and v2.7 no longer
-does: they are on only by name, and are listed only then. Any other name ends the start.
+The table has the 34 gates of Antrea v2.7, plus those of v1.15 to v2.6 that were removed. A removed gate can
+be enabled only by name, and is listed only then. Other names are errors or warnings (see ``strict``).
 """
 
 from __future__ import annotations
@@ -95,13 +95,23 @@ _GROUPS = {"AllAlpha": Stage.ALPHA, "AllBeta": Stage.BETA}
 
 
 class FeatureGates:
-    """The gates of one process: defaults, then AllAlpha/AllBeta, then single names."""
+    """The feature gates of one process. AllAlpha and AllBeta override defaults; named gates override both."""
 
-    def __init__(self, component: str, overrides: Mapping[str, bool] | None = None, source: str = "") -> None:
-        """``component`` is "A" (agent) or "C" (controller); ``source`` names the file in error sentences.
+    def __init__(
+        self,
+        component: str,
+        overrides: Mapping[str, bool] | None = None,
+        source: str = "",
+        *,
+        strict: bool = True,
+    ) -> None:
+        """Apply ``overrides`` to the default gates of ``component``: "A" (agent) or "C" (controller).
 
-        Gates of the other component are accepted, as upstream does, and reported by ``without_effect``.
+        ``source`` names the file in error messages. Gates of the other component are accepted, as upstream
+        does, and reported by ``without_effect``. Unless ``strict``, an unknown gate is ignored and reported
+        in ``warnings``.
         """
+        self.warnings: list[str] = []
         overrides = overrides or {}
         where = f" in {source}" if source else ""
         self.component = component
@@ -120,10 +130,12 @@ class FeatureGates:
                 continue
             known = _KNOWN.get(name)
             if known is None:
-                raise ConfigurationError(
-                    f"featureGates{where} names {name!r}, which is no feature gate of Antrea: "
-                    f"remove it or correct its spelling{_suggestion(name, GATES)}."
-                )
+                problem = f"featureGates{where} names {name!r}, which is no feature gate of Antrea"
+                remedy = f"remove it or correct its spelling{_suggestion(name, GATES)}."
+                if strict:
+                    raise ConfigurationError(f"{problem}: {remedy}")
+                self.warnings.append(f"{problem} and is ignored: {remedy}")
+                continue
             if known.locked and value != known.default:
                 raise ConfigurationError(
                     f"featureGates.{name}{where} cannot be {str(value).lower()}: "
@@ -140,15 +152,15 @@ class FeatureGates:
         self._overrides = dict(overrides)
 
     def enabled(self, name: str) -> bool:
-        """Whether the gate is on. Raises KeyError for a name that is no gate: a programming error."""
+        """Whether the gate is on. An unknown name is a programming error and raises KeyError."""
         if name not in self._enabled:
             raise KeyError(f"{name} is no feature gate: give it a row in GATES of runtime/features.py")
         return self._enabled[name]
 
     def without_effect(self, implemented: Iterable[str]) -> list[str]:
-        """The gates that the configuration sets and that this process, which has ``implemented``, ignores."""
+        """Return the configured gates that are not in ``implemented``."""
         known = set(implemented)
-        return sorted(name for name in self._overrides if name not in known and name not in _GROUPS)
+        return sorted(name for name in self._overrides if name not in known and name in _KNOWN)
 
     def status(self, component: str | None = None) -> list[tuple[Gate, bool]]:
         """The gates of a component, sorted by name, with their state."""

@@ -1,4 +1,4 @@
-"""For another interpreter that this one starts."""
+"""Support for starting child Python interpreters."""
 
 from __future__ import annotations
 
@@ -7,5 +7,5 @@ import sys
 
 
 def environment() -> dict[str, str]:
-    """With which it finds the same modules."""
-    return {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
+    """Return an environment that gives a child interpreter the same module search path."""
+    return {**os.environ, "PYTHONPATH": os.pathsep.join(path or os.curdir for path in sys.path)}

@@ -1,7 +1,7 @@
-"""Plain log lines on stderr, with klog's idea of verbosity.
+"""Plain-text logging to stderr, with klog-style verbosity.
 
-A line reads ``2026-11-20 12:00:01.123 INFO controller.inputs: …``. Beside the usual levels there is
-``V(n)``: lines for whoever asked for verbosity n or more (``-v N`` at start, ``/loglevel?level=N`` later).
+A line reads ``2026-11-20 12:00:01.123 INFO controller.inputs: …``. Lines at level ``V(n)`` appear at
+verbosity n or higher (``-v N`` at startup, ``/loglevel?level=N`` later).
 
     log = runtime.log.get(__name__)
     log.info("Listed %d Pods", n)
@@ -23,7 +23,7 @@ get = logging.getLogger
 _verbosity = 0
 _directory = ""
 
-VERBOSITY_MAX = logging.INFO - 1  # V(19) is level 1: below that nothing is left to number
+VERBOSITY_MAX = logging.INFO - 1  # V(19) is level 1, the lowest logging level
 
 
 def V(verbosity: int) -> int:  # klog's name, known to every reader of Kubernetes code
@@ -36,7 +36,7 @@ def verbosity() -> int:
 
 
 def set_verbosity(value: int) -> None:
-    """Applies to the whole process at once. Raises ValueError for a negative number."""
+    """Set the verbosity of the whole process. Raises ValueError if it is negative."""
     global _verbosity
     if value < 0:
         raise ValueError(f"The log level {value} is negative: it must be 0 or more.")
@@ -56,7 +56,7 @@ class _Formatter(logging.Formatter):
 
 
 def setup(level: int = 0, stream: object = None) -> None:
-    """Send every line of the process to stderr; libraries speak from WARNING on."""
+    """Log to stderr at verbosity ``level``. Libraries log only warnings and above."""
     handler = logging.StreamHandler(stream or sys.stderr)  # type: ignore[arg-type]
     handler.setFormatter(_Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s"))
     root = logging.getLogger()
@@ -78,18 +78,18 @@ class Files:
 
 
 class _FileHandler(logging.handlers.RotatingFileHandler):
-    """A full disk costs lines of the file, nothing else, and is told once on stderr."""
+    """Drops lines that cannot be written (a full disk), and reports the error once on stderr."""
 
-    told = False
+    reported = False
 
     def handleError(self, record: logging.LogRecord) -> None:
-        if not self.told:
-            self.told = True
+        if not self.reported:
+            self.reported = True
             print(f"Cannot write to the log {self.baseFilename}: {sys.exc_info()[1]}", file=sys.stderr)
 
 
 def to_files(name: str, files: Files) -> None:
-    """Keep the lines in ``DIRECTORY/NAME.log`` too, or instead, after ``setup``. Raises OSError."""
+    """Also, or only, log to ``DIRECTORY/NAME.log``. Call it after ``setup``. Raises OSError."""
     global _directory
     _directory = files.directory
     if not files.directory or files.to_stderr:
@@ -111,12 +111,12 @@ def to_files(name: str, files: Files) -> None:
 
 
 def directory(default: str) -> Path:
-    """Where files with other records than the process's own lines belong: ``--log_dir``, or the default."""
+    """Return the directory for additional logs: ``--log_dir``, or ``default``."""
     return Path(_directory or default)
 
 
 def files() -> list[Path]:
-    """The files that the lines of this process go to: its own, and stderr where that is one."""
+    """Return this process's log files, including stderr if it is redirected to a file."""
     handlers = logging.getLogger().handlers
     found = [Path(handler.baseFilename) for handler in handlers if isinstance(handler, logging.FileHandler)]
     try:

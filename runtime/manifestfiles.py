@@ -1,4 +1,4 @@
-"""Files and folders of manifests: the objects in them, one by one."""
+"""Read Kubernetes objects from manifest files and directories."""
 
 from __future__ import annotations
 
@@ -10,13 +10,14 @@ from runtime import userfiles
 from runtime.userfiles import UserFileError
 
 Document = dict[str, Any]
-_ENDINGS = (".yaml", ".yml", ".json")
+ENDINGS = (".yaml", ".yml", ".json")
 
 
 def read(paths: Iterable[Path], *, below: bool = False) -> list[tuple[Path, Document]]:
-    """The objects of files and of folders' ``*.yaml``, ``*.yml`` and ``*.json``, in order, with their files.
+    """Return (file, object) pairs, in order, from files and directories (.yaml, .yml and .json).
 
-    ``below``: also of the folders in them. Raises UserFileError, also for a file or folder without any."""
+    ``below`` includes subdirectories. Raises UserFileError, also for a path without objects.
+    """
     found: list[tuple[Path, Document]] = []
     for path in paths:
         before = len(found)
@@ -29,7 +30,7 @@ def read(paths: Iterable[Path], *, below: bool = False) -> list[tuple[Path, Docu
 
 
 def read_stream(stream: BinaryIO, source: str) -> list[Document]:
-    """The same for what is piped in. Raises UserFileError."""
+    """Return the objects in a stream, such as standard input. Raises UserFileError."""
     found = parse(userfiles.read_stream(stream, source, userfiles.MANIFESTS), source)
     if not found:
         raise UserFileError(f"{source} has no object in it: pipe a manifest in")
@@ -37,8 +38,8 @@ def read_stream(stream: BinaryIO, source: str) -> list[Document]:
 
 
 def parse(text: str, source: str, *, strict: bool = False) -> list[Document]:
-    """The objects of a manifest, Lists unfolded. Raises UserFileError for what is none."""
-    return list(_unfold(userfiles.documents(text, source, strict=strict), source))
+    """Return a manifest's objects, expanding Lists. Raises UserFileError if it is invalid."""
+    return list(unfold(userfiles.documents(text, source, strict=strict, separated=True), source))
 
 
 def _files(path: Path, below: bool) -> list[Path]:
@@ -46,22 +47,22 @@ def _files(path: Path, below: bool) -> list[Path]:
         if not path.exists():
             raise UserFileError(f"{path} does not exist")
         return [path]
-    # Names that begin with a dot are what macOS and editors put beside a file. A kustomization.yaml names
-    # files and is no object of the API.
+    # Skip dotfiles, which macOS and editors create, and kustomization.yaml, which is not an API object.
     found = sorted(
         file
         for file in (path.rglob("*") if below else path.iterdir())
-        if file.suffix.lower() in _ENDINGS
+        if file.suffix.lower() in ENDINGS
         and not file.name.startswith(".")
         and file.stem != "kustomization"
         and file.is_file()
     )
     if not found:
-        raise UserFileError(f"the folder {path} has no manifests: their names end in {', '.join(_ENDINGS)}")
+        raise UserFileError(f"the folder {path} has no manifests: their names end in {', '.join(ENDINGS)}")
     return found
 
 
-def _unfold(documents: Iterable[object], source: str) -> Iterator[Document]:
+def unfold(documents: Iterable[object], source: str) -> Iterator[Document]:
+    """Yield the objects of parsed documents, and the items of Lists. Raises UserFileError."""
     for document in documents:
         if not isinstance(document, dict) or not document.get("kind") or not document.get("apiVersion"):
             missing = [
@@ -72,13 +73,13 @@ def _unfold(documents: Iterable[object], source: str) -> Iterator[Document]:
         if not isinstance(document.get("metadata") or {}, dict):
             raise UserFileError(f"{source} holds a {document['kind']} whose metadata is not a mapping")
         if str(document["kind"]).endswith("List") and isinstance(document.get("items"), list):
-            yield from _unfold(_items(document), source)
+            yield from unfold(_items(document), source)
         else:
             yield document
 
 
 def _items(listed: Document) -> Iterator[object]:
-    """The objects of a List, or of a PodList and its like, whose items leave kind and apiVersion out."""
+    """Yield a List's items, adding the kind and apiVersion that typed lists such as PodList omit."""
     defaults = {}
     if listed["kind"] != "List":
         defaults = {"kind": listed["kind"].removesuffix("List"), "apiVersion": listed["apiVersion"]}

@@ -1,4 +1,4 @@
-"""For libraries that read keys from files only: one in memory needs no disk, and leaves no trace."""
+"""In-memory files, to keep keys off the disk when a library requires a path."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from collections.abc import Iterator
 
 
 @contextlib.contextmanager
-def holding(data: bytes) -> Iterator[str]:
-    """The path of such a file. Where the system has none, of a temporary one that only its owner reads."""
+def temporary_path(data: bytes) -> Iterator[str]:
+    """Yield the path of an in-memory file containing ``data``; fall back to a private temporary file."""
     if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
         with open(os.memfd_create("key"), "wb", buffering=0) as file:
             file.write(data)
             yield f"/proc/self/fd/{file.fileno()}"
         return
-    import tempfile  # 5 ms of each start of antctl
+    import tempfile  # imported lazily to save antctl 5 ms at startup
 
     with tempfile.NamedTemporaryFile(buffering=0) as temporary:
         temporary.write(data)

@@ -1,4 +1,4 @@
-"""The process's Prometheus metrics: one registry, its text, and the figures that every process has."""
+"""The process's Prometheus registry, and the metrics common to all processes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ ProcessCollector(registry=REGISTRY)
 
 LOOP_LAG = Histogram(
     "antrea_event_loop_lag_seconds",
-    "How late the event loop runs what is due: the time that other work held it.",
+    "How long a scheduled callback was delayed by other work on the event loop.",
     buckets=(0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0),
     registry=REGISTRY,
 )
@@ -41,7 +41,7 @@ def exposition(accept: str = "") -> tuple[str, bytes]:
 
 
 async def watch_loop_lag(period: float = 0.1) -> None:
-    """Sleep and measure by how much the sleep was too long, for ever."""
+    """Measure event loop lag, as the overshoot of a periodic sleep, until cancelled."""
     loop = asyncio.get_running_loop()
     largest = 0.0
     while True:
@@ -58,3 +58,14 @@ def forget_default_registry() -> None:
     """Drop the collectors that importing prometheus_client has put into its own registry."""
     for collector in list(prometheus_client.REGISTRY._collector_to_names):
         prometheus_client.REGISTRY.unregister(collector)
+
+
+def unsuffixed_counter(name: str, text: str, *labels: str) -> Gauge:
+    """Register a counter under exactly this name. It is a Gauge, because a Counter gets the suffix _total."""
+    return Gauge(name, text, labels, registry=REGISTRY)
+
+
+def milliseconds_histogram(name: str, text: str, *labels: str) -> Histogram:
+    """Register a histogram with upstream's buckets, which end at 10 ms, and three larger ones."""
+    buckets = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 100, 1000, 10000)
+    return Histogram(name, text, labels, buckets=buckets, registry=REGISTRY)

@@ -1,10 +1,10 @@
-"""The frame of a process: event loop, signals, an orderly end within seconds.
+"""Run a daemon: event loop, signal handling and graceful shutdown.
 
 def main() -> None:
     sys.exit(process.run("antrea-controller", serve))
 
 async def serve(supervisor: Supervisor) -> None:
-    …                                  # start tasks, then return: the process lives until it is stopped
+    …  # start tasks, then return; the process runs until it is stopped
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ GRACE = 4.0  # seconds between the signal and the forced end; the promise to use
 
 
 def run(name: str, serve: Callable[[Supervisor], Awaitable[None]]) -> int:
-    """Run ``serve`` and then wait for SIGTERM or SIGINT. Returns the exit status.
+    """Run ``serve``, wait for SIGTERM or SIGINT, and return the exit status.
 
-    1 after a ConfigurationError (its sentence goes to stderr), after an error in ``serve``, and after the
-    crash of a task that the process cannot do without; else 0.
+    It is 1 if ``serve`` raises or an essential task crashes, else 0. A ConfigurationError is printed to
+    stderr.
     """
     try:
         import uvloop
@@ -75,9 +75,9 @@ async def _frame(name: str, serve: Callable[[Supervisor], Awaitable[None]]) -> i
 
 def _stop(name: str, supervisor: Supervisor, number: signal.Signals) -> None:
     if not supervisor.stopping:
-        logger.info("%s received %s and ends", name, number.name)
+        logger.info("%s received %s, shutting down", name, number.name)
         # A thread (a library's, or the default executor's) that does not end must not hold the process.
-        timer = threading.Timer(GRACE + 0.5, os._exit, (0,))
+        timer = threading.Timer(GRACE + supervisor.extra_grace + 0.5, os._exit, (0,))
         timer.daemon = True
         timer.start()
     supervisor.request_stop()

@@ -1,4 +1,4 @@
-"""Sockets that the event loop watches, and that go on after an error."""
+"""Keep reading a socket from the event loop after a transient error."""
 
 from __future__ import annotations
 
@@ -7,12 +7,11 @@ import socket
 from collections.abc import Callable
 
 
-def read_on(sock: socket.socket, read: Callable[..., None], *arguments: object) -> None:
-    """For a reader (``loop.add_reader``) whose socket has just raised an error: call it again when more
-    comes.
+def rearm_reader(sock: socket.socket, read: Callable[..., None], *arguments: object) -> None:
+    """Register a ``loop.add_reader`` callback again after its socket has raised an error.
 
-    An error of a socket, as ENOBUFS of netlink's or ENETDOWN of a packet socket's, is over once it has been
-    read. But libuv, and so uvloop, stops looking at a file descriptor for which the kernel reports one.
+    Reading clears errors such as netlink's ENOBUFS or a packet socket's ENETDOWN, but libuv (uvloop) stops
+    polling a descriptor that reports one.
     """
     loop = asyncio.get_running_loop()
     loop.remove_reader(sock.fileno())

@@ -1,4 +1,4 @@
-"""A log that is replaced when it is full. The old file keeps the time of its end in its name."""
+"""Size-based log rotation. A rotated file's name includes the rotation time."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _DAY = 86400
 
 @dataclass(frozen=True, slots=True)
 class Rotation:
-    """0 megabytes mean 100; 0 old files or 0 days mean that none is removed for that reason."""
+    """Log rotation settings. ``megabytes`` 0 means 100; ``backups`` or ``days`` 0 means no limit."""
 
     megabytes: int = 500
     backups: int = 3
@@ -26,7 +26,7 @@ class Rotation:
 
 
 def old_files(path: Path) -> Iterator[Path]:
-    """What has been in the log ``path`` before, each with the time of its end in its name."""
+    """Return the rotated files of the log at ``path``."""
     return path.parent.glob(_pattern(path))
 
 
@@ -35,7 +35,7 @@ def _pattern(path: Path) -> str:
 
 
 class RotatingFile:
-    """Its methods block, and raise OSError."""
+    """A log file that is rotated by size. Its methods block and may raise OSError."""
 
     def __init__(self, path: Path, rotation: Rotation) -> None:
         self.path = path
@@ -44,7 +44,7 @@ class RotatingFile:
         self._lock = threading.Lock()
 
     def append(self, data: bytes) -> bool:
-        """Whether a new file was begun for these lines."""
+        """Append data, and return whether the file was rotated first."""
         with self._lock:  # a flush that was given up may still be writing
             self.path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             size = self.path.stat().st_size if self.path.exists() else 0
@@ -55,19 +55,19 @@ class RotatingFile:
                     time.strftime("%Y-%m-%dT%H-%M-%S", time.gmtime(now)) + f".{int(now * 1000) % 1000:03d}"
                 )
                 self.path.rename(self.path.with_name(f"{self.path.stem}-{stamp}{self.path.suffix}"))
-            # Opened anew each time: whoever removes or renames the file gets a new one, not a lost one.
+            # Reopen for each write, so that a removed or renamed file is recreated.
             with open(self.path, "ab", buffering=0, opener=_private) as file:
                 written = file.write(data) or 0
                 if written != len(data):
-                    file.truncate(file.tell() - written)  # or the next line would go on where this one ends
-                    raise OSError("there was room for a part of the lines only")
+                    file.truncate(file.tell() - written)  # leave no partial line
+                    raise OSError("not enough space to write all lines")
         return rotated
 
     def tidy_up(self) -> None:
         """Removes old files that are too many or too old, and compresses the others."""
         rotation, now = self._rotation, time.time()
         for path in self.path.parent.glob("." + _pattern(self.path)):
-            path.unlink()  # a process was ended while it compressed
+            path.unlink()  # left by an interrupted compression
         found = sorted(old_files(self.path), reverse=True)
         for number, path in enumerate(found):
             too_many = rotation.backups and number >= rotation.backups
@@ -78,8 +78,7 @@ class RotatingFile:
 
 
 def _private(path: str, flags: int) -> int:
-    """Who talks to whom is for the administrator only. A named pipe that nobody reads is an error: whoever
-    waited for a reader could not be ended."""
+    """Open with mode 0600: traffic logs are sensitive. A FIFO without a reader fails instead of hanging."""
     return os.open(path, flags | os.O_NONBLOCK, 0o600)
 
 

@@ -1,4 +1,4 @@
-"""What the configuration files of all daemons have in common, and what is said of them at start."""
+"""Configuration keys and startup warnings common to all daemons."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class DaemonConfig(Section):
 
     @property
     def metrics(self) -> bool:
-        """/metrics is served unless it is switched off."""
+        """Whether /metrics is served, which it is by default."""
         return self.enable_prometheus_metrics is not False
 
 
@@ -39,8 +39,8 @@ def check_address(value: str, key: str, source: str) -> None:
 def notes(
     loaded: Loaded[Any], gates: FeatureGates, implemented: Iterable[str], source: str, name: str
 ) -> tuple[str, ...]:
-    """Sentences to be logged once: what the file sets and the daemon ``name`` ignores."""
-    found = []
+    """Return startup warnings about the keys and feature gates that the daemon ``name`` ignores."""
+    found = [*loaded.warnings, *gates.warnings]
     if sentence := loaded.inert_sentence(source):
         found.append(sentence)
     if idle := gates.without_effect(implemented):

@@ -1,8 +1,7 @@
-"""SIGTERM from the first moment on.
+"""Handle SIGTERM during startup.
 
-The kernel passes over a signal to the first process of a container that has no handler for it, and a daemon
-imports modules for a second or more before it comes to its own. Whoever stops it then would wait for the
-whole grace period. So the commands of daemons call this first, and it needs nothing but the interpreter.
+The kernel ignores unhandled signals to a container's PID 1, and a daemon's imports take a second or more.
+Stopping it then would take the whole grace period. So daemons call this dependency-free module first.
 """
 
 from __future__ import annotations
@@ -12,8 +11,8 @@ import signal
 from types import FrameType
 
 
-def heed() -> None:
-    """Until the daemon has handlers of its own, nothing is begun: the process just ends."""
+def install_exit_handler() -> None:
+    """Exit immediately on SIGTERM, until the daemon installs its own handlers."""
     signal.signal(signal.SIGTERM, _end)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from subprocess import DEVNULL, PIPE, CompletedProcess, Popen, TimeoutExpired
 
-# Not the loop's executor, whose few threads a handful of programs that hang would take.
+# A separate pool: a few hung programs would exhaust the default executor.
 _WAITERS = ThreadPoolExecutor(256, "subprocess")
 
 
@@ -23,9 +23,10 @@ async def run(
     env: Mapping[str, str] | None = None,
     started: Callable[[int], None] | None = None,
 ) -> CompletedProcess[bytes]:
-    """Runs a program to its end, and kills it if the time is over or the caller is cancelled.
+    """Run a program to completion, killing it on timeout or cancellation.
 
-    ``started`` gets its process id before the loop does anything else. Raises OSError, TimeoutError."""
+    ``started`` receives its PID before any other task runs. Raises OSError or TimeoutError.
+    """
     process = Popen(argv, stdin=PIPE if stdin else DEVNULL, stdout=PIPE, stderr=PIPE, env=env)  # noqa: ASYNC220
     ended = _WAITERS.submit(_wait, process, stdin, timeout)
     try:

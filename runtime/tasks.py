@@ -1,13 +1,13 @@
-"""Background tasks with an owner: none is forgotten, none fails in silence.
+"""Supervise background tasks, so that none leaks or fails silently.
 
-A ``Supervisor`` owns tasks. Each is started with a rule for the case that it raises:
+A ``Supervisor`` logs each crash and then applies the task's policy:
 
-    RESTART  report it, wait (back-off with jitter), call the factory again
-    END      report it and end the process: without this task the process would only pretend to work
-    REPORT   report it; the task was a single errand
+    RESTART  call the factory again after a jittered backoff
+    END      stop the process, which cannot work without this task
+    REPORT   do nothing more (for one-shot tasks)
 
-``run`` waits until ``request_stop`` (a signal, or an END task that crashed), then cancels everything, the
-last started first, and runs the closers. Nothing outlives it.
+A signal or a crashed END task calls ``request_stop``. ``close`` then cancels all tasks, newest first, and
+runs the closers.
 """
 
 from __future__ import annotations
@@ -40,6 +40,7 @@ class Supervisor:
         self._closers: list[tuple[str, Callable[[], Awaitable[object]]]] = []
         self._stop = asyncio.Event()
         self._children: list[Supervisor] = []
+        self._extra_grace: Callable[[], float] = lambda: 0.0
 
     def start(
         self,
@@ -48,7 +49,9 @@ class Supervisor:
         on_crash: OnCrash = OnCrash.RESTART,
         backoff: Backoff | None = None,
     ) -> asyncio.Task[None]:
-        """Start a task. The factory is called again for a restart; a task that returns is done and gone."""
+        """Start a supervised task. A restart calls the factory again; a task that returns is not
+        restarted.
+        """
         full_name = f"{self.name}/{name}" if self.name else name
         task = asyncio.create_task(self._watch(full_name, factory, on_crash, backoff), name=full_name)
         self._tasks[task] = full_name
@@ -89,12 +92,21 @@ class Supervisor:
         """Run ``closer`` when the supervisor closes, after the tasks were cancelled, the last added first."""
         self._closers.append((name, closer))
 
-    def child(self, name: str) -> Supervisor:
-        """A supervisor closed together with this one; an END task of it ends this one as well."""
+    def child(self, name: str, extra_grace: Callable[[], float] = lambda: 0.0) -> Supervisor:
+        """Create a supervisor that closes with this one. A crash of its END tasks stops both.
+
+        It may take ``extra_grace()`` seconds to close before it uses up this supervisor's grace period.
+        """
         child = Supervisor(f"{self.name}/{name}" if self.name else name)
+        child._extra_grace = extra_grace
         child._stop = self._stop
         self._children.append(child)
         return child
+
+    @property
+    def extra_grace(self) -> float:
+        """The seconds by which closing now may exceed the grace period."""
+        return self._extra_grace() + sum(child.extra_grace for child in self._children)
 
     def request_stop(self) -> None:
         self._stop.set()
@@ -112,7 +124,9 @@ class Supervisor:
         loop = asyncio.get_running_loop()
         deadline = loop.time() + grace
         for child in reversed(self._children):
-            await child.close(max(0.1, deadline - loop.time()))
+            started, extra = loop.time(), child.extra_grace
+            await child.close(max(0.1, deadline - started) + extra)
+            deadline += min(extra, loop.time() - started)
             self.failed = self.failed or child.failed
         tasks = list(self._tasks)
         for task in reversed(tasks):
@@ -120,12 +134,12 @@ class Supervisor:
         if tasks:
             _, pending = await asyncio.wait(tasks, timeout=max(0.1, (deadline - loop.time()) / 2))
             for task in pending:
-                logger.warning("The task %s does not end on request", task.get_name())
+                logger.warning("The task %s did not stop after it was cancelled", task.get_name())
         for name, closer in reversed(self._closers):
             try:
                 await wait_for(closer(), max(0.1, deadline - loop.time()))
             except TimeoutError:
-                logger.warning("Closing %s took too long and was given up", name)
+                logger.warning("Closing %s timed out", name)
             except Exception as error:
                 logger.error("Closing %s failed", name, exc_info=error)
         self._closers.clear()

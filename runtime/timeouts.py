@@ -1,4 +1,4 @@
-"""Waiting with a limit."""
+"""Await with a timeout."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ T = TypeVar("T")
 
 
 async def wait_for(awaitable: Awaitable[T], seconds: float | None) -> T:
-    """Raises TimeoutError. That of Python 3.11's asyncio swallows a cancellation that comes together with the
-    result, and the task that was to end goes on for ever."""
+    """Await the result, or raise TimeoutError after ``seconds``.
+
+    Python 3.11's asyncio.wait_for loses a cancellation that coincides with the result; this does not.
+    """
     async with asyncio.timeout(seconds):
         return await awaitable

@@ -1,12 +1,18 @@
-"""The keys tlsMinVersion and tlsCipherSuites: Go's names, as configuration files have them, for OpenSSL."""
+"""Translate Go's names in tlsMinVersion and tlsCipherSuites to OpenSSL settings."""
 
 from __future__ import annotations
 
 import re
 import ssl
 from collections.abc import Sequence
+from typing import Literal
 
+from runtime import log
 from runtime.errors import ConfigurationError
+
+logger = log.get(__name__)
+
+KeyType = Literal["ECDSA", "RSA"]
 
 VERSIONS = {
     "VersionTLS10": ssl.TLSVersion.TLSv1_2,  # older ones are not offered any more
@@ -22,10 +28,12 @@ _NAME = re.compile(
     r"TLS_(?:(?P<exchange>ECDHE_(?:RSA|ECDSA))|RSA)_WITH_"
     r"(?P<cipher>AES_(?:128|256)_(?:GCM|CBC)|CHACHA20_POLY1305)(?:_(?P<digest>SHA|SHA256|SHA384))?"
 )
+# Go accepts these broken suites, and hardening guides still list some of them. They are never served.
+_OBSOLETE = re.compile(r"TLS_(ECDHE_RSA|ECDHE_ECDSA|RSA)_WITH_(RC4_128|3DES_EDE_CBC)_SHA")
 
 
 def minimum_version(name: str, source: str) -> ssl.TLSVersion | None:
-    """The version of a tlsMinVersion, None for the default. Raises ConfigurationError."""
+    """Parse tlsMinVersion, returning None for the default. Raises ConfigurationError."""
     if not name:
         return None
     if name not in VERSIONS:
@@ -36,11 +44,17 @@ def minimum_version(name: str, source: str) -> ssl.TLSVersion | None:
 
 
 def cipher_suites(names: str, source: str) -> list[str]:
-    """OpenSSL's names of a comma-separated tlsCipherSuites; empty for the default. Raises
-    ConfigurationError for a name that is none, or one that this machine's OpenSSL does not have."""
-    found = []
+    """Translate a comma-separated tlsCipherSuites to OpenSSL names; empty means the default.
+
+    Raises ConfigurationError for an unknown or unavailable suite. RC4 and 3DES suites are skipped with a
+    warning, provided that another TLS 1.2 suite remains.
+    """
+    found, obsolete = [], []
     for name in filter(None, (part.strip() for part in names.split(","))):
         if name in TLS13:
+            continue
+        if _OBSOLETE.fullmatch(name):
+            obsolete.append(name)
             continue
         translated = _translate(name)
         if translated is None or not _known(translated):
@@ -49,7 +63,20 @@ def cipher_suites(names: str, source: str) -> list[str]:
                 "remove it or correct its spelling."
             )
         found.append(translated)
+    if obsolete:
+        problem = (
+            f"tlsCipherSuites in {source} names insecure suites that are not served ({', '.join(obsolete)})"
+        )
+        if not found:
+            raise ConfigurationError(f"{problem}: add an AES or ChaCha20 suite for TLS 1.2.")
+        logger.warning("%s: remove them.", problem)
     return found
+
+
+def required_key_type(suites: Sequence[str]) -> KeyType | None:
+    """Return the type of key that a server needs for these OpenSSL suites; None if either type works."""
+    types: set[KeyType] = {"ECDSA" if "ECDSA" in suite else "RSA" for suite in suites}
+    return types.pop() if len(types) == 1 else None
 
 
 def apply(context: ssl.SSLContext, minimum: ssl.TLSVersion | None, suites: Sequence[str]) -> None:

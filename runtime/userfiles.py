@@ -1,8 +1,7 @@
-"""Files that people write: manifests, kubeconfigs, configuration, lists of names.
+"""Read user-written files: manifests, kubeconfigs, configuration and lists of names.
 
-They come from editors, spreadsheets, PowerShell and web pages: in UTF-8 with or without a mark at the
-beginning, in UTF-16, in an older encoding, with any line ends. They are read here, by everything that reads
-any. What cannot be used is refused with the file's name, the reason and, where it is not plain, the remedy.
+All such files go through this module. It accepts UTF-8 with or without a BOM, UTF-16, Windows-1252 and any
+line endings. Errors name the file, the reason and, unless obvious, the remedy.
 """
 
 from __future__ import annotations
@@ -18,10 +17,10 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 SETTINGS = 1 << 20
-"""Most bytes of a configuration, a kubeconfig, a list of names."""
+"""The maximum size in bytes of a configuration file, a kubeconfig or a list of names."""
 MANIFESTS = 64 << 20
-"""Most bytes of a file with objects."""
-PATIENCE = 10.0  # seconds for the first byte of a named pipe, which may have nobody who writes to it
+"""The maximum size in bytes of a manifest file."""
+PATIENCE = 10.0  # seconds to wait for the first byte of a named pipe, which may have no writer
 
 _FOREIGN = (
     (b"PK\x03\x04", "a zip archive or a document of an office program"),
@@ -32,12 +31,11 @@ _FOREIGN = (
 )
 _WEB_PAGE = ("<!doctype html", "<html")
 _SPACE = re.compile(r"\s*")
-_HALF = re.compile(r"\\u[dD][89a-fA-F]")  # of a character that takes two of JSON's escapes
+_HALF = re.compile(r"\\u[dD][89a-fA-F]")  # an escaped UTF-16 surrogate
 
 
 class UserFileError(Exception):
-    """A file that cannot be used. The text begins with its name and goes on like a sentence, without a full
-    stop."""
+    """A file is unusable. The message starts with its name and has no final period."""
 
 
 def read(path: str | Path, limit: int = SETTINGS) -> str:
@@ -59,13 +57,13 @@ def _open(path: str, flags: int) -> int:
     waiting.register(descriptor, select.POLLIN)
     if not waiting.poll(PATIENCE * 1000):
         os.close(descriptor)
-        raise UserFileError(f"{path} is a pipe to which nobody writes: name a file")
+        raise UserFileError(f"{path} is a pipe without a writer: name a file")
     os.set_blocking(descriptor, True)
     return descriptor
 
 
 def read_stream(file: BinaryIO, source: str, limit: int = SETTINGS) -> str:
-    """The same for what is open already, such as standard input."""
+    """Return the text of an open file, such as standard input. Raises UserFileError."""
     raw = file.read(limit + 1)
     if len(raw) > limit:
         size = f"{limit >> 20} MB"
@@ -76,7 +74,7 @@ def read_stream(file: BinaryIO, source: str, limit: int = SETTINGS) -> str:
 
 
 def decode(raw: bytes, source: str) -> str:
-    """The text that these bytes are, without marks of the byte order. Raises UserFileError."""
+    """Detect the encoding and return the text without byte order marks. Raises UserFileError."""
     for beginning, what in _FOREIGN:
         if raw.startswith(beginning):
             raise UserFileError(f"{source} is {what}: save it as plain text")
@@ -85,7 +83,7 @@ def decode(raw: bytes, source: str) -> str:
         raise UserFileError(f"{source} is no text: save it as UTF-8")
     if text[:200].lstrip().lower().startswith(_WEB_PAGE):
         raise UserFileError(f"{source} is a web page: download the file itself (its raw form)")
-    # Files that were joined have marks in the middle.
+    # Concatenated files have BOMs in the middle.
     return text.removeprefix("\ufeff").replace("\n\ufeff", "\n")
 
 
@@ -93,9 +91,7 @@ def _decode(raw: bytes, source: str) -> str:
     try:
         if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
             return raw.decode("utf-16")
-        if (
-            raw[1:2] == b"\0" and raw[:1] != b"\0"
-        ):  # what people write begins with a letter or a sign of ASCII
+        if raw[1:2] == b"\0" and raw[:1] != b"\0":  # no BOM: assume that the first character is ASCII
             return raw.decode("utf-16-le")
         if raw[:1] == b"\0" and raw[1:2] != b"\0":
             return raw.decode("utf-16-be")
@@ -109,7 +105,7 @@ def _decode(raw: bytes, source: str) -> str:
             text = raw.decode("cp1252")
         except UnicodeDecodeError as error:
             raise UserFileError(f"{source} is not UTF-8 text (line {line}): save it as UTF-8") from error
-        from runtime import log  # as below: antctl reads a kubeconfig each time that it starts
+        from runtime import log  # imported lazily, to keep antctl's startup fast
 
         log.get("runtime.userfiles").warning(
             "%s is not UTF-8 (line %d) and is read as Windows-1252: save it as UTF-8 if letters are wrong",
@@ -120,9 +116,11 @@ def _decode(raw: bytes, source: str) -> str:
 
 
 def document(text: str, source: str, *, strict: bool = False) -> Any:
-    """The one YAML or JSON document of the text, None if there is none. ``strict``: keys are text, and each
-    is there once. Raises UserFileError."""
-    from runtime import yamltext  # 8 ms and 2 MB that a process without such a file need not pay
+    """Parse a single YAML or JSON document; return None for empty text. Raises UserFileError.
+
+    ``strict`` requires unique string keys.
+    """
+    from runtime import yamltext  # imported lazily to save 8 ms and 2 MB
 
     try:
         return yamltext.single(text, strict=strict)
@@ -130,8 +128,9 @@ def document(text: str, source: str, *, strict: bool = False) -> Any:
         raise UserFileError(f"{source} is not valid YAML: {error}") from error
 
 
-def documents(text: str, source: str, *, strict: bool = False) -> list[Any]:
-    """All documents of the text, YAML or JSON, without empty ones. Raises UserFileError."""
+def documents(text: str, source: str, *, strict: bool = False, separated: bool = False) -> list[Any]:
+    """All documents of the text, YAML or JSON, without empty ones. For the options, see
+    `yamltext.documents`. Raises UserFileError."""
     complaint = None
     if text.lstrip()[:1] == "{":
         import msgspec
@@ -141,7 +140,7 @@ def documents(text: str, source: str, *, strict: bool = False) -> list[Any]:
         except (msgspec.MsgspecError, UnicodeError, RecursionError):
             pass
         try:
-            return _in_a_row(text)
+            return _parse_concatenated_json(text)
         except json.JSONDecodeError as error:
             complaint = error
         except (ValueError, RecursionError):
@@ -149,7 +148,9 @@ def documents(text: str, source: str, *, strict: bool = False) -> list[Any]:
     from runtime import yamltext
 
     try:
-        return [each for each in yamltext.documents(text, strict=strict) if each is not None]
+        return [
+            each for each in yamltext.documents(text, strict=strict, separated=separated) if each is not None
+        ]
     except yamltext.YAMLError as error:
         if complaint is not None and text.lstrip()[1:].lstrip()[:1] in ('"', "}"):
             where = f"line {complaint.lineno}, column {complaint.colno}"
@@ -157,8 +158,8 @@ def documents(text: str, source: str, *, strict: bool = False) -> list[Any]:
         raise UserFileError(f"{source} is not valid YAML: {error}") from error
 
 
-def _in_a_row(text: str) -> list[Any]:
-    """JSON objects with nothing or white space between them, as programs write them to a pipe."""
+def _parse_concatenated_json(text: str) -> list[Any]:
+    """Parse concatenated JSON values, optionally separated by whitespace."""
     decoder = json.JSONDecoder(parse_constant=_no_constant)
     found, position = [], _past_space(text, 0)
     while position < len(text):
@@ -166,7 +167,7 @@ def _in_a_row(text: str) -> list[Any]:
         found.append(value)
         position = _past_space(text, position)
     if _HALF.search(text):
-        json.dumps(found, ensure_ascii=False).encode()  # UnicodeError where the other half is missing
+        json.dumps(found, ensure_ascii=False).encode()  # raises UnicodeError for a lone surrogate
     return found
 
 

@@ -1,15 +1,15 @@
-"""What the processes say of themselves."""
+"""Version information."""
 
 from __future__ import annotations
 
 import platform
 import sys
 
-VERSION = "0.1.0"  # of antrea-py
-UPSTREAM = (2, 7)  # the Antrea release whose formats are spoken
+VERSION = "0.2.0"  # the wheel and the Helm charts take their version from here
+UPSTREAM = (2, 7)  # the Antrea release that this one is compatible with
 
 FULL = f"v{UPSTREAM[0]}.{UPSTREAM[1]}.0+antrea-py.{VERSION}"
-"""A semantic version: upstream's clients compare what stands before the plus sign."""
+"""The full semantic version. Upstream's clients compare only the part before the plus sign."""
 
 
 def document() -> dict[str, str]:

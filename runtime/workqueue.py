@@ -1,89 +1,278 @@
-"""Work that is known by keys: what has changed is looked at anew, and again later where that fails.
+"""The reconcile loop of the agent and the controller.
 
-    queue = WorkQueue(settle, expected=(ApiError,), complain=report)
-    queue.add("a")      # settle("a") will run, once, however often "a" is added until then
-    await queue.run()   # for ever
+    queue = WorkQueue(reconcile, name="egress-status", expected=(ApiError,))
+    queue.add("a")      # reconcile("a") runs once, however often "a" is added until then
+    await queue.run()   # until it is cancelled
 
-A key that is added while it is being settled is settled again afterwards, never twice at a time. So
-``settle`` may look at the present state alone: nothing that happens is missed.
+A key that is added while it is being reconciled is reconciled again afterwards, never twice at a time. So
+``reconcile`` needs to read only the current state. A key that fails is retried with back-off. `ReconcileLoop`
+is the same loop for a component that reconciles all of its state at once.
 """
 
 from __future__ import annotations
 
 import asyncio
+import copy
+import logging
+import time
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Generic, TypeVar
 
+from runtime import log, metrics
 from runtime.backoff import Backoff
+
+logger = log.get(__name__)
 
 Key = TypeVar("Key", bound=Hashable)
 
+QUEUE_LENGTH = metrics.Gauge(
+    "antrea_reconcile_queue_length", "Keys that wait to be reconciled.", ["name"], registry=metrics.REGISTRY
+)
+DURATION = metrics.Histogram(
+    "antrea_reconcile_duration_seconds",
+    "The time that one reconciliation takes.",
+    ["name"],
+    buckets=(0.001, 0.01, 0.1, 1, 10),
+    registry=metrics.REGISTRY,
+)
+ERRORS = metrics.Counter(
+    "antrea_reconcile_errors_total", "Reconciliations that failed.", ["name"], registry=metrics.REGISTRY
+)
+
+
+class Retry(Exception):
+    """Raised by a reconciler that has reported its own failure. The failure is counted but not logged again.
+
+    ``after``: seconds until the retry, in place of the back-off.
+    """
+
+    def __init__(self, after: float | None = None) -> None:
+        super().__init__()
+        self.after = after
+
+
+def _default_backoff() -> Backoff:
+    return Backoff(initial=0.5, maximum=60)
+
 
 class WorkQueue(Generic[Key]):
-    """``expected`` are the exceptions after which a key's turn comes again, later each time; ``complain`` is
-    told of them. Any other ends ``run``."""
+    """Calls ``settle(key)`` for each key that is added.
+
+    ``name`` labels the metrics and log lines. An ``expected`` exception is passed to ``complain``, or logged
+    at ``log_level`` unless it repeats the key's last error. Any other exception is logged with its traceback.
+    Either way the key is retried, after a delay from the back-off that ``patience`` returns.
+
+    ``resync``: seconds after a success until the key is reconciled again, up to `discard`. A worker waits
+    ``debounce`` seconds before each reconciliation, to batch changes, and ``cooldown`` seconds after it, to
+    limit the rate. A reconciler may change these two attributes.
+    """
 
     def __init__(
         self,
         settle: Callable[[Key], Awaitable[None]],
         *,
-        expected: tuple[type[Exception], ...],
-        complain: Callable[[Key, Exception], None],
+        name: str = "unnamed",
+        expected: tuple[type[Exception], ...] = (),
+        complain: Callable[[Key, Exception], None] | None = None,
         workers: int = 4,
-        patience: Callable[[], Backoff] = lambda: Backoff(initial=0.5, maximum=60),
+        patience: Callable[[], Backoff] = _default_backoff,
+        resync: float | None = None,
+        debounce: float = 0.0,
+        cooldown: float = 0.0,
+        log_level: int = logging.WARNING,
     ) -> None:
-        self._settle = settle
+        self._reconcile = settle
+        self._name = name
         self._expected = expected
-        self._complain = complain
+        self._on_error = complain
         self._workers = workers
-        self._patience = patience
-        self._due: dict[Key, None] = {}  # in the order in which they came
+        self._new_backoff = patience
+        self._resync = resync
+        self.debounce = debounce
+        self.cooldown = cooldown
+        self._log_level = log_level
+        self._due: dict[Key, None] = {}  # in the order of arrival
         self._busy: set[Key] = set()
-        self._again: set[Key] = set()  # those of the busy that have changed meanwhile
-        self._failing: dict[Key, Backoff] = {}
+        self._again: dict[Key, bool] = {}  # busy keys that were added again; True: skip the back-off
+        self._discarded: set[Key] = set()  # busy keys that need no retry or resync
+        self._failing: dict[Key, tuple[Backoff, str]] = {}  # with the last error that was logged here
         self._timers: dict[Key, asyncio.TimerHandle] = {}
         self._wake = asyncio.Event()
 
     def add(self, key: Key) -> None:
-        """Its turn comes as soon as those before it are done, also where it was to wait after a failure."""
-        timer = self._timers.pop(key, None)
-        if timer is not None:
-            timer.cancel()
+        """Queue the key now, even if it is waiting for a retry."""
+        self._cancel_timer(key)
         if key in self._busy:
-            self._again.add(key)
+            self._again[key] = True
         else:
             self._due[key] = None
             self._wake.set()
 
+    def add_unless_waiting(self, key: Key) -> None:
+        """Queue the key unless it is waiting for a retry, so that frequent changes do not bypass the
+        back-off.
+        """
+        if key in self._busy:
+            self._again.setdefault(key, False)
+        elif key not in self._failing:
+            self.add(key)
+
+    def add_after(self, key: Key, delay: float) -> None:
+        """Queue the key in ``delay`` seconds, unless it is queued earlier."""
+        loop, timer = asyncio.get_running_loop(), self._timers.get(key)
+        if timer is None or loop.time() + delay < timer.when():
+            self._cancel_timer(key)
+            # uvloop returns a handle without when() for a delay that rounds to zero milliseconds.
+            self._timers[key] = loop.call_later(max(delay, 0.001), self.add, key)
+
+    def discard(self, key: Key) -> None:
+        """Cancel the key's retries and resyncs."""
+        self._cancel_timer(key)
+        self._failing.pop(key, None)
+        if key in self._busy:
+            self._discarded.add(key)
+
+    def _cancel_timer(self, key: Key) -> None:
+        if (timer := self._timers.pop(key, None)) is not None:
+            timer.cancel()
+
     async def run(self) -> None:
-        """Never returns; cancel it."""
+        """Run until cancelled. Keys that are unfinished then are queued for the next run."""
+        QUEUE_LENGTH.labels(self._name).set_function(self._due.__len__)
         try:
-            async with asyncio.TaskGroup() as group:
-                for _ in range(self._workers):
-                    group.create_task(self._work())
+            if self._workers == 1:
+                await self._work()
+            else:
+                async with asyncio.TaskGroup() as group:
+                    for _ in range(self._workers):
+                        group.create_task(self._work())
         finally:
-            for timer in self._timers.values():
-                timer.cancel()
-            self._timers.clear()
+            QUEUE_LENGTH.labels(self._name).set_function(lambda: 0)  # a former leader has no backlog
+            unfinished = [*self._busy, *self._timers]
+            for keys in (self._busy, self._again, self._discarded, self._failing):
+                keys.clear()
+            for key in unfinished:
+                self.add(key)
 
     async def _work(self) -> None:
+        duration, errors = DURATION.labels(self._name), ERRORS.labels(self._name)
         while True:
             while not self._due:
                 self._wake.clear()
                 await self._wake.wait()
+            if self.debounce:
+                await asyncio.sleep(self.debounce)
+                if not self._due:  # another worker took the key
+                    continue
             key = next(iter(self._due))
             del self._due[key]
             self._busy.add(key)
+            started, delay = time.perf_counter(), self._resync
             try:
-                await self._settle(key)
-                self._failing.pop(key, None)
-            except self._expected as error:
-                self._complain(key, error)
-                delay = self._failing.setdefault(key, self._patience()).next()
-                self._timers[key] = asyncio.get_running_loop().call_later(delay, self.add, key)
-            finally:
-                self._busy.discard(key)
-            if key in self._again:
-                self._again.discard(key)
-                self.add(key)
-            await asyncio.sleep(0)  # a thousand keys without anything to wait for must not hold the loop
+                await self._reconcile(key)
+                if (failure := self._failing.pop(key, None)) and failure[1]:
+                    level = min(logging.INFO, self._log_level)
+                    logger.log(level, "Reconciled %s after earlier failures", self._subject(key))
+            except Exception as error:
+                errors.inc()
+                delay = self._report(key, error)
+            duration.observe(time.perf_counter() - started)
+            self._finish(key, delay)
+            if self.cooldown or self._due:  # many keys that await nothing must not block the event loop
+                await asyncio.sleep(self.cooldown)
+
+    def _finish(self, key: Key, delay: float | None) -> None:
+        self._busy.remove(key)
+        if key in self._discarded:
+            self._discarded.remove(key)
+            self.discard(key)
+        elif delay is not None:
+            self.add_after(key, delay)
+        if key in self._again and (self._again.pop(key) or key not in self._failing):
+            self.add(key)
+
+    def _subject(self, key: Key) -> str:
+        return self._name if key is None else f"{self._name} {key}"
+
+    def _report(self, key: Key, error: Exception) -> float:
+        """Log a failure, and return the seconds until the retry."""
+        backoff, last_error = self._failing.get(key) or (self._new_backoff(), "")
+        text, delay = str(error) or type(error).__name__, backoff.next()
+        message = f"Failed to reconcile {self._subject(key)}, retrying in {delay:.1f} s"
+        if isinstance(error, Retry):
+            text, delay = last_error, delay if error.after is None else error.after
+        elif not isinstance(error, self._expected):
+            metrics.TASK_CRASHES.labels(self._name).inc()
+            logger.error("%s", message, exc_info=error)
+        elif self._on_error is not None:
+            text = last_error
+            self._on_error(key, error)
+        elif text != last_error:
+            logger.log(self._log_level, "%s: %s", message, text)
+        self._failing[key] = backoff, text
+        return delay
+
+
+class ReconcileLoop(WorkQueue[None]):
+    """Calls ``reconcile`` after each `trigger`, and at the start unless ``at_start`` is false.
+
+    ``reconcile`` may return a number of seconds for `trigger_after`. If ``retry`` is false, an exception
+    ends `run`. See `WorkQueue` for the other arguments.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        reconcile: Callable[..., Awaitable[float | None]],
+        *,
+        expected: tuple[type[Exception], ...] = (),
+        backoff: Backoff | None = None,
+        resync: float | None = None,
+        debounce: float = 0.0,
+        cooldown: float = 0.0,
+        log_level: int = logging.WARNING,
+        at_start: bool = True,
+        retry: bool = True,
+    ) -> None:
+        async def reconcile_once(_: None) -> None:
+            if (delay := await reconcile(*self._arguments)) is not None:
+                self.trigger_after(delay)
+
+        super().__init__(
+            reconcile_once,
+            name=name,
+            expected=expected,
+            workers=1,
+            patience=lambda: copy.copy(backoff) or Backoff(),
+            resync=resync,
+            debounce=debounce,
+            cooldown=cooldown,
+            log_level=log_level,
+        )
+        self._at_start = at_start
+        self._retry = retry
+        self._arguments: tuple[object, ...] = ()
+
+    def trigger(self) -> None:
+        """Reconcile as soon as possible. After a failure, that is when the back-off has passed."""
+        self.add_unless_waiting(None)
+
+    def trigger_now(self) -> None:
+        """Reconcile immediately, even during back-off, because the cause of the failure may be gone."""
+        self.add(None)
+
+    def trigger_after(self, delay: float) -> None:
+        """Reconcile in ``delay`` seconds at the latest. An earlier reconciliation cancels this request."""
+        self.add_after(None, delay)
+
+    async def run(self, *arguments: object) -> None:
+        """Run until cancelled. Each call of ``reconcile`` gets ``arguments``."""
+        self._arguments = arguments
+        if self._at_start:
+            self.add(None)
+        await super().run()
+
+    def _report(self, key: None, error: Exception) -> float:
+        if not self._retry:
+            raise error
+        return super()._report(key, error)

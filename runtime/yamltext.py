@@ -1,10 +1,9 @@
-"""YAML as kubectl and kube-apiserver read it, as JSON data, safely.
+"""Safely parse YAML into JSON data, as kubectl and kube-apiserver do.
 
-PyYAML composes nested nodes by recursion in C: a text of 200,000 opening brackets overflows the stack and
-ends the process. Its event parser does not recurse, so documents are put together here from events, with
-bounds on depth and on size, aliases counted as what they stand for. That is also faster than its own
-loader. Scalars mean what they mean to Kubernetes' YAML library (sigs.k8s.io/yaml): ``y`` and ``on`` are true,
-0o17 and 017 are 15, 0080 is 80, and 22:30, dates and versions stay text. No tag makes an object of any kind.
+PyYAML's C composer is recursive: 200,000 opening brackets crash the process. So documents are built here from
+parser events, which is also faster, with limits on depth and size (counting expanded aliases). Scalars follow
+sigs.k8s.io/yaml: ``y`` and ``on`` are true, 0o17 and 017 are 15, 0080 is 80, and 22:30, dates and versions
+stay strings. Tags never construct objects.
 """
 
 from __future__ import annotations
@@ -21,8 +20,8 @@ import yaml
 MAX_DEPTH = 200
 MAX_NODES = 1_000_000
 MAX_ALIASED = 10_000
-"""Values that all aliases of a document may stand for: a few hundred bytes could stand for any number of
-them, and those of a short document are copied on the event loop."""
+"""The most values that a document's aliases may expand to. A few hundred bytes could expand without bound,
+and short documents are parsed on the event loop."""
 
 _Loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
@@ -42,11 +41,11 @@ _NO_BREAK = "\u00a0"
 
 
 class YAMLError(ValueError):
-    """The text is no YAML that has a JSON form: why, and in which line."""
+    """The text is invalid YAML or has no JSON equivalent. The message gives the reason and line."""
 
 
 class _Open:
-    """A collection whose end has not come yet."""
+    """A mapping or sequence that is still being parsed."""
 
     __slots__ = ("anchor", "key", "lines", "nodes", "value", "waiting")
 
@@ -56,15 +55,15 @@ class _Open:
         self.key = ""
         self.waiting = False  # a mapping that has a key and needs its value
         self.nodes = 1
-        self.lines: dict[str, int] = {}  # where its keys are, if each may be there once
+        self.lines: dict[str, int] = {}  # the line of each key, for reporting duplicates
 
 
 def load(raw: bytes) -> Any:
-    """The single document of the text, as JSON data. Raises YAMLError."""
+    """Parse a single YAML document into JSON data. Raises YAMLError."""
     if raw.lstrip()[:1] == b"{":
         # Most "YAML" that programs send (kubectl apply --server-side) is JSON, which reads a hundred times
         # faster.
-        import msgspec  # antctl, which reads a kubeconfig at each start, goes without
+        import msgspec  # imported lazily, to keep antctl's startup fast
 
         try:
             return msgspec.json.decode(raw)
@@ -74,8 +73,10 @@ def load(raw: bytes) -> Any:
 
 
 def single(text: str | bytes, *, strict: bool = False) -> Any:
-    """The only document of the text; None if it is empty. ``strict``: keys are text, and each is there once,
-    where otherwise the last one counts. Raises YAMLError."""
+    """Parse a single document; return None for empty text. Raises YAMLError.
+
+    ``strict`` requires unique string keys; otherwise the last duplicate wins.
+    """
     found = None
     for number, document in enumerate(documents(text, strict=strict)):
         if number:
@@ -84,10 +85,11 @@ def single(text: str | bytes, *, strict: bool = False) -> Any:
     return found
 
 
-def documents(text: str | bytes, *, strict: bool = False) -> Iterator[Any]:
-    """Every document of the text, as JSON data. Raises YAMLError."""
+def documents(text: str | bytes, *, strict: bool = False, separated: bool = False) -> Iterator[Any]:
+    """Every document of the text, as JSON data. ``separated`` rejects a repeated top-level key, which is what
+    a missing ``---`` looks like. Raises YAMLError."""
     try:
-        yield from _Builder(strict).run(text)
+        yield from _Builder(strict, separated).run(text)
     except yaml.YAMLError as error:
         raise YAMLError(_explained(error, text)) from error
     except (UnicodeError, OverflowError) as error:
@@ -95,7 +97,7 @@ def documents(text: str | bytes, *, strict: bool = False) -> Iterator[Any]:
 
 
 def _explained(error: yaml.YAMLError, text: str | bytes) -> str:
-    """The parser's complaint with the line that it means. What cannot be seen in an editor is named."""
+    """Format a parser error with its line number, pointing out tabs, no-break spaces and Markdown."""
     mark = getattr(error, "problem_mark", None)
     if mark is None:
         return str(error).replace("\n", " ")
@@ -112,7 +114,8 @@ def _explained(error: yaml.YAMLError, text: str | bytes) -> str:
 
 
 class _Builder:
-    def __init__(self, strict: bool) -> None:
+    def __init__(self, strict: bool, separated: bool) -> None:
+        self._separated = separated
         self._strict = strict
         self._begin()
 
@@ -160,18 +163,20 @@ class _Builder:
         return bool(self._stack) and isinstance(self._stack[-1].value, dict) and not self._stack[-1].waiting
 
     def _key_text(self, event: yaml.ScalarEvent) -> str:
-        """A key as text: 0x10 is "16" and yes is "true", as in Kubernetes."""
+        """Convert a YAML mapping key to a string as Kubernetes does: 0x10 becomes "16" and yes "true"."""
         meaning = _scalar(event)
         if event.implicit[0] and isinstance(meaning, str) and meaning[:1] == _NO_BREAK:
             raise YAMLError(f"{_line(event)} is indented with no-break spaces: use ordinary ones")
-        if not self._strict:
+        top_level = self._separated and len(self._stack) == 1 and isinstance(meaning, str)
+        if not self._strict and not top_level:
             return str(event.value) if meaning is None else _key(meaning)
         if not isinstance(meaning, str):
             raise YAMLError(f"{_line(event)} has the key {event.value}: keys must be text")
         seen, line = self._stack[-1].lines, _number(event)
         if meaning in seen:
+            remedy = "put a line with --- between two objects" if top_level else "remove one"
             raise YAMLError(
-                f"it has the key {meaning!r} twice, on lines {seen[meaning]} and {line}: remove one"
+                f"it has the key {meaning!r} twice, on lines {seen[meaning]} and {line}: {remedy}"
             )
         seen[meaning] = line
         return meaning
@@ -195,10 +200,17 @@ class _Builder:
             top.waiting = True
         else:
             top.waiting = False
-            if top.key == "<<" and isinstance(value, dict):
-                top.value.update({k: v for k, v in value.items() if k not in top.value})
-            else:
+            if top.key != "<<" or not _merge(top.value, value if isinstance(value, list) else [value]):
                 top.value[top.key] = value
+
+
+def _merge(target: dict[str, Any], sources: list[Any]) -> bool:
+    """Apply a merge key (``<<``). Returns False if a source is not a mapping."""
+    if not all(isinstance(source, dict) for source in sources):
+        return False
+    for source in sources:
+        target.update({key: value for key, value in source.items() if key not in target})
+    return True
 
 
 def _number(event: yaml.Event) -> int:
@@ -240,7 +252,7 @@ def _scalar(event: yaml.ScalarEvent) -> Any:
 
 
 def meaning(text: str) -> Any:
-    """What a scalar without quotes means. Raises YAMLError."""
+    """Return the value of an unquoted scalar. Raises YAMLError."""
     if text in _CONSTANTS:
         return _CONSTANTS[text]
     if text[0] not in "+-.0123456789":
@@ -256,6 +268,6 @@ def meaning(text: str) -> Any:
     if _FLOAT.match(plain):
         number = float(plain)
         if math.isfinite(number):
-            # 8e1 is the number 80 also where whole ones are asked for: JSON knows only one kind.
+            # JSON has one number type, so 8e1 is valid for an integer field.
             return int(number) if number.is_integer() and abs(number) < 1e21 else number
     return text

@@ -1,5 +1,4 @@
-"""YAML that Kubernetes' reader understands as it was meant: texts such as 1e5, 0o17 and y are quoted, which
-PyYAML would leave bare because it reads another version of YAML."""
+"""Write YAML for Kubernetes' parser, quoting strings such as 1e5, 0o17 and y that PyYAML leaves bare."""
 
 from __future__ import annotations
 
@@ -14,7 +13,7 @@ _Base: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 class _Dumper(_Base):  # type: ignore[misc]
     def ignore_aliases(self, data: Any) -> bool:
-        """As Kubernetes: what stands twice is written twice. Texts can then be joined."""
+        """Never emit aliases, like Kubernetes, so that outputs can be concatenated."""
         return True
 
 
@@ -30,6 +29,6 @@ _Dumper.add_representer(str, _text)
 
 
 def dump(*documents: Any, sort_keys: bool = False) -> str:
-    """The documents as text, one after the other."""
+    """Serialize the documents as one YAML stream."""
     text: str = yaml.dump_all(documents, Dumper=_Dumper, sort_keys=sort_keys, allow_unicode=True)
     return text

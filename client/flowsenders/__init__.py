@@ -1,4 +1,4 @@
-"""How flow records reach a collector: from an agent, and from the aggregator."""
+"""Send flow records to a collector, from an agent or the aggregator."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ async def connect(
     form: Format = Format(),
     timeout: float = 30.0,
 ) -> Sender:
-    """``protocol`` is tcp, udp, tls or grpc; the last two verify the collector's certificate.
+    """Connect to a collector over tcp, udp, tls or grpc. The last two verify its certificate.
 
-    ``timeout`` bounds connecting, and later each wait for the collector to read. Raises CollectorError.
+    ``timeout`` applies to connecting and to each blocked write. Raises CollectorError.
     """
     address = Address(host, port, protocol)
     sender: Sender

@@ -1,4 +1,4 @@
-"""A collector's address as configuration files have it: host[:port][:protocol]."""
+"""Parse a collector address: host[:port][:protocol]."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Address(NamedTuple):
 def parse_address(
     text: str, default: str, protocols: Sequence[str] = ("grpc", "tls", "tcp", "udp")
 ) -> Address:
-    """``default`` is the protocol if none is named. Raises ValueError, whose text is the remedy."""
+    """Parse an address, with ``default`` as the default protocol. Raises ValueError with the remedy."""
     if match := _FORM.fullmatch(text):
         address = Address(match[1] or match[2], int(match[3] or 4739), match[4] or default)
         if 1 <= address.port <= 65535 and address.protocol in protocols:

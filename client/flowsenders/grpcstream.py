@@ -1,4 +1,4 @@
-"""FlowExportService.Export: one stream, many records a message."""
+"""Send batches of flow records over one FlowExportService.Export gRPC stream."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class GRPCSender(Sender):
         self._channel = grpc.aio.secure_channel(f"dns:///{self.address}", credentials, list(options.items()))
         self._call = self._channel.stream_unary(f"/{protobuf.EXPORT_SERVICE}/Export")()
         await self._step(self._call.wait_for_connection())
-        await self._step(self._call.write(b""))  # the step above may end well although the connection failed
+        await self._step(self._call.write(b""))  # wait_for_connection may succeed despite a failure
 
     async def _write(self, flows: Sequence[Flow], now: int) -> None:
         if self._call is None:

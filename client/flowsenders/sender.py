@@ -1,4 +1,4 @@
-"""What all senders have in common."""
+"""The base class and TLS settings of flow senders."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ BATCH = 256  # records that are encoded in one step of the event loop
 
 
 class CollectorError(ConnectionError):
-    """The text names the collector and the reason. Close the sender, and connect anew."""
+    """The connection to a collector failed. Close the sender and reconnect."""
 
 
 @dataclass(frozen=True)
 class ClientTLS:
-    """All in PEM. Without ``ca`` the system's authorities count, without ``server_name`` the host."""
+    """Client TLS settings, in PEM. ``ca`` defaults to the system's CAs, ``server_name`` to the host."""
 
     ca: bytes = b""
     server_name: str = ""
@@ -35,7 +35,7 @@ class ClientTLS:
         context = ssl.create_default_context(cadata=self.ca.decode() or None)
         context.minimum_version = self.minimum_version or ssl.TLSVersion.TLSv1_2
         if self.certificate:
-            with memoryfile.holding(self.certificate + b"\n" + self.key) as file:
+            with memoryfile.temporary_path(self.certificate + b"\n" + self.key) as file:
                 context.load_cert_chain(file, password="")
         return context
 
@@ -43,15 +43,15 @@ class ClientTLS:
 class Sender(ABC):
     """One connection to a collector. It keeps no queue: ``send`` waits while the collector does not read."""
 
-    dropped = 0  # records that fit no message
-    shortened = 0  # records that fit one only without their HTTP requests and labels
+    dropped = 0  # records too large for a message
+    shortened = 0  # records sent without HTTP requests and labels, to fit a message
 
     def __init__(self, address: Address, timeout: float) -> None:
         self.address = address
         self._timeout = timeout
 
     async def open(self, tls: ClientTLS) -> None:
-        """Raises CollectorError."""
+        """Connect to the collector. Raises CollectorError."""
         try:
             async with self._failing("cannot be reached"):
                 await self._open(tls)
@@ -60,20 +60,20 @@ class Sender(ABC):
             raise
 
     async def send(self, flows: Sequence[Flow]) -> None:
-        """Raises CollectorError; some of the records may have arrived."""
+        """Send the records. Raises CollectorError, possibly after some have arrived."""
         for start in range(0, len(flows), BATCH):
             async with self._failing("takes no records"):
                 await self._write(flows[start : start + BATCH], int(time.time()))
             await asyncio.sleep(0)
 
     async def check(self) -> None:
-        """Raises CollectorError if the connection is known to have ended, at the cost of no record."""
+        """Raise CollectorError if the connection is known to be closed. Sends no record."""
         async with self._failing("takes no records"):
             await self._write((), int(time.time()))
 
     @abstractmethod
     async def close(self) -> None:
-        """Gives what is under way a moment to leave. Raises nothing."""
+        """Close the connection, waiting briefly for pending data. Never raises."""
 
     @abstractmethod
     async def _open(self, tls: ClientTLS) -> None: ...

@@ -1,4 +1,4 @@
-"""IPFIX, or lines of JSON, over TCP, TLS and UDP."""
+"""Send flow records as IPFIX or JSON lines over TCP, TLS or UDP."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from apis.flow.record import Flow
 from client.flowsenders.address import Address
 from client.flowsenders.sender import ClientTLS, Sender
 
-DATAGRAM = 1024  # what upstream's aggregator reads of one
+DATAGRAM = 1024  # the most bytes that upstream's aggregator reads from a datagram
 
 
 @dataclass(frozen=True)
 class Format:
     templates: Templates = Templates()  # noqa: RUF009
     json: bool = False
-    message_size: int = 0  # 0: what suits the transport
+    message_size: int = 0  # 0: the transport's default
     template_refresh: float = 60.0  # seconds; over UDP only
 
 

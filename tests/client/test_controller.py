@@ -13,7 +13,7 @@ from aiohttp import web
 
 from apiserver.issuing import create_authority
 from client import controller
-from client.controller import ControllerLocator, Rotation, Whereabouts
+from client.controller import ControllerLocation, ControllerLocator, Rotation
 from client.endpoint import Endpoint, no_headers
 from client.errors import ConnectionFailed
 from client.rest import RestClient
@@ -40,14 +40,14 @@ class Cluster:
 
 
 class Memory:
-    def __init__(self, known: Whereabouts | None = None) -> None:
+    def __init__(self, known: ControllerLocation | None = None) -> None:
         self.known = known
-        self.saved: list[Whereabouts] = []
+        self.saved: list[ControllerLocation] = []
 
-    def load(self) -> Whereabouts | None:
+    def load(self) -> ControllerLocation | None:
         return self.known
 
-    def save(self, known: Whereabouts) -> None:
+    def save(self, known: ControllerLocation) -> None:
         self.saved.append(known)
 
 
@@ -155,15 +155,17 @@ async def test_what_is_found_is_remembered_once_and_again_when_it_changes(cluste
         locator = ControllerLocator(kube, no_headers, memory=memory)
         for _ in range(3):
             await locator.locate()
-        assert memory.saved == [Whereabouts(CA, ("10.0.0.1:10349", "10.0.0.2:10349", "10.0.0.3:10349"))]
+        assert memory.saved == [
+            ControllerLocation(CA, ("10.0.0.1:10349", "10.0.0.2:10349", "10.0.0.3:10349"))
+        ]
         cluster.addresses = ["10.0.0.2"]
         await locator.locate()
-        assert memory.saved[1:] == [Whereabouts(CA, ("10.0.0.2:10349",))]
+        assert memory.saved[1:] == [ControllerLocation(CA, ("10.0.0.2:10349",))]
 
 
 @pytest.mark.parametrize("away", ["refused", "failing"])
 async def test_without_the_api_what_was_remembered_serves(cluster: Cluster, away: str) -> None:
-    memory = Memory(Whereabouts(CA, ("10.0.0.7:10349",)))
+    memory = Memory(ControllerLocation(CA, ("10.0.0.7:10349",)))
     cluster.fails = True
     async with client_to(cluster.url if away == "failing" else "http://127.0.0.1:1") as kube:
         endpoint = await ControllerLocator(kube, no_headers, memory=memory).locate()
@@ -174,12 +176,12 @@ async def test_without_the_api_what_was_remembered_serves(cluster: Cluster, away
 
 
 async def test_the_api_is_right_where_it_says_something_else(cluster: Cluster) -> None:
-    memory = Memory(Whereabouts(create_authority("old").certificate.decode(), ("10.0.0.7:10349",)))
+    memory = Memory(ControllerLocation(create_authority("old").certificate.decode(), ("10.0.0.7:10349",)))
     cluster.addresses = ["10.0.0.1"]
     async with client_to(cluster.url) as kube:
         endpoint = await ControllerLocator(kube, no_headers, memory=memory).locate()
     assert {endpoint.url} == urls(1)
-    assert memory.saved == [Whereabouts(CA, ("10.0.0.1:10349",))]
+    assert memory.saved == [ControllerLocation(CA, ("10.0.0.1:10349",))]
 
 
 @pytest.mark.parametrize("ca", [None, "", " \n", "no certificate", "é"])

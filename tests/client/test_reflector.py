@@ -12,6 +12,7 @@ import pytest
 
 from apis.kubernetes.codec import Malformed
 from apis.kubernetes.protobuf import PODS
+from client.errors import ConnectionFailed
 from client.reflector import Reflector
 from client.rest import RestClient
 from client.watch import WatchFrame
@@ -206,6 +207,7 @@ async def test_an_event_may_come_in_pieces() -> None:
         assert reflector.version == "4"
 
 
+@pytest.mark.usefixtures("steady_clock")
 async def test_a_watch_on_which_nothing_comes_is_opened_anew(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("client.reflector.IDLE_SECONDS", 0.05)
     api = ScriptedApi()
@@ -241,7 +243,7 @@ async def test_a_resource_that_may_be_installed_later_has_no_objects_until_then(
     assert state.objects == {"a": "1"}
     assert not reflector.missing
     assert [record.message for record in caplog.records if "does not have" in record.message] == [
-        "The server does not have /api/v1/things; it is followed as soon as it does"
+        "The server does not have /api/v1/things; waiting for it to be installed"
     ]
 
 
@@ -256,6 +258,7 @@ async def test_what_was_known_stays_known_while_a_server_does_not_have_the_resou
         assert state.told == ["list", "page of 1", "listed", "ADDED b", "list", "page of 1", "listed"]
 
 
+@pytest.mark.usefixtures("steady_clock")
 async def test_a_list_for_which_the_server_takes_too_long_is_reported_and_comes_in_pages(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -265,7 +268,7 @@ async def test_a_list_for_which_the_server_takes_too_long_is_reported_and_comes_
     async with following(api) as (state, _):
         await state.until("listed")
     assert [request for request in api.requests if "watch" not in request][-1] == {"limit": "500"}
-    assert "Cannot follow /api/v1/things" in caplog.text
+    assert "Failed to list or watch /api/v1/things" in caplog.text
 
 
 async def test_an_object_that_is_nested_too_deeply_for_python_holds_nothing_up() -> None:
@@ -277,3 +280,26 @@ async def test_an_object_that_is_nested_too_deeply_for_python_holds_nothing_up()
         await state.until("ADDED c")
         assert state.objects == {"a": "1", "b": "1", "c": "2"}
         assert (reflector.lists, reflector.version) == (1, "2")
+
+
+@pytest.mark.parametrize(("nodes", "limit"), [(3, 3), (5000, 10)])
+async def test_the_delay_between_connection_attempts_depends_on_the_cluster_size(
+    nodes: int, limit: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    delays: list[float] = []
+
+    async def record(backoff: Backoff) -> None:
+        delays.append(backoff.next())
+        if len(delays) == 20:
+            raise EOFError
+
+    def refuse(*_: object, **__: object) -> None:
+        raise ConnectionFailed("refused")
+
+    monkeypatch.setattr(Backoff, "wait", record)
+    async with serving(ScriptedApi()) as client:
+        monkeypatch.setattr(client, "stream", refuse)
+        client.cluster_size = lambda: nodes
+        with pytest.raises(EOFError):
+            await Reflector(client, "/api/v1/things", State()).run()
+    assert limit / 2 <= max(delays) <= limit

@@ -5,9 +5,13 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import socket
+import subprocess
+import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import aiohttp
 import pytest
 import pytest_asyncio
 import yaml
@@ -92,6 +96,8 @@ class Secured:
         peer = request.transport.get_extra_info("peercert")
         if request.path.endswith("configmaps/antrea-ca"):
             return web.json_response({"data": {"ca.crt": self.ca_in_config_map.decode()}})
+        if request.path == "/unauthorized":
+            return web.Response(status=401)
         if request.path == "/headers":
             return web.json_response(list(request.headers.items()))
         if request.path.endswith("endpointslices"):
@@ -162,6 +168,44 @@ async def test_kubeconfigs_authenticate_alike_in_both_loaders(secured: Secured, 
         for endpoint in (await kubeconfig.load(path), await kubernetes_asyncio_light.load(path)):
             async with RestClient(endpoint) as client:
                 assert (await client.request("GET", "/whoami")).json() == seen
+
+
+async def test_both_loaders_give_connections_with_tcp_keepalive(secured: Secured, tmp_path: Path) -> None:
+    async def keepalive(
+        request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
+    ) -> aiohttp.ClientResponse:
+        connection = await request.session.connector.connect(request, [], aiohttp.ClientTimeout())
+        option = connection.transport.get_extra_info("socket").getsockopt
+        seen.append(
+            (option(socket.SOL_SOCKET, socket.SO_KEEPALIVE), option(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE))
+        )
+        connection.release()
+        return await send(request)
+
+    seen: list[tuple[int, int]] = []
+    path = str(write_kubeconfig(tmp_path / "config", secured, {"token": "t"}))
+    for load in (kubeconfig.load, kubernetes_asyncio_light.load):
+        async with RestClient(await load(path)) as client:
+            await client.session().get(f"{secured.url}/x", middlewares=[keepalive])
+    assert seen == [(1, 8), (1, 8)]
+
+
+async def test_both_loaders_verify_the_server(secured: Secured, tmp_path: Path) -> None:
+    path = write_kubeconfig(tmp_path / "config", secured, {"token": "t"})
+    document = yaml.safe_load(path.read_text())
+
+    def trust(ca: bytes) -> str:
+        data = base64.b64encode(ca).decode()
+        document["clusters"][0]["cluster"] = {"server": secured.url, "certificate-authority-data": data}
+        path.write_text(yaml.safe_dump(document))
+        return str(path)
+
+    for load in (kubeconfig.load, kubernetes_asyncio_light.load):
+        async with RestClient(await load(trust(create_authority("another").certificate))) as client:
+            with pytest.raises(ConnectionFailed, match="CERTIFICATE_VERIFY_FAILED"):
+                await client.get("/x")
+        with pytest.raises(ConfigurationError, match="certificate"):
+            await load(trust(b"not a certificate"))
 
 
 async def test_inline_keys_are_written_to_no_disk(
@@ -326,12 +370,26 @@ async def test_the_last_answer_stands_when_the_api_cannot_be_asked(secured: Secu
 
 
 def test_the_light_import_loads_no_models() -> None:
-    import subprocess
-    import sys
-
     script = (
         "import sys; from client import kubernetes_asyncio_light as k; k.modules();"
         "assert not any(n.startswith('kubernetes_asyncio.client.models.') for n in sys.modules);"
         "import kubernetes_asyncio.client as c; assert c.V1Pod and c.ApiClient and c.CoreV1Api"
     )
     subprocess.run([sys.executable, "-c", script], check=True, timeout=stretched(60))
+
+
+def test_a_library_with_another_layout_is_imported_normally(tmp_path: Path) -> None:
+    (tmp_path / "kubernetes_asyncio/client").mkdir(parents=True)
+    for name, text in {
+        "__init__": "",
+        "client/__init__": "class NewModel: pass",
+        "client/configuration": "from kubernetes_asyncio import client\nclass Configuration: pass",
+        "client/rest": "",
+        "config": "from kubernetes_asyncio.client import NewModel",
+    }.items():
+        (tmp_path / f"kubernetes_asyncio/{name}.py").write_text(text)
+    script = (
+        "import sys; sys.path.insert(0, sys.argv[1]); from client.kubernetes_asyncio_light import modules;"
+        "assert modules().config.NewModel is modules().configuration.client.NewModel"
+    )
+    subprocess.run([sys.executable, "-c", script, tmp_path], check=True, timeout=stretched(60))

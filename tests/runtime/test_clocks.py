@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from aiohttp.test_utils import make_mocked_request
 
-from agent.policies.readiness import PolicyReadiness, Readiness
+from agent.core.policies.readiness import PolicyReadiness, Readiness
 from apiserver.auth import User
 from apiserver.authentication import BearerTokens
 from client.controller import Rotation
@@ -26,6 +26,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = (
     "agent",
     "aggregator",
+    "multicluster",
     "antctl",
     "apis",
     "apiserver",
@@ -49,21 +50,30 @@ WALL = {
 
 TOLD = {
     "agent/container/start_ovs.py": "the name of a damaged database that is put aside",
-    "agent/egress/status.py": "the times of conditions",
-    "agent/encryption/guard.py": "when a node has left, for later processes",
-    "agent/externalnode/controller.py": "the times of conditions",
-    "agent/flowexport/clock.py": "the times of flow records, and of the kernel's connections",
-    "agent/ipsec/certificates.py": "certificates say themselves when they begin and end",
-    "agent/wireguard/feature.py": "the kernel dates handshakes by it",
+    "agent/features/egress/status.py": "the times of conditions",
+    "agent/features/encryption/guard.py": "when a node has left, for later processes",
+    "agent/features/externalnode/controller.py": "the times of conditions",
+    "agent/features/flowexport/clock.py": "the times of flow records, and of the kernel's connections",
+    "agent/features/encryption/ipsec/certificates.py": "certificates say themselves when they begin and end",
+    "agent/features/encryption/wireguard/feature.py": "the kernel dates handshakes by it",
+    "agent/features/multicluster/report.py": "the time of a gateway's report",
+    "agent/features/nodelatency/prober.py": "the kernel timestamps replies by it",
+    "agent/features/packetcapture/capture.py": "the times of conditions",
+    "agent/features/packetcapture/recorder.py": "the time of a pcapng statistics block",
+    "antctl/conditions.py": "the age of a heartbeat",
+    "controller/packetcapture/local.py": "the age of an object",
+    "controller/statistics/latency.py": "the age of a deletion that another replica recorded",
+    "controller/statistics/multicast.py": "the age of a report that another replica received",
+    "client/execplugin.py": "a credential expires at a time of day",
     "controller/ipsec/signer.py": "when certificates begin and end",
-    "agent/info.py": "the heartbeat in AntreaAgentInfo",
-    "agent/localapi/certificate.py": "the age of a file that an earlier process wrote",
-    "agent/localapi/paths.py": "when addresses of domain names end",
-    "agent/memberlist/client.py": "a number higher than that of the process before",
-    "agent/packets/audit.py": "the time of a line",
+    "agent/features/localapi/info.py": "the heartbeat in AntreaAgentInfo",
+    "agent/core/api/certificate.py": "the age of a file that an earlier process wrote",
+    "agent/features/localapi/paths.py": "when addresses of domain names end",
+    "agent/features/egress/memberlist/client.py": "a number higher than that of the process before",
+    "agent/core/packets/audit.py": "the time of a line",
     "runtime/rotation.py": "the time in a file's name, and the ages of files",
-    "agent/statistics/totals.py": "which of a node's beginnings is the oldest",
-    "agent/supportbundles/collector.py": "ages of log files",
+    "agent/features/statistics/totals.py": "which of a node's beginnings is the oldest",
+    "agent/features/supportbundles/collector.py": "ages of log files",
     "aggregator/sinks/s3.py": "when a record was written",
     "aggregator/store/sink.py": "when a record was received, for later processes",
     "apiserver/authentication.py": "tokens say themselves when they end",
@@ -71,8 +81,8 @@ TOLD = {
     "apiserver/issuing.py": "when certificates begin and end, and the number in their names",
     "apiserver/documents/clock.py": "timestamps of objects",
     "apiserver/storage/resourceversions.py": "tells the versions of one process from those of another",
-    "agent/proxy/health.py": "the times that load balancers are told",
-    "agent/traceflow/observations.py": "when a node has seen a packet",
+    "agent/features/proxy/health.py": "the times that load balancers are told",
+    "agent/features/traceflow/observations.py": "when a node has seen a packet",
     "antctl/commands/supportbundle.py": "the time in a file name",
     "antctl/ui/widgets/parts.py": "the ages of heartbeats and events",
     "apiserver/diagnostics/bundles.py": "ages of log files and the times in an archive",
@@ -81,7 +91,7 @@ TOLD = {
     "controller/api/written.py": "creationTimestamp of statistics, and when somebody has written something",
     "controller/certificates/serving.py": "moments that replicas and later processes read in the Secret",
     "controller/supportbundles/collections.py": "an object says when it was made, and so when it expires",
-    "controller/replicas/exchange.py": "which of two replicas has heard an agent last, and which is older",
+    "controller/replicas/replication.py": "which of two replicas has heard an agent last, and which is older",
     "controller/certificates/rotation.py": "moments that replicas and later processes read in the Secret",
     "controller/traceflow/assignment.py": "an object says when it began, and so when its time is over",
     "runtime/log.py": "the time of a line",

@@ -7,7 +7,7 @@ import socket
 
 import uvloop
 
-from runtime.reading import read_on
+from runtime.reading import rearm_reader
 from tests.support.patience import stretched
 
 
@@ -20,7 +20,7 @@ def test_a_reader_goes_on_after_an_error() -> None:
             heard.append(sock.recv(100))
         except ConnectionRefusedError:
             heard.append("refused")
-            read_on(sock, read, sock)
+            rearm_reader(sock, read, sock)
 
     async def scenario() -> None:
         with (

@@ -31,7 +31,9 @@ from {module} import {function}
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a process namespace")
-@pytest.mark.parametrize("name", ["antrea-agent", "antrea-controller", "start_ovs", "install_cni_chaining"])
+@pytest.mark.parametrize(
+    "name", ["antrea-agent", "antrea-controller", "antrea-mc-controller", "start_ovs", "install_cni_chaining"]
+)
 def test_sigterm_counts_while_modules_are_imported(name: str) -> None:
     module, _, function = COMMANDS[name].partition(":")
     code = STOPPED_EARLY.format(module=module, function=function)

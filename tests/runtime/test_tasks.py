@@ -175,3 +175,16 @@ def test_a_crash_of_what_is_needed_is_status_one() -> None:
     _, stderr = process.communicate(timeout=stretched(15))
     assert process.returncode == 1
     assert "ValueError: oh" in stderr
+
+
+async def test_a_child_may_extend_the_grace_period() -> None:
+    supervisor, closed = Supervisor(), asyncio.Event()
+
+    async def close_slowly() -> None:
+        await asyncio.sleep(0.2)
+        closed.set()
+
+    supervisor.child("slow", lambda: 60.0).on_close("slow", close_slowly)
+    assert supervisor.extra_grace == 60.0
+    await supervisor.close(0.01)
+    assert closed.is_set()

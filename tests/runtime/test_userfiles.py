@@ -124,5 +124,5 @@ def test_a_named_pipe_is_read_where_somebody_writes_to_it(
     assert len(userfiles.read(pipe)) == 250_000
     writer.join()
     monkeypatch.setattr(userfiles, "PATIENCE", 0.01)
-    with pytest.raises(UserFileError, match="pipe is a pipe to which nobody writes: name a file"):
+    with pytest.raises(UserFileError, match="pipe is a pipe without a writer: name a file"):
         userfiles.read(pipe)

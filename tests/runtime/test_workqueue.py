@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
 import pytest
 
+from runtime import metrics
 from runtime.backoff import Backoff
-from runtime.workqueue import WorkQueue
+from runtime.workqueue import ReconcileLoop, Retry, WorkQueue
 
 
 class Refused(Exception):
@@ -110,12 +112,128 @@ async def test_a_change_ends_the_waiting() -> None:
             tried.clear()
 
 
-async def test_an_unexpected_error_ends_it() -> None:
-    async def settle(key: str) -> None:
-        raise ZeroDivisionError
+@contextlib.asynccontextmanager
+async def started(loop):
+    task = asyncio.create_task(loop.run())
+    try:
+        async with asyncio.timeout(60):
+            yield loop
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
 
-    queue = WorkQueue(settle, expected=(Refused,), complain=lambda key, error: None)
+
+async def test_an_unexpected_error_is_logged_with_its_traceback_counted_and_retried(caplog):
+    divisors, results = [1, 0], asyncio.Queue()
+
+    async def reconcile():
+        results.put_nowait(1 / divisors.pop())
+
+    async with started(ReconcileLoop("division", reconcile, backoff=Backoff(0.001))):
+        assert await results.get() == 1
+    assert "Failed to reconcile division" in caplog.text
+    assert metrics.REGISTRY.get_sample_value("antrea_task_crashes_total", {"task": "division"}) == 1
+    assert "1 / divisors.pop()" in caplog.text
+    for metric, value in (("errors_total", 1), ("duration_seconds_count", 2), ("queue_length", 0)):
+        assert metrics.REGISTRY.get_sample_value(f"antrea_reconcile_{metric}", {"name": "division"}) == value
+
+
+async def test_a_key_is_resynced_until_it_is_discarded():
+    calls = asyncio.Queue()
+
+    async def reconcile(key):
+        calls.put_nowait(key)
+        queue.discard("once")
+
+    async with started(WorkQueue(reconcile, resync=0.001)) as queue:
+        queue.add("once")
+        queue.add("always")
+        assert [await calls.get() for _ in range(5)] == ["once", *["always"] * 4]
+
+
+async def test_only_trigger_now_ends_the_back_off_and_a_repeated_error_is_logged_once(caplog):
+    calls = asyncio.Queue()
+
+    async def reconcile():
+        calls.put_nowait(None)
+        loop.trigger()
+        raise Refused("not yet")
+
+    loop = ReconcileLoop("refusal", reconcile, expected=(Refused,), backoff=Backoff(3600))
+    async with started(loop):
+        await calls.get()
+        for _ in range(20):
+            loop.trigger()
+            await asyncio.sleep(0)
+        assert calls.empty()
+        loop.trigger_now()
+        await calls.get()
+    assert caplog.text.count("not yet") == 1
+
+
+async def test_a_key_that_was_cancelled_is_reconciled_by_the_next_run():
+    calls = asyncio.Queue()
+
+    async def reconcile(key):
+        calls.put_nowait(key)
+        await asyncio.Event().wait()
+
+    queue = WorkQueue(reconcile)
     queue.add("a")
-    with pytest.raises(ExceptionGroup) as raised:
-        await asyncio.wait_for(queue.run(), 60)
-    assert raised.group_contains(ZeroDivisionError)
+    for _ in range(2):
+        async with started(queue):
+            assert await calls.get() == "a"
+
+
+async def spin():
+    for _ in range(20):
+        await asyncio.sleep(0)
+
+
+async def test_without_at_start_the_first_reconciliation_needs_a_trigger():
+    calls = asyncio.Queue()
+    async with started(ReconcileLoop("lazy", lambda: calls.put(None), at_start=False)) as loop:
+        await spin()
+        assert calls.empty()
+        loop.trigger()
+        await calls.get()
+
+
+@pytest.mark.parametrize("delay", ["debounce", "cooldown"])
+async def test_a_change_during_a_reconciliation_is_delayed_too(delay):
+    calls = []
+
+    async def reconcile():
+        calls.append(None)
+        setattr(loop, delay, 3600)
+        loop.trigger_now()
+
+    async with started(ReconcileLoop(delay, reconcile)) as loop:
+        await spin()
+        assert metrics.REGISTRY.get_sample_value("antrea_reconcile_queue_length", {"name": delay}) == 1
+    assert len(calls) == 1
+
+
+async def test_a_reconciler_can_choose_its_delay_and_report_its_own_failure(caplog):
+    steps, done = ["fail", "repeat", "end"], asyncio.Event()
+
+    async def reconcile():
+        step = steps.pop(0)
+        if step == "fail":
+            raise Retry(after=0)
+        return 0 if step == "repeat" else done.set()
+
+    async with started(ReconcileLoop("own", reconcile, backoff=Backoff(3600), resync=3600)):
+        await done.wait()
+    assert not caplog.text
+    assert metrics.REGISTRY.get_sample_value("antrea_reconcile_errors_total", {"name": "own"}) == 1
+
+
+async def test_without_retry_an_error_ends_the_run():
+    async def reconcile(text):
+        raise Refused(text)
+
+    loop = ReconcileLoop("fatal", reconcile, retry=False)
+    for text in ("first", "second"):
+        with pytest.raises(Refused, match=text):
+            await loop.run(text)

@@ -1,0 +1,145 @@
+"""Split long work into time slices, so that it blocks the event loop for only a few milliseconds."""
+
+from __future__ import annotations
+
+import asyncio
+import heapq
+import time
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from itertools import islice
+from typing import TypeVar
+
+from runtime import garbage
+
+T = TypeVar("T")
+Key = tuple[str, str]  # namespace and name
+Row = TypeVar("Row", bound=tuple[object, ...])
+
+SLICE_SECONDS = 0.005
+SORTED_AT_ONCE = 2048
+WAKE_AT_ONCE = 128
+BEGIN_AT_ONCE = 2
+
+
+class Pace:
+    """Cuts a long loop into time slices: ``if pace.due(): await pace.yield_to_loop()``.
+
+    A slice lasts ``seconds``, by default SLICE_SECONDS. A ``pause`` after each slice caps the loop's CPU use.
+    """
+
+    __slots__ = ("_pause", "_seconds", "_until")
+
+    def __init__(self, seconds: float | None = None, pause: float = 0.0) -> None:
+        self._seconds = SLICE_SECONDS if seconds is None else seconds
+        self._pause = pause
+        self._until = time.monotonic() + self._seconds
+
+    def due(self) -> bool:
+        return time.monotonic() >= self._until
+
+    async def yield_to_loop(self) -> None:
+        garbage.between_slices()
+        await asyncio.sleep(self._pause)
+        self._until = time.monotonic() + self._seconds
+
+
+async def paced(things: Iterable[T], seconds: float | None = None) -> AsyncIterator[T]:
+    """Iterate over ``things``, yielding to the event loop after each time slice (see `Pace`)."""
+    pace = Pace(seconds)
+    for thing in things:
+        yield thing
+        if pace.due():
+            await pace.yield_to_loop()
+
+
+def in_parts(keys: Iterable[T]) -> Iterator[list[T]]:
+    rest = iter(keys)
+    while part := list(islice(rest, SORTED_AT_ONCE)):
+        yield part
+
+
+def sorted_in_parts(keys: Iterable[Row]) -> Iterator[list[Row]]:
+    """Sort incrementally, yielding batches; the first are empty. ``keys`` must not change meanwhile."""
+    runs = []
+    for part in in_parts(keys):
+        runs.append(sorted(part))
+        yield []
+    yield from in_parts(heapq.merge(*runs))
+
+
+async def in_order(keys: Iterable[Key]) -> list[Key]:
+    """Sort a snapshot of the keys without blocking the event loop."""
+    ordered: list[Key] = []
+    async for part in paced(sorted_in_parts(list(keys))):
+        ordered += part
+    return ordered
+
+
+class WatchScheduler:
+    """Shares the event loop among the watch streams of a process.
+
+    One change, or a mass reconnect, can wake a thousand coroutines and stall all other work. So only a few
+    run per loop iteration, sharing one time slice. Changes have priority over initial states. A started
+    initial state finishes before the next begins, to save memory.
+    """
+
+    def __init__(self) -> None:
+        self._live: deque[Callable[[], None]] = deque()
+        self._initial: deque[Callable[[], None]] = deque()
+        self._scheduled = False
+        self._until: float | None = None  # None: the slice starts at the next due()
+
+    def wake(self, call: Callable[[], None]) -> None:
+        """Schedule a callback for an upcoming loop iteration. It must be fast and must not raise."""
+        self._live.append(call)
+        if not self._scheduled:
+            self._schedule()
+
+    async def begin(self) -> None:
+        """Wait until this stream may start sending its initial state."""
+        event = asyncio.Event()
+        self._initial.append(event.set)
+        self._schedule()
+        await event.wait()
+
+    def due(self) -> bool:
+        """Whether the current time slice has ended."""
+        now = time.monotonic()
+        if self._until is None:
+            self._until = now + SLICE_SECONDS
+        return now >= self._until
+
+    async def yield_to_loop(self, initial: bool) -> None:
+        """Wait for this stream's next time slice."""
+        event = asyncio.Event()
+        if initial:
+            self._initial.appendleft(event.set)
+        else:
+            self._live.append(event.set)
+        self._schedule()
+        await event.wait()
+
+    def _schedule(self) -> None:
+        if self._scheduled:
+            return
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:  # published before the loop runs, so no stream is waiting
+            self._live.pop()()
+            return
+        self._scheduled = True
+        loop.call_soon(self._turn, loop)
+
+    def _turn(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._until = None
+        try:
+            for waiting, at_once in ((self._live, WAKE_AT_ONCE), (self._initial, BEGIN_AT_ONCE)):
+                for _ in range(min(at_once, len(waiting))):
+                    waiting.popleft()()
+                    if self.due():
+                        break
+        finally:  # one failing callback must not stop all streams
+            self._scheduled = bool(self._live or self._initial)
+            if self._scheduled:
+                loop.call_soon(self._turn, loop)
