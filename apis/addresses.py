@@ -42,7 +42,7 @@ ANY_IPV6: Final = CIDR(bytes(16), 0)
 
 
 def to_bytes(text: str) -> bytes:
-    """The 16 bytes of an address in text form."""
+    """Parse an IP address into 16 bytes, with IPv4 as IPv4-mapped IPv6."""
     try:
         # A colon never occurs in IPv4; inet_pton is several times faster than the ipaddress module.
         if ":" in text:
@@ -53,7 +53,7 @@ def to_bytes(text: str) -> bytes:
 
 
 def from_bytes(address: bytes) -> IPAddress:
-    """The address that 16 (or 4) bytes of the wire stand for; IPv4-mapped ones are IPv4."""
+    """Convert 16 or 4 bytes to an IP address. An IPv4-mapped address becomes IPv4."""
     if len(address) == 16:
         if address.startswith(V4_MAPPED):
             return ipaddress.IPv4Address(address[12:])
@@ -68,7 +68,7 @@ def is_ipv4(address: bytes) -> bool:
 
 
 def parse_cidr(text: str) -> CIDR:
-    """``address/length``. Upstream splits at the slash and needs exactly two parts."""
+    """Parse ``address/length`` without masking the host bits. As upstream, require exactly one slash."""
     address_text, slash, length_text = text.partition("/")
     if not slash or not length_text.isascii() or not length_text.isdigit():
         raise AddressError(f"{text!r} is not a CIDR: it must be written as address/prefix length")
@@ -102,7 +102,7 @@ class Range(NamedTuple):
 
 
 def parse_range(first: str, last: str) -> Range:
-    """A range from its two ends, which must be of one family and in order."""
+    """Parse a range from its first and last IPs, which must be of one family and in order."""
     low, high = from_bytes(to_bytes(first)), from_bytes(to_bytes(last))
     if low.version != high.version:
         raise AddressError(f"the range {first}-{last} mixes IPv4 and IPv6")

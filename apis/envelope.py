@@ -1,11 +1,11 @@
-"""The wrappings that Kubernetes puts around protobuf bodies, and the framing of its watch streams.
+"""Encode and decode the Kubernetes protobuf envelope and the framing of watch streams.
 
-A body is ``k8s\\0`` and a ``runtime.Unknown``: kind and version, the message, and two strings that are always
-written and always empty. A watch is a sequence of frames: in protobuf four bytes of big-endian length and a
-*bare* ``WatchEvent`` whose object is again a whole body; in JSON one object per line.
+A body is a four-byte magic prefix and a ``runtime.Unknown``: kind and version, the message, and two strings
+that are always written but empty. A protobuf watch frame is a four-byte big-endian length and a
+``WatchEvent`` without an envelope, whose object has one. A JSON watch has one object per line.
 
-Written by hand rather than through the generated messages: the server wraps every event with these few
-functions, and they only join bytes. Decoders are given bounds, because what they read comes from a network.
+The encoders only join bytes, because they run for every event. The decoders enforce size limits, because
+their input comes from the network.
 """
 
 from __future__ import annotations
@@ -17,16 +17,15 @@ import msgspec
 
 MAGIC = b"k8s\0"
 MAX_FRAME = 256 * 1024 * 1024
-"""Largest watch frame that a reader accepts unless told otherwise; a group of 100,000 members has about 8
-MB."""
+"""The default size limit of a received watch frame. A group of 100,000 members takes about 8 MB."""
 
 
 class EnvelopeError(ValueError):
-    """The bytes are not what the Kubernetes protobuf envelope or a watch stream prescribes."""
+    """The data is not a valid Kubernetes protobuf envelope or watch stream."""
 
 
 class Enveloped(msgspec.Struct, frozen=True, gc=False):
-    """A body taken out of its envelope: ``raw`` is the message of the type that the other two name."""
+    """The contents of a Kubernetes protobuf envelope: the API version, the kind and the encoded message."""
 
     api_version: str
     kind: str
@@ -63,17 +62,17 @@ def field(number: int, payload: bytes) -> bytes:
 
 
 def type_meta(api_version: str, kind: str) -> bytes:
-    """The first field of the envelope, which is the same for every object of a kind."""
+    """Encode the envelope's apiVersion and kind, which callers can reuse for all objects of that kind."""
     return MAGIC + field(1, field(1, api_version.encode()) + field(2, kind.encode()))
 
 
 def wrap(api_version: str, kind: str, message: bytes) -> bytes:
-    """The whole body for a message."""
+    """Wrap an encoded message in the Kubernetes protobuf envelope."""
     return wrap_typed(type_meta(api_version, kind), message)
 
 
 def wrap_typed(prefix: bytes, message: bytes) -> bytes:
-    """The whole body for a message, with the prefix that :func:`type_meta` made."""
+    """Wrap an encoded message in the Kubernetes protobuf envelope, with a prefix from `type_meta`."""
     return b"".join((prefix, b"\x12", varint(len(message)), message, b"\x1a\x00\x22\x00"))
 
 
@@ -114,7 +113,7 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
 
 
 def unwrap(body: bytes) -> Enveloped:
-    """Takes a body out of its envelope. Raises EnvelopeError on anything else."""
+    """Extract the type and message from a Kubernetes protobuf envelope. Raises EnvelopeError."""
     # As Kubernetes writes it: a short type, the message, two empty strings.
     if len(body) > 6 and body[4] == 0x0A and body[5] < 0x80 and body.startswith(b"\x12", at := 6 + body[5]):
         known = _unwrap_type(bytes(body[:at]))
@@ -157,7 +156,7 @@ def _text(data: bytes) -> str:
 
 
 def watch_frame(event_type: str, body: bytes) -> bytes:
-    """A frame of a protobuf watch: length and WatchEvent, around an enveloped body."""
+    """Encode a length-prefixed protobuf WatchEvent for an object that is already in its envelope."""
     kind = event_type.encode()
     raw = b"\x0a" + varint(len(body))
     inner = b"\x12" + varint(len(raw) + len(body)) + raw
@@ -166,8 +165,10 @@ def watch_frame(event_type: str, body: bytes) -> bytes:
 
 
 def watch_frame_typed(event_prefix: bytes, prefix: bytes, message: bytes) -> bytes:
-    """`watch_frame` around `wrap_typed` in one go, because a server does little else. ``event_prefix`` comes
-    from `watch_event_type`."""
+    """Wrap a message in its envelope and a protobuf watch frame in one step, for speed.
+
+    ``event_prefix`` comes from `watch_event_type`, and ``prefix`` from `type_meta`.
+    """
     return b"".join((_frame_head(event_prefix, prefix, len(message)), message, b"\x1a\x00\x22\x00"))
 
 
@@ -180,12 +181,12 @@ def _frame_head(event_prefix: bytes, prefix: bytes, size: int) -> bytes:
 
 
 def watch_event_type(event_type: str) -> bytes:
-    """What is the same in all events of a type."""
+    """Return the encoded prefix that all watch events of this type share."""
     return field(1, event_type.encode()) + b"\x12"
 
 
 def watch_line(event_type: str, document: bytes) -> bytes:
-    """A line of a JSON watch, around the text of a JSON object."""
+    """Encode a JSON watch event as one line. ``document`` is the object's JSON text."""
     return b"".join((b'{"type":"', event_type.encode(), b'","object":', document, b"}\n"))
 
 

@@ -1,6 +1,6 @@
-"""Field selectors of Kubernetes, ``metadata.name=x,nodeName!=y``: each term compares one field's text.
+"""Kubernetes field selectors, such as ``metadata.name=x,nodeName!=y``.
 
-The rules are those of Kubernetes' apimachinery (pkg/fields). Which fields exist is the resource's affair.
+The syntax follows apimachinery (pkg/fields). Each resource defines its own fields.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class FieldTerm(msgspec.Struct, frozen=True):
 
 
 class FieldSelector:
-    """A conjunction of field comparisons; which fields exist is the resource's affair."""
+    """A conjunction of field comparisons."""
 
     __slots__ = ("terms",)
 
@@ -30,7 +30,7 @@ class FieldSelector:
         self.terms = tuple(terms)
 
     def matches(self, fields: Mapping[str, str]) -> bool:
-        """A field that the object does not have counts as the empty string."""
+        """Return whether all terms hold. A missing field counts as the empty string."""
         return all((fields.get(term.field, "") == term.value) != term.negated for term in self.terms)
 
     def exact(self, field: str) -> str | None:
@@ -48,7 +48,7 @@ def _escape(value: str) -> str:
 
 
 def _unescape(value: str) -> str:
-    """``\\\\``, ``\\,`` and ``\\=`` stand for the second character; an unescaped = or , is an error."""
+    """Unescape backslashes, commas and equals signs in a value. An unescaped = or , is an error."""
     result: list[str] = []
     characters = iter(value)
     for character in characters:
@@ -65,7 +65,7 @@ def _unescape(value: str) -> str:
 
 
 def parse_fields(text: str) -> FieldSelector:
-    """A field selector as query strings write it. Empty text (and empty terms) select everything."""
+    """Parse a fieldSelector query parameter. Empty text and empty terms select everything."""
     terms = []
     for part in re.findall(r"(?:\\.|[^,\\])+|\\$", text, re.DOTALL):
         match = re.match(r"((?:[^=!\\]|!(?!=))*)(!=|==|=)(.*)", part, re.DOTALL)

@@ -1,7 +1,7 @@
-"""Ranges of addresses in pools (ExternalIPPool, IPPool): what is written, and which addresses it stands for.
+"""Parse the IP ranges of ExternalIPPools and IPPools.
 
-A range is written as ``cidr`` or as ``start`` and ``end``. Of a CIDR the first address is never given out;
-nor is the last one in IPv4, so that an IPv4 CIDR of one or two addresses has none to give.
+A range is a ``cidr``, or a ``start`` and an ``end``. A CIDR's first address is never allocated, nor its last
+in IPv4, so an IPv4 CIDR of one or two addresses is empty.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ LARGEST: Final = 65536  # addresses of one range that are given out, from its be
 
 
 class PoolRange(NamedTuple):
-    """One range. ``text`` tells it from others: two ways to write the same addresses are two ranges."""
+    """One range, identified by ``text``: two spellings of the same addresses are different ranges."""
 
     text: str
     whole: Range
@@ -33,8 +33,9 @@ class PoolRange(NamedTuple):
 
     @property
     def given_out(self) -> Range | None:
-        """The addresses that are given out; None where there are none. Of an IPv4 CIDR that is too long for
-        all of them Antrea counts one less still."""
+        """The allocatable addresses, or None if there are none. As in Antrea, an IPv4 CIDR that exceeds the
+        size limit has one address less.
+        """
         first = int(self.whole.first) + (1 if self.from_cidr else 0)
         last = min(int(self.whole.last), first + LARGEST - 1)
         if self.from_cidr and self.whole.first.version == 4:
@@ -44,12 +45,13 @@ class PoolRange(NamedTuple):
 
     @property
     def gives_nothing(self) -> bool:
-        """Whether ``given_out`` is None, at less expense."""
+        """Whether the range has no allocatable IP. This is cheaper than computing ``given_out``."""
         return self.from_cidr and self.whole.size <= (2 if self.whole.first.version == 4 else 1)
 
     def admits(self, address: IPAddress) -> bool:
-        """Whether somebody may ask for the address. As in Antrea, an IPv4 CIDR admits its last address,
-        which allocation then refuses; not where there is nothing to give at all."""
+        """Return whether admission accepts a request for the address. As in Antrea, a non-empty IPv4 CIDR
+        accepts its last address, which allocation then rejects.
+        """
         if address not in self.whole:
             return False
         offset = int(address) - int(self.whole.first)
@@ -61,7 +63,7 @@ class PoolRange(NamedTuple):
 
 
 def parse(cidr: str, start: str, end: str) -> PoolRange:
-    """Raises AddressError in the words that Antrea refuses the range with."""
+    """Parse a range. Raises AddressError with Antrea's message."""
     if cidr:
         return PoolRange(cidr, cidr_range(cidr), True)
     first, last = _address(start, "start"), _address(end, "end")
@@ -73,7 +75,7 @@ def parse(cidr: str, start: str, end: str) -> PoolRange:
 
 
 def cidr_range(cidr: str) -> Range:
-    """All addresses of a CIDR, which may be written with bits behind the prefix."""
+    """Return the range of all IPs in a CIDR, which may have host bits set."""
     try:
         written, length = parse_cidr(cidr)
     except AddressError:
@@ -96,7 +98,7 @@ def _address(text: str, end: str) -> IPAddress:
 
 
 class _Family:
-    """Disjoint ranges of one IP family in ascending order; the n-th entries belong together."""
+    """The disjoint ranges of one IP family, as parallel lists in ascending order."""
 
     def __init__(self) -> None:
         self.firsts: list[int] = []
@@ -105,7 +107,7 @@ class _Family:
 
 
 class DisjointRanges:
-    """Ranges that do not overlap, found in logarithmic time: a pool of a megabyte has 20,000 of them."""
+    """A set of non-overlapping IP ranges with logarithmic lookup, because a pool can have 20,000."""
 
     def __init__(self) -> None:
         self._families = {4: _Family(), 6: _Family()}
@@ -116,14 +118,14 @@ class DisjointRanges:
             yield from (found for _, found in family.entries)
 
     def overlapping(self, wanted: PoolRange) -> PoolRange | None:
-        """Of those that overlap with it, the one that came first."""
+        """Return the earliest added range that overlaps this one, if any."""
         family = self._families[wanted.whole.first.version]
         low = bisect_left(family.lasts, int(wanted.whole.first))
         high = bisect_right(family.firsts, int(wanted.whole.last))
         return min(family.entries[low:high])[1] if low < high else None
 
     def add(self, new: PoolRange) -> None:
-        """The caller has seen that nothing overlaps with it."""
+        """Add a range. The caller must have checked that none overlaps it."""
         family = self._families[new.whole.first.version]
         place = bisect_left(family.firsts, int(new.whole.first))
         family.firsts.insert(place, int(new.whole.first))

@@ -1,4 +1,4 @@
-"""What agents and controller agree on about certificates for IPsec (the names of Antrea v2.7)."""
+"""The names that agents and the controller use for IPsec certificates, as in Antrea v2.7."""
 
 from __future__ import annotations
 
@@ -13,5 +13,5 @@ KEY_BITS: Final = 2048  # RSA, which is all that ovs-monitor-ipsec takes
 
 
 def common_name(node: str) -> str:
-    """X.509 allows 64 characters. Peers go by the DNS name, which is whole."""
+    """Return a node's common name, within X.509's 64 characters. Peers check the full DNS name."""
     return node[:64]

@@ -1,4 +1,4 @@
-"""Long texts from their parts. Fresh memory alone takes a millisecond for each megabyte."""
+"""Join long byte strings in steps, because allocating alone takes a millisecond for each megabyte."""
 
 from __future__ import annotations
 

@@ -76,7 +76,7 @@ class Requirement:
         self._positive = operator in (IN, EQUALS, DOUBLE_EQUALS)
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Negative operators are true where the key is absent; > and < are false without an integer."""
+        """Match the labels. A negative operator matches an absent key; > and < need an integer value."""
         value = labels.get(self.key)
         if self._positive:
             return value in self.values
@@ -94,7 +94,7 @@ class Requirement:
 
     @property
     def positive_values(self) -> tuple[str, ...] | None:
-        """The values of which the label must have one, or None where the operator names no such values."""
+        """The accepted label values of an equality or ``in`` requirement; None for other operators."""
         return self.values if self._positive else None
 
     def __str__(self) -> str:
@@ -159,10 +159,11 @@ class Selector:
 
 
 EVERYTHING: Final = Selector()
+NOTHING: Final = Selector((Requirement("nothing", EXISTS), Requirement("nothing", DOES_NOT_EXIST)))
 
 
 def problem_with_key(key: str) -> str | None:
-    """Why a label key is not valid, as a sentence's end, or None."""
+    """Return a phrase that explains why a label key is invalid, or None if it is valid."""
     prefix, slash, name = key.rpartition("/")
     if slash and (not prefix or len(prefix) > 253 or not _SUBDOMAIN.fullmatch(prefix)):
         return f"the prefix of the key {key!r} is not a DNS subdomain of at most 253 characters"
@@ -185,7 +186,7 @@ def problem_with_value(value: str) -> str | None:
 
 
 def requirement(key: str, operator: str, values: Iterable[str] = (), field: str = "") -> Requirement:
-    """A validated requirement. ``field`` is where it was written, for the error."""
+    """Validate and build a label requirement. ``field`` is its path, for error messages."""
     made = Requirement(key, operator, values)
     problem = problem_with_key(key)
     if problem is None:
@@ -208,9 +209,9 @@ def requirement(key: str, operator: str, values: Iterable[str] = (), field: str 
 
 
 def from_label_selector(selector: LabelSelector | None, field: str = "") -> Selector | None:
-    """The selector an object carries; None stays None (what nil means is the reader's affair).
+    """Parse and validate an object's selector. None stays None. Raises SelectorError.
 
-    ``field`` is the path of the selector in its object, for example ``spec.podSelector``.
+    ``field`` is the selector's path in its object, for example ``spec.podSelector``.
     """
     if selector is None:
         return None
@@ -226,6 +227,26 @@ def from_label_selector(selector: LabelSelector | None, field: str = "") -> Sele
             )
         requirements.append(requirement(expression.key, operator, expression.values or (), path))
     return Selector(requirements) if requirements else EVERYTHING
+
+
+def literal_selector(selector: LabelSelector) -> Selector:
+    """Return the literal meaning of a selector that `from_label_selector` rejects.
+
+    No object has an invalid key or value, so ``In`` without a valid value selects nothing and ``NotIn``
+    selects everything. An unknown operator is read as ``In``, or as ``Exists`` if it has no values.
+    """
+    written = [Requirement(key, EQUALS, (value,)) for key, value in (selector.match_labels or {}).items()]
+    for expression in selector.match_expressions or ():
+        operator = _STRUCT_OPERATORS.get(expression.operator, IN if expression.values else EXISTS)
+        written.append(Requirement(expression.key, operator, expression.values or ()))
+    kept = []
+    for each in written:
+        values = [value for value in each.values if problem_with_value(value) is None]
+        if problem_with_key(each.key) is None and (values or each.operator in (EXISTS, DOES_NOT_EXIST)):
+            kept.append(Requirement(each.key, each.operator, values))
+        elif each.operator not in (NOT_IN, DOES_NOT_EXIST):
+            return NOTHING
+    return Selector(kept)
 
 
 # --- text -----------------------------------------------------------------------------------------------
@@ -245,7 +266,7 @@ def _tokens(text: str) -> list[str]:
 
 
 def parse(text: str) -> Selector:
-    """A label selector as query strings and ``kubectl -l`` write it. Empty text selects everything."""
+    """Parse a label selector in the syntax of ``kubectl -l``. Empty text selects everything."""
     tokens = _tokens(text)
     position = 0
 
@@ -265,11 +286,11 @@ def parse(text: str) -> Selector:
         return token
 
     def value() -> str:
-        """A value may be missing, which is the empty string: ``a=`` and ``a=,b``."""
+        """Read one value. A missing one, as in ``a=`` or ``a=,b``, is the empty string."""
         return "" if peek() in ("", ",") else word("identifier")
 
     def values() -> list[str]:
-        """``(a,b)``; an empty place between commas is the empty string."""
+        """Read a list such as ``(a,b)``. An empty item is the empty string."""
         if take() != "(":
             raise SelectorError("unable to parse requirement: expected: '('")
         found: list[str] = []

@@ -1,11 +1,11 @@
-"""How address groups and applied-to groups are named, so that equal selections share one group everywhere.
+"""Name address groups and applied-to groups, so that equal selectors share one group.
 
-A selection has a *normal form*, a line of text made of its selectors' canonical texts; the group's name and
-uid are the version 5 UUID of that line in Antrea's own UUID namespace. Two controllers, or a controller and
-upstream's tools, agree on the name without talking to each other (Antrea v2.7, controller/types/group.go).
+A group's selectors have a canonical text, the *normal form*. The group's name and uid are the version 5 UUID
+of that text in Antrea's UUID namespace, so all controllers and upstream's tools derive the same name (Antrea
+v2.7, controller/types/group.go).
 
-The form shows selectors that are set and hides those that are not: ``namespace=a`` and
-``namespace=a And podSelector=`` are two groups with equal members. A namespace selector hides the namespace.
+The form includes only selectors that are set: ``namespace=a`` and ``namespace=a And podSelector=`` are two
+groups with equal members. A namespace selector replaces the namespace.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def normal_form(
     external_entity_selector: Selector | None = None,
     node_selector: Selector | None = None,
 ) -> str:
-    """The line that a selection's name is made of: its parts sorted as text and joined."""
+    """Return the canonical text of a group's selectors, from which its name is derived."""
     # What stands before the equals signs differs, so this order is the sorted one.
     parts = []
     if external_entity_selector is not None:
@@ -49,9 +49,9 @@ def normal_form(
 
 
 def group_name(form: str) -> str:
-    """The version 5 UUID of a normal form.
+    """Return a group's name: the version 5 UUID of its selectors' canonical text.
 
-    The same as ``uuid.uuid5``, three times as fast: the start of a large cluster makes 100,000 of them.
+    This equals ``uuid.uuid5`` but is three times as fast; a large cluster needs 100,000 names at startup.
     """
     digest = _BEGUN.copy()
     digest.update(form.encode())
@@ -66,14 +66,16 @@ def service_group_name(namespace: str, name: str) -> str:
 
 
 def group_key(namespace: str, name: str) -> str:
-    """How a Group, or without a namespace a ClusterGroup, is known; the groups made of it have that name."""
+    """Return the key of a Group (namespace/name) or ClusterGroup (name), which also names its computed
+    groups.
+    """
     return f"{namespace}/{name}" if namespace else name
 
 
 def lenient_selector(selector: LabelSelector | None) -> Selector | None:
-    """As upstream converts selectors for names: one that cannot be read counts as not set.
+    """Parse a selector as upstream does for group names, treating an invalid one as unset.
 
-    Only for comparing names with upstream's. Computing with it would widen a broken selector to everything.
+    Use it only to compare names with upstream's: in a policy, the invalid selector would match everything.
     """
     try:
         return from_label_selector(selector)

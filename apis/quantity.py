@@ -23,7 +23,7 @@ _MAX_EXPONENT: Final = 1000  # more digits than an object can have in front of i
 
 
 def problem_with_quantity(text: str) -> str | None:
-    """Why the text is no quantity, in the words of Kubernetes' libraries; None if it is one."""
+    """Return Kubernetes' error message for an invalid quantity, or None if it is valid."""
     match = _QUANTITY.fullmatch(text)
     if match is None or not text:
         return FORMAT
@@ -36,9 +36,9 @@ def problem_with_quantity(text: str) -> str | None:
 
 
 def whole(text: str) -> int:
-    """The quantity as a whole number, fractions rounded up. Raises ValueError with `problem_with_quantity`.
+    """Return the quantity as an integer, rounded up. Raises ValueError with `problem_with_quantity`.
 
-    None is larger than 64 bits can say, as in Kubernetes; none takes long to read, whatever its exponent.
+    The result is capped at 64 bits, as in Kubernetes, and a huge exponent takes no extra time.
     """
     problem = problem_with_quantity(text)
     if problem is not None:

@@ -48,16 +48,16 @@ class Record(Protocol):
 
     @property
     def span(self) -> frozenset[str] | None:
-        """The nodes whose watches may see the object. None: the resource knows no nodes."""
+        """The nodes whose watches receive the object, or None if the resource is not filtered by node."""
 
     @property
     def has_views(self) -> bool: ...
 
     def encode(self, media: Media, view: str | None, version: str) -> bytes:
-        """The whole object: a protobuf message, or the text of a JSON object ``{"metadata":…}``."""
+        """Encode the whole object as a protobuf message or as JSON text, without kind and apiVersion."""
 
     def tombstone(self, media: Media, version: str) -> bytes:
-        """What a DELETED event carries: for the control plane only metadata (and a policy's sourceRef)."""
+        """Encode the object for a DELETED event. Control plane objects keep only metadata and sourceRef."""
 
 
 @runtime_checkable
@@ -70,28 +70,30 @@ class Delta(Protocol):
 
     @property
     def nodes(self) -> frozenset[str] | None:
-        """The nodes in whose view something changed (``encode`` gives None for every other); None: all."""
+        """The nodes that the patch affects, or None for all. ``encode`` returns None for other nodes."""
 
     def encode(self, media: Media, view: str | None, version: str) -> bytes | None:
-        """The patch as a body, or None where nothing changed in this view (then no event is due)."""
+        """Encode the patch for the node ``view``, or return None if that node needs no event."""
 
 
 @runtime_checkable
 class Sliced(Protocol):
-    """What a record or a delta may offer besides: its long encodings in steps of some milliseconds."""
+    """An optional interface of records and deltas, for encoding large ones in short steps."""
 
     def encode_in_steps(
         self, media: Media, view: str | None, version: str
     ) -> Generator[None, None, bytes] | None:
-        """The same as ``encode`` (where that gives bytes), or None where that takes no time worth a pause."""
+        """Return a generator that encodes the object incrementally, or None if it is small enough for
+        ``encode``.
+        """
 
 
 class Change(msgspec.Struct, eq=False):
-    """How one key of one resource went from ``old`` to ``new``; one of the two may be None, not both.
+    """The creation (``old`` is None), update or deletion (``new`` is None) of one object.
 
-    A watcher that selects neither sees nothing; old only: DELETED; new only: ADDED; both: MODIFIED with
-    ``delta`` if there is one and the watch is a node's, else with the whole object. With a delta that
-    encodes to None for the watcher's view, no event is due (also for watches without a node).
+    A watcher whose selector matches only ``old`` gets DELETED, only ``new`` ADDED, and both MODIFIED. On a
+    node's watch, MODIFIED carries the patch ``delta`` if there is one; otherwise it carries the whole object.
+    If the patch encodes to None for a watcher, with or without a node, no event is sent.
     """
 
     resource: str  # the plural name, such as "addressgroups"
@@ -101,7 +103,7 @@ class Change(msgspec.Struct, eq=False):
 
     @property
     def key(self) -> tuple[str, str]:
-        """(namespace, name)"""
+        """The namespace and name of the changed object."""
         record = self.new if self.new is not None else self.old
         assert record is not None
         return (record.namespace, record.name)

@@ -25,16 +25,17 @@ def _table() -> dict[str, dict[str, Schema]]:
 
 
 def definition_name(api_version: str, kind: str) -> str:
-    """``stats.antrea.io/v1alpha1``, ``MulticastGroup`` → ``io.antrea.stats.v1alpha1.MulticastGroup``."""
+    """Return a kind's OpenAPI definition name, such as ``io.antrea.stats.v1alpha1.MulticastGroup``."""
     group, _, version = api_version.rpartition("/")
     return ".".join([*reversed(group.split(".")), version, kind])
 
 
 @functools.cache
 def definitions() -> Mapping[str, Schema]:
-    """Every message of the groups by definition name; references are by these names. Not to be changed.
+    """Return the OpenAPI schemas of Antrea's API groups by definition name. Do not modify them.
 
-    Those that are objects of their own (they have metadata) also have kind and apiVersion."""
+    Schemas that have metadata also get kind and apiVersion.
+    """
     found: dict[str, Schema] = {}
     for api_version, kinds in _table().items():
         for kind, schema in kinds.items():

@@ -1,4 +1,4 @@
-"""For msgspec's structs whose fields are set all the time."""
+"""Speed up attribute writes on msgspec structs."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ S = TypeVar("S", bound=type[msgspec.Struct])
 
 
 def plain_stores(struct: S) -> S:
-    """Lets the interpreter write fields in place, in a third of the time. It is not inherited.
+    """Make writes to the struct's fields three times as fast. Subclasses do not inherit this.
 
-    msgspec's own ``__setattr__`` is there to tell the garbage collector, so this needs ``gc=False``.
+    It bypasses msgspec's ``__setattr__``, which notifies the garbage collector, so it needs ``gc=False``.
     """
     if struct.__struct_config__.gc or struct.__struct_config__.frozen:
         raise TypeError(f"{struct.__name__} needs msgspec's __setattr__: it is frozen, or lacks gc=False")

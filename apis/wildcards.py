@@ -4,13 +4,15 @@ from __future__ import annotations
 
 
 class Wildcard:
-    """A pattern in which * stands for anything, dots included. Whatever users write, a name is compared in
-    one pass: as a regular expression a pattern with many stars could take minutes."""
+    """A domain name pattern in which * matches any characters, including dots.
+
+    Matching takes one pass, whereas a regular expression with many stars could take minutes.
+    """
 
     __slots__ = ("_first", "_last", "_least", "_middle")
 
     def __init__(self, pattern: str) -> None:
-        """A pattern without a star selects its own name."""
+        """Parse the pattern. One without a * matches only that exact name."""
         self._first, *rest = pattern.lower().split("*")
         self._middle, self._last = rest[:-1], rest[-1] if rest else None
         self._least = len(pattern) - pattern.count("*")

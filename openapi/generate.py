@@ -23,6 +23,7 @@ ROOT = Path(__file__).resolve().parent.parent
 SOURCES = ROOT / "openapi"
 SCHEMAS = Path("apis", "schemas.json")
 CRDS = Path("openapi", "crds")
+MULTICLUSTER_CRDS = Path("openapi", "multicluster")
 NO_MODULE = ("apis/reachability/", "apis/system/")  # these groups have no protobuf form
 
 
@@ -51,6 +52,7 @@ def compile_into(target: Path) -> list[Path]:
 def main() -> int:
     with tempfile.TemporaryDirectory() as scratch:
         written = manifests.write(Path(scratch, CRDS))
+        written += manifests.write(Path(scratch, MULTICLUSTER_CRDS), manifests.multicluster_files())
         generated = compile_into(Path(scratch)) + [path.relative_to(scratch) for path in written]
         stale = [
             path

@@ -1,8 +1,8 @@
-"""OpenAPI schemas of Antrea's API groups, made of the .proto files here: fields, types, descriptions.
+"""Build the OpenAPI schemas of Antrea's API groups from the .proto files.
 
-``python -m openapi.generate`` writes them to apis/schemas.json. What the .proto files say in comments becomes
-the descriptions: that above a message, and that beside or above a field. Lists and patches are left out: the
-server writes the one itself, and the other only ever stand in watches.
+``python -m openapi.generate`` writes them to apis/schemas.json. Comments on messages and fields become
+descriptions. List types are omitted because the server generates them, and Patch types because they appear
+only in watches.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def _field(field: pb.FieldDescriptorProto, comment: str) -> Schema:
     if field.label == field.LABEL_REPEATED:
         made = {"type": "array", "items": made}
     elif "$ref" in made:
-        made = {"allOf": [made]}  # beside a bare reference a description would not count
+        made = {"allOf": [made]}  # siblings of a bare $ref are ignored
     return {"description": comment, **made}
 
 
@@ -68,9 +68,10 @@ def _comment(locations: dict[tuple[int, ...], pb.SourceCodeInfo.Location], path:
 
 
 def schemas(files: pb.FileDescriptorSet) -> dict[str, dict[str, Schema]]:
-    """Group version → kind → schema. ``files`` carry their source information.
+    """Return schemas by group version and kind. ``files`` must include source info.
 
-    Raises ValueError for a field without a description."""
+    Raises ValueError for a field without a description.
+    """
     found: dict[str, dict[str, Schema]] = {}
     for file in files.file:
         api_version = GROUPS.get(file.package)
@@ -93,5 +94,5 @@ def schemas(files: pb.FileDescriptorSet) -> dict[str, dict[str, Schema]]:
 
 
 def text(files: pb.FileDescriptorSet) -> str:
-    """The file's content."""
+    """Return the content of apis/schemas.json."""
     return json.dumps(schemas(files), indent=1, sort_keys=True, ensure_ascii=False) + "\n"

@@ -1,4 +1,4 @@
-"""How the custom resources that the project reads are decoded, one codec per kind."""
+"""JSON decoders for Antrea's custom resources, one for each kind."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Egress and ExternalIPPool of crd.antrea.io/v1beta1: with which address pods' traffic leaves the cluster.
+"""Egress and ExternalIPPool of crd.antrea.io/v1beta1, which set the source IP of traffic leaving the cluster.
 
-None and empty differ, as in policies: a selector of None is not set, an empty one selects everything.
+As in policies, a selector of None is unset and an empty one selects everything.
 """
 
 from __future__ import annotations
@@ -12,20 +12,20 @@ from apis.labels import LabelSelector
 
 
 class EgressMeta(ObjectMeta):
-    """With the age: where not all Egresses find a place, the oldest have it."""
+    """Metadata with the creation time: the oldest Egresses win when nodes lack capacity."""
 
     creation_timestamp: str = ""
 
 
 class AppliedTo(msgspec.Struct, rename="camel", omit_defaults=True):
-    """Pods of all namespaces, unless some are selected. Without any selector: nobody."""
+    """The Pods of an Egress, in all Namespaces by default. Without any selector it selects none."""
 
     pod_selector: LabelSelector | None = None
     namespace_selector: LabelSelector | None = None
 
 
 class Bandwidth(msgspec.Struct, gc=False, omit_defaults=True):
-    """Quantities of bits: per second, and at once."""
+    """A rate in bits per second and a burst in bits, as Kubernetes quantities."""
 
     rate: str = ""
     burst: str = ""
@@ -39,7 +39,7 @@ class EgressSpec(msgspec.Struct, rename="camel", omit_defaults=True):
 
 
 class EgressStatus(msgspec.Struct, rename="camel"):
-    """Which node has the address; both are empty while none has."""
+    """The Egress IP and the node that holds it. Both are empty while it is unassigned."""
 
     egress_node: str = ""
     egress_ip: str = msgspec.field(default="", name="egressIP")
@@ -47,15 +47,13 @@ class EgressStatus(msgspec.Struct, rename="camel"):
 
 
 class Egress(msgspec.Struct, omit_defaults=True):
-    """Cluster-wide."""
-
     metadata: EgressMeta = msgspec.field(default_factory=EgressMeta)
     spec: EgressSpec = msgspec.field(default_factory=EgressSpec)
     status: EgressStatus | None = None
 
 
 class IPRange(msgspec.Struct, gc=False, omit_defaults=True):
-    """Either ``cidr``, or ``start`` and ``end``; `apis.ippools` knows which addresses that are."""
+    """A pool's IP range: either ``cidr``, or ``start`` and ``end``. `apis.ippools` parses it."""
 
     cidr: str = ""
     start: str = ""
@@ -63,7 +61,7 @@ class IPRange(msgspec.Struct, gc=False, omit_defaults=True):
 
 
 class SubnetInfo(msgspec.Struct, gc=False, rename="camel", omit_defaults=True):
-    """The addresses' subnet, where it is not that of the nodes. VLAN 0 is none."""
+    """The subnet of a pool's IPs, if it differs from the nodes' subnet. VLAN 0 means untagged."""
 
     gateway: str = ""
     prefix_length: int = 0
@@ -71,7 +69,7 @@ class SubnetInfo(msgspec.Struct, gc=False, rename="camel", omit_defaults=True):
 
 
 class ExternalIPPoolSpec(msgspec.Struct, rename="camel", omit_defaults=True):
-    """The nodes that ``node_selector`` selects may have addresses of the pool."""
+    """An ExternalIPPool's spec. Its IPs can be assigned to the nodes that ``node_selector`` selects."""
 
     ip_ranges: tuple[IPRange, ...] | None = None
     subnet_info: SubnetInfo | None = None
@@ -79,7 +77,7 @@ class ExternalIPPoolSpec(msgspec.Struct, rename="camel", omit_defaults=True):
 
 
 class Usage(msgspec.Struct, gc=False):
-    """How many addresses the pool can give out, and how many it has."""
+    """The pool's total and allocated numbers of addresses."""
 
     total: int = 0
     used: int = 0
@@ -90,8 +88,6 @@ class ExternalIPPoolStatus(msgspec.Struct, gc=False):
 
 
 class ExternalIPPool(msgspec.Struct, omit_defaults=True):
-    """Cluster-wide."""
-
     metadata: ObjectMeta = msgspec.field(default_factory=ObjectMeta)
     spec: ExternalIPPoolSpec = msgspec.field(default_factory=ExternalIPPoolSpec)
     status: ExternalIPPoolStatus | None = None

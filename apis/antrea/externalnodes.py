@@ -21,7 +21,7 @@ class Interface(msgspec.Struct, frozen=True):
 
     @property
     def addresses(self) -> tuple[IPAddress, ...]:
-        """Each once, however it is spelled; without what is no address."""
+        """The distinct valid IP addresses."""
         found: dict[IPAddress, None] = {}
         for text in self.ips or ():
             with suppress(AddressError):
@@ -44,20 +44,21 @@ class ExternalNode(msgspec.Struct):
 
     @property
     def interface(self) -> Interface:
-        """The schema admits exactly one."""
+        """The node's interface. The schema allows exactly one."""
         return self.spec.interfaces[0] if self.spec.interfaces else Interface()
 
     @property
     def entity_name(self) -> str:
-        """Of the ExternalEntity that stands for the interface (Antrea v2.7)."""
+        """The name of the ExternalEntity that represents the interface (Antrea v2.7)."""
         if not self.interface.name:
             return self.metadata.name
         digest = hashlib.sha1(self.interface.name.encode(), usedforsecurity=False).hexdigest()
         return f"{self.metadata.name}-{digest[:5]}"
 
     def status_patch(self, wanted: Condition, now: str) -> dict[str, Any] | None:
-        """The merge patch that sets one condition; None where it is so already. Controller and agent write
-        the same list, so it names the version that it is based on."""
+        """Return a merge patch that sets one condition, or None if it is already set. The patch includes the
+        resourceVersion, because the controller and the agent write the same list.
+        """
         conditions = {each.type: each for each in self.status.conditions or ()}
         before = conditions.get(wanted.type)
         since = before.last_transition_time if before and before.status == wanted.status else now

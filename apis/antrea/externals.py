@@ -26,7 +26,7 @@ class EntityPort(msgspec.Struct, gc=False, omit_defaults=True):
 
 
 class EntitySpec(msgspec.Struct, gc=False, rename="camel", omit_defaults=True):
-    """``external_node`` is where an agent runs that enforces policies on it."""
+    """An ExternalEntity's spec. ``external_node`` names the node whose agent enforces its policies."""
 
     endpoints: tuple[Endpoint, ...] | None = None
     ports: tuple[EntityPort, ...] | None = None
@@ -39,7 +39,7 @@ class ExternalEntity(msgspec.Struct, gc=False, omit_defaults=True):
 
     @property
     def node_key(self) -> str:
-        """By which name the agent of its node asks for policies; "" where there is none."""
+        """The node name under which the entity's agent watches policies, or "" if it has no node."""
         node, owners = self.spec.external_node, self.metadata.owner_references
         if node and owners and owners[0].kind == "ExternalNode":
             return f"{self.metadata.namespace}/{node}"

@@ -1,4 +1,4 @@
-"""Group and ClusterGroup of crd.antrea.io/v1beta1, in one struct: what the one lacks is not set there."""
+"""Group and ClusterGroup of crd.antrea.io/v1beta1, which share one struct."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from apis.labels import LabelSelector
 
 
 class GroupSpec(msgspec.Struct, rename="camel", omit_defaults=True):
-    """One of: children, blocks, a Service, selectors."""
+    """A group's members: child groups, IP blocks, a Service reference or selectors."""
 
     pod_selector: LabelSelector | None = None
     namespace_selector: LabelSelector | None = None
@@ -27,7 +27,7 @@ class GroupStatus(msgspec.Struct):
 
 
 class Group(msgspec.Struct, omit_defaults=True):
-    """Cluster-wide without a namespace."""
+    """A Group, or a ClusterGroup if it has no Namespace."""
 
     metadata: ObjectMeta = msgspec.field(default_factory=ObjectMeta)
     spec: GroupSpec = msgspec.field(default_factory=GroupSpec)

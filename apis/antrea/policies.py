@@ -16,7 +16,7 @@ from apis.labels import LabelSelector
 
 
 class NamespacedName(msgspec.Struct, gc=False, omit_defaults=True):
-    """A ServiceAccount, or a Service."""
+    """A reference to a ServiceAccount or a Service."""
 
     name: str = ""
     namespace: str = ""
@@ -29,7 +29,7 @@ class ScopedService(NamespacedName):
 
 
 class AppliedTo(msgspec.Struct, rename="camel", omit_defaults=True):
-    """To whom a policy or a rule applies."""
+    """An ``appliedTo`` entry of a policy or rule."""
 
     pod_selector: LabelSelector | None = None
     namespace_selector: LabelSelector | None = None
@@ -41,14 +41,14 @@ class AppliedTo(msgspec.Struct, rename="camel", omit_defaults=True):
 
 
 class PeerNamespaces(msgspec.Struct, rename="camel", omit_defaults=True):
-    """Which namespaces a peer is in, by those of whom the policy applies to."""
+    """Selects a peer's Namespaces relative to that of the policy's target."""
 
     match: str = ""
     same_labels: tuple[str, ...] | None = None
 
 
 class Peer(msgspec.Struct, rename="camel", omit_defaults=True):
-    """Who is at the other end."""
+    """A ``from`` or ``to`` entry of a rule."""
 
     ip_block: IPBlock | None = None
     pod_selector: LabelSelector | None = None
@@ -61,9 +61,15 @@ class Peer(msgspec.Struct, rename="camel", omit_defaults=True):
     node_selector: LabelSelector | None = None
     scope: str = ""
 
+    @property
+    def selects_other_clusters(self) -> bool:
+        """Whether it selects Pods by label in the whole ClusterSet, if it is an ingress peer."""
+        local = (self.ip_block, self.external_entity_selector, self.service_account, self.node_selector)
+        return self.scope == "ClusterSet" and not (self.group or self.fqdn or any(local))
+
 
 class Port(NetworkPolicyPort):
-    """A port as Kubernetes' policies have it, and where the traffic comes from."""
+    """A Kubernetes NetworkPolicyPort with an optional source port range."""
 
     source_port: int | None = None
     source_end_port: int | None = None
@@ -80,7 +86,7 @@ class IGMP(msgspec.Struct, rename="camel", omit_defaults=True):
 
 
 class Protocol(msgspec.Struct, omit_defaults=True):
-    """A protocol without ports."""
+    """A ``protocols`` entry of a rule, which matches ICMP or IGMP."""
 
     icmp: ICMP | None = None
     igmp: IGMP | None = None
@@ -97,7 +103,7 @@ class TLS(msgspec.Struct, omit_defaults=True):
 
 
 class Layer7(msgspec.Struct, omit_defaults=True):
-    """What is demanded of the application protocol."""
+    """An ``l7Protocols`` entry."""
 
     http: HTTP | None = None
     tls: TLS | None = None
@@ -128,7 +134,7 @@ class PolicySpec(msgspec.Struct, rename="camel", omit_defaults=True):
 
 
 class PolicyStatus(msgspec.Struct, rename="camel"):
-    """What became of the policy. The counts are of Nodes."""
+    """A policy's realization status. The counts are of Nodes."""
 
     phase: str = ""
     observed_generation: int = 0
@@ -138,7 +144,7 @@ class PolicyStatus(msgspec.Struct, rename="camel"):
 
 
 class AntreaPolicy(msgspec.Struct, omit_defaults=True):
-    """Cluster-wide without a namespace."""
+    """An Antrea NetworkPolicy, or a ClusterNetworkPolicy if it has no Namespace."""
 
     metadata: PolicyMeta = msgspec.field(default_factory=PolicyMeta)
     spec: PolicySpec = msgspec.field(default_factory=PolicySpec)

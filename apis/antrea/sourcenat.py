@@ -1,4 +1,4 @@
-"""How a node translates pods' packets to the outside: an annotation of its AntreaAgentInfo."""
+"""The AntreaAgentInfo annotation that describes a node's source NAT for Pod traffic."""
 
 from __future__ import annotations
 

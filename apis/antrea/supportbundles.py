@@ -1,6 +1,6 @@
-"""SupportBundleCollection of crd.antrea.io/v1alpha1: agents put what they know and log on a file server.
+"""SupportBundleCollection of crd.antrea.io/v1alpha1: agents upload their state and logs to a file server.
 
-None and empty differ: no ``nodes`` ask no Node, empty ones ask all.
+Absent ``nodes`` selects no Node, and an empty ``nodes`` selects all.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from apis.labels import LabelSelector
 
 
 class CollectionMeta(ObjectMeta):
-    """With the age: a collection expires, and the oldest comes first."""
+    """Metadata with the creation time, for expiry and for starting the oldest collection first."""
 
     creation_timestamp: str = ""
 
 
 class BundleNodes(msgspec.Struct, rename="camel", omit_defaults=True):
-    """Those with one of the names, and those that are selected; all, where neither is said."""
+    """Selects Nodes by name or by labels. With neither, it selects all."""
 
     node_names: tuple[str, ...] | None = None
     node_selector: LabelSelector | None = None
@@ -29,7 +29,7 @@ class BundleExternalNodes(BundleNodes):
 
 
 class BundleFileServer(msgspec.Struct, rename="camel", omit_defaults=True):
-    """``host_public_key``: in SSH's wire format, as base64."""
+    """The upload target. ``host_public_key`` is in SSH wire format, encoded as base64."""
 
     url: str = ""
     host_public_key: str = ""
@@ -41,14 +41,14 @@ class SecretReference(msgspec.Struct, omit_defaults=True):
 
 
 class BundleServerAuthConfiguration(msgspec.Struct, rename="camel", omit_defaults=True):
-    """``auth_type``: APIKey, BearerToken or BasicAuthentication."""
+    """How to authenticate to the file server. ``auth_type`` is APIKey, BearerToken or BasicAuthentication."""
 
     auth_type: str = ""
     auth_secret: SecretReference | None = None
 
 
 class CollectionSpec(msgspec.Struct, rename="camel", omit_defaults=True):
-    """``since_time``: how old log files may be, as Go writes a duration."""
+    """A collection's spec. ``since_time`` is the maximum age of log files, as a Go duration."""
 
     nodes: BundleNodes | None = None
     external_nodes: BundleExternalNodes | None = None
@@ -67,8 +67,6 @@ class CollectionStatus(msgspec.Struct, rename="camel"):
 
 
 class SupportBundleCollection(msgspec.Struct, omit_defaults=True):
-    """Cluster-wide."""
-
     metadata: CollectionMeta = msgspec.field(default_factory=CollectionMeta)
     spec: CollectionSpec = msgspec.field(default_factory=CollectionSpec)
     status: CollectionStatus | None = None

@@ -11,6 +11,7 @@ from apis.kubernetes.meta import ObjectMeta
 
 DEFAULT_TIER: Final = "application"
 DEFAULT_PRIORITY: Final = 250  # of the default tier, and of policies whose tier does not exist
+RESTRICTED_LABEL: Final = "policy.antrea.io/restricted"  # on a Tier: its policies need the RBAC verb "use"
 BUILT_IN: Final[Mapping[str, int]] = {
     "emergency": 50,
     "securityops": 100,

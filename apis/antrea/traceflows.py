@@ -1,7 +1,6 @@
-"""Traceflow of crd.antrea.io/v1beta1: the way of one packet through the cluster, as every node saw it.
+"""Traceflow of crd.antrea.io/v1beta1: the path of one packet, as each node observed it.
 
-None and 0 differ where a header may be left open: a TCP packet without any flag is not one whose flags are
-nobody's business.
+In a header field, None means unspecified and differs from 0, such as a TCP packet with no flags set.
 """
 
 from __future__ import annotations
@@ -14,10 +13,20 @@ import msgspec
 from apis.kubernetes.meta import ObjectMeta
 
 DEFAULT_TIMEOUT: Final = 20  # seconds
+# Marks the Traceflow that stores a LocalTraceflow, and holds its Namespace.
+NAMESPACE_LABEL: Final = "reachability.antrea.io/namespace"
 
 # What the packet carries from node to node, as DSCP: the codepoints for experimental and local use (RFC 2474)
 # without the lowest and the highest one. So many Traceflows can run at once.
 TAGS: Final = range(7, 60, 4)
+
+
+def local_prefix(namespace: str) -> str:
+    """Return the name prefix of the Traceflows that store a Namespace's LocalTraceflows.
+
+    It is unambiguous because Namespace names contain no dots.
+    """
+    return f"local.{namespace}."
 
 
 class Phase(enum.StrEnum):
@@ -28,7 +37,7 @@ class Phase(enum.StrEnum):
 
 
 class Component(enum.StrEnum):
-    """What handled the packet."""
+    """The component that handled the packet."""
 
     SPOOF_GUARD = "SpoofGuard"
     LB = "LB"
@@ -38,7 +47,7 @@ class Component(enum.StrEnum):
 
 
 class Action(enum.StrEnum):
-    """What became of it there."""
+    """What a component did with the packet."""
 
     DELIVERED = "Delivered"
     RECEIVED = "Received"
@@ -50,6 +59,7 @@ class Action(enum.StrEnum):
     TO_EGRESS_NODE = "ForwardedToEgressNode"
 
 
+TO_OTHER_CLUSTER: Final = "Multicluster"  # the componentInfo of a packet that leaves through a gateway
 DENIED: Final = frozenset({Action.DROPPED, Action.REJECTED})
 ENDS: Final = DENIED | {Action.DELIVERED, Action.OUT_OF_NETWORK}
 
@@ -63,7 +73,7 @@ class TraceflowMeta(ObjectMeta):
 
 
 class End(_Shape):
-    """Of the packet's way: a Pod, a Service (as destination) or an address."""
+    """The packet's source or destination: a Pod, an IP address or (as destination) a Service."""
 
     namespace: str = ""
     pod: str = ""
@@ -131,6 +141,11 @@ class TraceflowSpec(_Shape):
     def seconds(self) -> int:
         return self.timeout or DEFAULT_TIMEOUT
 
+    @property
+    def traced_pod(self) -> End:
+        """The Pod at which the packet is injected or captured."""
+        return self.source if self.source.pod else self.destination
+
 
 class Observation(_Shape):
     """One step of the packet on a node."""
@@ -150,10 +165,12 @@ class Observation(_Shape):
     egress_ip: str = msgspec.field(default="", name="egressIP")
     egress_node: str = ""
     src_pod_ip: str = msgspec.field(default="", name="srcPodIP")
+    # Values for the fields above that upstream leaves empty, by JSON key.
+    details: dict[str, str] = {}
 
 
 class NodeResult(_Shape):
-    """What a node saw. ``timestamp``: seconds since 1970."""
+    """One node's observations of the traced packet. ``timestamp`` is in Unix seconds."""
 
     node: str = ""
     role: str = ""
@@ -166,12 +183,12 @@ class NodeResult(_Shape):
 
     @property
     def sent_here(self) -> bool:
-        """Whether the packet began its way on this node."""
+        """Whether this node is the packet's sender."""
         return any(step.component == Component.SPOOF_GUARD for step in self.steps)
 
     @property
     def ends_here(self) -> bool:
-        """Whether this node knows what became of the packet."""
+        """Whether this node observed the packet's final outcome."""
         return any(step.action in ENDS for step in self.steps)
 
 
@@ -185,11 +202,15 @@ class TraceflowStatus(_Shape):
 
 
 class Traceflow(_Shape):
-    """Cluster-wide."""
-
     metadata: TraceflowMeta = msgspec.field(default_factory=TraceflowMeta)
     spec: TraceflowSpec = msgspec.field(default_factory=TraceflowSpec)
     status: TraceflowStatus = msgspec.field(default_factory=TraceflowStatus)
+
+    @property
+    def owner(self) -> str:
+        """The Namespace of the LocalTraceflow that this object stores; empty for other Traceflows."""
+        namespace = (self.metadata.labels or {}).get(NAMESPACE_LABEL, "")
+        return namespace if self.metadata.name.startswith(local_prefix(namespace)) else ""
 
     @property
     def phase(self) -> str:

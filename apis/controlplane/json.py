@@ -1,8 +1,7 @@
-"""From the bytes that apis.controlplane.wire makes to the JSON text of the same objects.
+"""Convert the protobuf bytes from apis.controlplane.wire to JSON.
 
-Only protobuf is kept in memory. JSON is for people and for generic clients, so it is made when somebody asks,
-by a reader that knows the few messages of policies and groups from the tables below. It reads our own bytes
-only; what comes from outside goes through the generated messages.
+Only protobuf is kept in memory, so JSON is produced on request, from the field tables below. This reader is
+for the controller's own bytes; external input goes through the generated messages.
 """
 
 from __future__ import annotations
@@ -69,6 +68,7 @@ _MESSAGES: Final[dict[str, dict[int, _Field]]] = {
         5: ("tierPriority", "int", False, _ALWAYS),
         6: ("sourceRef", "NetworkPolicyReference", False, _OMIT),
         100: ("stagedRules", "NetworkPolicyRule", True, _OMIT),
+        101: ("knownLabelIdentities", "int", True, _OMIT),
     },
     "NetworkPolicyReference": {
         1: ("type", "string", False, _OMIT),
@@ -94,6 +94,8 @@ _MESSAGES: Final[dict[str, dict[int, _Field]]] = {
         2: ("ipBlocks", "IPBlock", True, _OMIT),
         3: ("fqdns", "string", True, _OMIT),
         4: ("toServices", "Reference", True, _OMIT),
+        5: ("labelIdentities", "int", True, _OMIT),
+        100: ("unknownLabelIdentities", "bool", False, _OMIT),
     },
     "L7Protocol": {1: ("http", "HTTPProtocol", False, _ALWAYS), 2: ("tls", "TLSProtocol", False, _ALWAYS)},
     "HTTPProtocol": {
@@ -124,8 +126,10 @@ _INT_OR_STRING: Final[dict[int, _Field]] = {
 
 
 def _read(fields: dict[int, _Field], data: bytes) -> dict[str, Any]:
-    """One message as a dictionary, in the order of its fields. Unknown fields are left out; bytes stay,
-    and msgspec writes them in base64."""
+    """Decode a protobuf message into a dictionary, in field order, skipping unknown fields.
+
+    Bytes values are kept; msgspec later writes them in base64.
+    """
     result: dict[str, Any] = {}
     position, end = 0, len(data)
     while position < end:
@@ -169,7 +173,7 @@ def _read(fields: dict[int, _Field], data: bytes) -> dict[str, Any]:
 
 
 def to_json(kind: str, message: bytes) -> bytes:
-    """The JSON text of a message that apis.controlplane.wire made, without kind and apiVersion."""
+    """Convert a protobuf message from apis.controlplane.wire to JSON, without kind and apiVersion."""
     document = _read(_MESSAGES[kind], message)
     if kind == "EgressGroupPatch":
         # Upstream's Go type has no names for JSON: its metadata stand among the fields, which are capitalised
@@ -183,11 +187,11 @@ def to_json(kind: str, message: bytes) -> bytes:
 
 
 SLICE = 512
-"""Fields (members of a group) that `to_json_in_steps` turns into text at a time: some milliseconds."""
+"""How many group members `to_json_in_steps` converts between two pauses; this takes a few milliseconds."""
 
 
 def to_json_in_steps(kind: str, fields: Iterable[bytes]) -> Generator[None, None, bytes]:
-    """The same of a group or a patch, given as its encoded fields: yields after every few of them."""
+    """Convert a large group or patch from encoded protobuf fields to JSON, yielding periodically."""
     shapes = _MESSAGES[kind]
     repeated = {name for name, _, many, _ in shapes.values() if many}
     texts: dict[str, list[bytes]] = {}

@@ -1,12 +1,10 @@
 """The versions of policies and groups that the controller's stores hold, and the patches between them.
 
-They are `apis.record.Record`s and `Delta`s whose bodies are bytes of apis.controlplane.wire joined together.
+They implement `apis.record.Record` and `Delta`, and hold protobuf that `apis.controlplane.wire` has encoded.
 
-A group's record does not hold its members. A cluster has groups of 100,000 pods, of which every pod event
-makes a new version; the record of the newest version therefore reads its members from its *source*, the
-living group, and an older one knows its successor and the difference to it: its members are the successor's
-with the difference undone. A version costs what changed, however large the group, and old versions cost
-time only when a watch resumes from them.
+A group can have 100,000 Pods, and each Pod event creates a version, so records do not copy the members. The
+newest record reads them from the current group, its *source*. An older record stores only the changes up to
+the next version. If a watch resumes from it, it rebuilds its members by reverting those changes.
 """
 
 from __future__ import annotations
@@ -35,26 +33,26 @@ def _metadata(name: str, uid: str, version: str) -> bytes:
 
 
 class Member(msgspec.Struct, frozen=True, gc=False):
-    """An encoded member (from wire.member_field) and the node it is on ("" where the group has no views)."""
+    """A protobuf-encoded group member and its node. The node is "" if all nodes receive the same members."""
 
     node: str
     encoded: bytes
 
 
 class MemberSource(Protocol):
-    """Who knows the members of a group's newest published version."""
+    """Provides the members of a group's newest published version."""
 
     def published(self, view: str | None) -> list[bytes]:
         """The encoded members, or only those of one node."""
 
     def larger_than(self, members: int) -> bool:
-        """Whether there are more members than that, found out without making them all."""
+        """Return whether the group has more than ``members`` members, without building the full list."""
 
 
 class FixedMembers:
-    """A source for a group that no longer changes: the last version of a removed one.
+    """A frozen copy of a deleted group's final members.
 
-    ``nodes`` are those of the members in their order, or None where the group has no views.
+    ``nodes`` has each member's node, or is None if all nodes receive the same members.
     """
 
     __slots__ = ("_members", "_nodes")
@@ -73,10 +71,10 @@ class FixedMembers:
 
 
 class GroupDelta:
-    """What distinguishes two versions of a group. ``replaced`` members were superseded by an added one of the
-    same identity (only their ports differ): a patch adds the new one, which replaces the old at the reader.
+    """The difference between two versions of a group.
 
-    ``leaving`` are nodes that lose the group by a change that follows at once; they are told only that.
+    ``replaced`` members differ only in their ports from an added member, which overwrites them at the
+    watcher. ``leaving`` nodes lose the group in the next change, and receive only that change.
     """
 
     __slots__ = ("_by_node", "added", "leaving", "name", "removed", "replaced", "uid", "views")
@@ -101,7 +99,7 @@ class GroupDelta:
         self._by_node: dict[str, tuple[list[Member], list[Member]]] | None = None
 
     def _views(self) -> dict[str, tuple[list[Member], list[Member]]]:
-        """By node: its added and removed members. Sorted once, for hundreds of nodes that ask."""
+        """Return the added and removed members by node, computed once for all watchers."""
         if self._by_node is None:
             for _ in self.sort_in_steps():
                 pass
@@ -109,7 +107,7 @@ class GroupDelta:
         return self._by_node
 
     def sort_in_steps(self) -> Generator[None, None, None]:
-        """Before a long delta is told: sort its members by the nodes that will ask, if these differ."""
+        """Index a large patch's members by node if each node receives only its own. Yields periodically."""
         if not self.views:
             return
         by_node: dict[str, tuple[list[Member], list[Member]]] = {}
@@ -125,7 +123,7 @@ class GroupDelta:
 
     @property
     def nodes(self) -> frozenset[str] | None:
-        """The nodes in whose view something changed; None: in that of all."""
+        """The nodes that this patch affects, or None for all."""
         if not self.added and not self.removed:
             return _NO_NODES
         if not self.views:
@@ -162,7 +160,9 @@ class GroupDelta:
     def encode_in_steps(
         self, media: Media, view: str | None, version: str
     ) -> Generator[None, None, bytes] | None:
-        """`encode` of a long patch that is the same for all nodes; None for any other."""
+        """Return a generator that incrementally encodes a large patch shared by all nodes, or None for
+        others.
+        """
         if self.views or len(self.added) + len(self.removed) <= SLICE:
             return None
         return self._long(media, version)
@@ -193,7 +193,7 @@ class GroupDelta:
 
     @property
     def size(self) -> int:
-        """About how many bytes it keeps alive."""
+        """The approximate memory that this patch retains, in bytes."""
         return 200 * (len(self.added) + len(self.removed) + len(self.replaced))
 
 
@@ -203,8 +203,7 @@ class EgressGroupDelta(GroupDelta):
 
 
 def recounted(found: list[bytes], come: Iterable[Member], gone: Iterable[Member]) -> list[bytes]:
-    """The encoded members before some came and some went, where several are encoded alike: a Service is a
-    member on many nodes."""
+    """Revert additions and removals in a member list with duplicates, such as a Service on many nodes."""
     counts = Counter(found)
     counts.subtract([member.encoded for member in come])
     counts.update([member.encoded for member in gone])
@@ -220,7 +219,7 @@ class GroupRecord:
     size: ClassVar[int] = 0  # bytes that a version keeps alive: its members are the living group's
 
     def __init__(self, name: str, span: frozenset[str], source: MemberSource, uid: str = "") -> None:
-        """``uid`` is the name, but for groups that a user defined."""
+        """Create a version of a group for the nodes in ``span``. ``uid`` defaults to the name."""
         self.name = name
         self.uid = uid or name
         self.span = span
@@ -238,15 +237,17 @@ class GroupRecord:
 
     @property
     def metadata(self) -> dict[str, str | int]:
-        """As JSON has it, without a version."""
+        """Return the JSON metadata, without a resourceVersion."""
         return {"name": self.name, "uid": self.uid}
 
     def superseded(self, successor: GroupRecord, delta: GroupDelta) -> None:
-        """From now on the source belongs to ``successor``, which differs from this version by ``delta``."""
+        """Record that ``successor`` replaces this version, whose members are now derived by undoing
+        ``delta``.
+        """
         self._next, self._delta, self._source = successor, delta, None
 
     def settled(self, members: FixedMembers) -> None:
-        """The group is gone: its source is no more, these were its members at last."""
+        """Store a deleted group's final members, so that this version no longer reads from the live group."""
         self._source = members
 
     def members(self, view: str | None = None) -> list[bytes]:
@@ -288,7 +289,9 @@ class GroupRecord:
     def encode_in_steps(
         self, media: Media, view: str | None, version: str
     ) -> Generator[None, None, bytes] | None:
-        """`encode` of many members; None for few, and for those of one node."""
+        """Return a generator that incrementally encodes a large group; None for a small one or one node's
+        part.
+        """
         if view is not None and self.has_views:
             return None
         if media is Media.JSON:
@@ -327,7 +330,7 @@ class GroupRecord:
 
 
 class AddressGroupRecord(GroupRecord):
-    """Who may be at the other end: every node of the span sees all members."""
+    """A version of an AddressGroup. Every node that receives it sees all members."""
 
     __slots__ = ()
     kind = "AddressGroup"
@@ -335,7 +338,7 @@ class AddressGroupRecord(GroupRecord):
 
 
 class AppliedToGroupRecord(GroupRecord):
-    """To whom policies apply: each node of the span sees its own members."""
+    """A version of an AppliedToGroup. Each node receives only its own members."""
 
     __slots__ = ()
     kind = "AppliedToGroup"
@@ -343,7 +346,7 @@ class AppliedToGroupRecord(GroupRecord):
 
 
 class EgressGroupRecord(GroupRecord):
-    """Whose traffic leaves the cluster as an Egress says: each node of the span sees its own members."""
+    """A version of an EgressGroup. Each node receives only its own members."""
 
     __slots__ = ()
     kind = "EgressGroup"
@@ -359,7 +362,7 @@ class PolicyRecord(msgspec.Struct, eq=False, gc=False):
     span: frozenset[str]
     body: bytes
     source_at: int
-    barred_by: str = ""  # the key of a Group that it cannot be applied to, so that it is in force nowhere
+    barred_by: str = ""  # the key of a Group that it cannot be applied to, so that no node enforces it
     has_views: ClassVar[bool] = False
 
     @property
@@ -376,7 +379,7 @@ class PolicyRecord(msgspec.Struct, eq=False, gc=False):
 
     @property
     def metadata(self) -> dict[str, str | int]:
-        """As JSON has it, without a version."""
+        """Return the JSON metadata, without a resourceVersion."""
         metadata: dict[str, str | int] = {"name": self.name, "uid": self.name}
         if self.generation:
             metadata["generation"] = self.generation
@@ -389,17 +392,18 @@ class PolicyRecord(msgspec.Struct, eq=False, gc=False):
 
     @property
     def size(self) -> int:
-        """About how many bytes it keeps alive."""
+        """The approximate memory that this record retains, in bytes."""
         return len(self.body)
 
     def tombstone(self, media: Media, version: str) -> bytes:
-        """Metadata and sourceRef: by it a reader knows which of the user's policies has gone."""
+        """Encode the metadata and sourceRef, which identify the policy in a DELETED event."""
         return msgspec.structs.replace(self, body=self.body[self.source_at :]).encode(media, None, version)
 
 
 class Source(NamedTuple):
-    """The object that a user wrote, by the type that ``sourceRef`` has for its kind. Those of the cluster
-    have no namespace ("")."""
+    """Identifies the user's policy object as ``sourceRef`` does. A cluster-scoped one has the
+    Namespace "".
+    """
 
     type: str
     namespace: str
@@ -407,13 +411,13 @@ class Source(NamedTuple):
 
 
 class NativePolicyRecord(PolicyRecord, kw_only=True):
-    """One version of a policy with a tier, whose user can read what became of it in its status."""
+    """A version of a tiered policy, with a reference to the custom resource that it was computed from."""
 
     source: Source
 
 
 class _SpanOnly:
-    """The delta of a policy whose span changed and nothing else: who stays in the span need not be told."""
+    """Marks a policy update that changes only which nodes receive it. Nodes that keep it get no event."""
 
     __slots__ = ()
     kind: ClassVar[str] = "NetworkPolicy"

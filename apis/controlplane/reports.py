@@ -1,7 +1,7 @@
-"""How our agents tell our controllers what they have put into force: many policies in one request.
+"""The batch API with which agents report the realization of many policies in one request.
 
-``POST PATH?nodeName=N`` with a JSON array of `PolicyReport`. Controllers without it answer 404, or 403 where
-nobody may ask, and get a NetworkPolicyStatus for each policy, as from upstream's agents (Antrea v2.7).
+``POST PATH?nodeName=N`` takes a JSON array of `PolicyReport`. If a controller responds with 404 or 403, the
+agent sends one NetworkPolicyStatus for each policy instead, as upstream's agents do (Antrea v2.7).
 """
 
 from typing import Final
@@ -12,7 +12,7 @@ PATH: Final = "/agentreports"
 
 
 class PolicyReport(msgspec.Struct, array_like=True, frozen=True):
-    """A node's word on a policy, by its uid; ``failure`` says why it is not in force."""
+    """A node's report on one policy, by uid. ``failure`` says why it is not realized."""
 
     policy: str
     generation: int

@@ -1,9 +1,12 @@
-"""How our agents and controllers speak of statistics beyond upstream's NodeStatsSummary (Antrea v2.7).
+"""An extension of upstream's NodeStatsSummary (Antrea v2.7) for reporting totals instead of increments.
 
-An agent that can say how much it has counted in all, and not only since its last report, names these sums in
-an annotation of the summary. A controller that keeps sums by node answers with the same annotation, and its
-own name."""
+An agent that sends totals names them in an annotation. A controller that keeps totals by node responds with
+its own name in the same annotation.
+"""
 
 from typing import Final
 
 TOTALS: Final = "antrea-py/totals"
+
+# Seconds between an agent's reports of all its multicast groups, which come in summaries without TOTALS.
+MULTICAST_PERIOD = 60.0

@@ -1,10 +1,9 @@
-"""controlplane.antrea.io/v1beta2: the JSON form of its messages, by Antrea v2.7's conventions.
+"""Convert controlplane.antrea.io/v1beta2 messages between protobuf and JSON, as Antrea v2.7 does.
 
-The messages themselves are in v1beta2_pb2, generated from openapi/apis/controlplane/v1beta2.proto. What
-stands here is what .proto files cannot say: which fields are pointers in upstream's Go types, which JSON
-keeps when empty, and the odd JSON of EgressGroupPatch. The controller's hot paths do not go through here:
-they write messages by hand (apis.controlplane.wire); this is for bodies that agents post, for answers, and
-for tests.
+The messages are in v1beta2_pb2, generated from openapi/apis/controlplane/v1beta2.proto. This module adds what
+.proto files cannot express: which fields are pointers in upstream's Go types, which empty fields JSON keeps,
+and the irregular JSON of EgressGroupPatch. It serves request bodies, computed responses and tests. The
+controller's hot paths use apis.controlplane.wire instead.
 """
 
 from __future__ import annotations
@@ -31,6 +30,7 @@ RULES = merged(
                 "GroupMember.service",
                 "NetworkPolicy.priority",
                 "NetworkPolicy.tierPriority",
+                "NetworkPolicyPeer.unknownLabelIdentities",
                 "NetworkPolicy.sourceRef",
                 "NetworkPolicyRule.action",
                 "Service.protocol",
@@ -89,7 +89,7 @@ def message_class(kind: str) -> type[Message]:
 
 
 def decode_message(kind: str, data: bytes) -> Object:
-    """The JSON form of a protobuf message, without kind and apiVersion. Raises ConvertError."""
+    """Decode a protobuf message into JSON data, without kind and apiVersion. Raises ConvertError."""
     document = to_json(decode(message_class(kind)(), data), RULES)
     if kind == "EgressGroupPatch":
         document.setdefault("AddedGroupMembers", None)
@@ -98,12 +98,12 @@ def decode_message(kind: str, data: bytes) -> Object:
 
 
 def encode_message(kind: str, document: Object) -> bytes:
-    """The protobuf message of the JSON form. Raises ConvertError."""
+    """Encode JSON data as a protobuf message. Raises ConvertError."""
     return bytes(from_json(message_class(kind)(), document, RULES).SerializeToString(deterministic=True))
 
 
 class Codec:
-    """The two directions as one object, for API servers that take and give these kinds."""
+    """Wraps `decode_message` and `encode_message` for API servers that serve these kinds."""
 
     def decode(self, kind: str, message: bytes) -> Object:
         return decode_message(kind, message)

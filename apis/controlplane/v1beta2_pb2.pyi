@@ -169,18 +169,20 @@ class IPBlock(_message.Message):
     def __init__(self, cidr: _Optional[_Union[IPNet, _Mapping]] = ..., **kwargs) -> None: ...
 
 class NetworkPolicyPeer(_message.Message):
-    __slots__ = ("addressGroups", "ipBlocks", "fqdns", "toServices", "labelIdentities")
+    __slots__ = ("addressGroups", "ipBlocks", "fqdns", "toServices", "labelIdentities", "unknownLabelIdentities")
     ADDRESSGROUPS_FIELD_NUMBER: _ClassVar[int]
     IPBLOCKS_FIELD_NUMBER: _ClassVar[int]
     FQDNS_FIELD_NUMBER: _ClassVar[int]
     TOSERVICES_FIELD_NUMBER: _ClassVar[int]
     LABELIDENTITIES_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWNLABELIDENTITIES_FIELD_NUMBER: _ClassVar[int]
     addressGroups: _containers.RepeatedScalarFieldContainer[str]
     ipBlocks: _containers.RepeatedCompositeFieldContainer[IPBlock]
     fqdns: _containers.RepeatedScalarFieldContainer[str]
     toServices: _containers.RepeatedCompositeFieldContainer[ServiceReference]
     labelIdentities: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, addressGroups: _Optional[_Iterable[str]] = ..., ipBlocks: _Optional[_Iterable[_Union[IPBlock, _Mapping]]] = ..., fqdns: _Optional[_Iterable[str]] = ..., toServices: _Optional[_Iterable[_Union[ServiceReference, _Mapping]]] = ..., labelIdentities: _Optional[_Iterable[int]] = ...) -> None: ...
+    unknownLabelIdentities: bool
+    def __init__(self, addressGroups: _Optional[_Iterable[str]] = ..., ipBlocks: _Optional[_Iterable[_Union[IPBlock, _Mapping]]] = ..., fqdns: _Optional[_Iterable[str]] = ..., toServices: _Optional[_Iterable[_Union[ServiceReference, _Mapping]]] = ..., labelIdentities: _Optional[_Iterable[int]] = ..., unknownLabelIdentities: _Optional[bool] = ...) -> None: ...
 
 class Service(_message.Message):
     __slots__ = ("protocol", "port", "endPort", "icmpType", "icmpCode", "igmpType", "groupAddress", "srcPort", "srcEndPort")
@@ -266,7 +268,7 @@ class NetworkPolicyReference(_message.Message):
     def __init__(self, type: _Optional[str] = ..., namespace: _Optional[str] = ..., name: _Optional[str] = ..., uid: _Optional[str] = ...) -> None: ...
 
 class NetworkPolicy(_message.Message):
-    __slots__ = ("metadata", "rules", "appliedToGroups", "priority", "tierPriority", "sourceRef", "stagedRules")
+    __slots__ = ("metadata", "rules", "appliedToGroups", "priority", "tierPriority", "sourceRef", "stagedRules", "knownLabelIdentities")
     METADATA_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
     APPLIEDTOGROUPS_FIELD_NUMBER: _ClassVar[int]
@@ -274,6 +276,7 @@ class NetworkPolicy(_message.Message):
     TIERPRIORITY_FIELD_NUMBER: _ClassVar[int]
     SOURCEREF_FIELD_NUMBER: _ClassVar[int]
     STAGEDRULES_FIELD_NUMBER: _ClassVar[int]
+    KNOWNLABELIDENTITIES_FIELD_NUMBER: _ClassVar[int]
     metadata: _v1_pb2.ObjectMeta
     rules: _containers.RepeatedCompositeFieldContainer[NetworkPolicyRule]
     appliedToGroups: _containers.RepeatedScalarFieldContainer[str]
@@ -281,7 +284,8 @@ class NetworkPolicy(_message.Message):
     tierPriority: int
     sourceRef: NetworkPolicyReference
     stagedRules: _containers.RepeatedCompositeFieldContainer[NetworkPolicyRule]
-    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., rules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., appliedToGroups: _Optional[_Iterable[str]] = ..., priority: _Optional[float] = ..., tierPriority: _Optional[int] = ..., sourceRef: _Optional[_Union[NetworkPolicyReference, _Mapping]] = ..., stagedRules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ...) -> None: ...
+    knownLabelIdentities: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., rules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., appliedToGroups: _Optional[_Iterable[str]] = ..., priority: _Optional[float] = ..., tierPriority: _Optional[int] = ..., sourceRef: _Optional[_Union[NetworkPolicyReference, _Mapping]] = ..., stagedRules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., knownLabelIdentities: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class NetworkPolicyList(_message.Message):
     __slots__ = ("metadata", "items")

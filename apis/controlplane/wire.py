@@ -1,12 +1,12 @@
-"""controlplane.antrea.io/v1beta2 written by hand: the few messages that the controller makes by the 100,000.
+"""Fast, hand-written protobuf encoders for the most numerous controlplane.antrea.io/v1beta2 messages.
 
-Building a protobuf message in Python costs about 25 times as much as joining encoded bytes, so
-group members and policy bodies are made here once and kept as bytes. The rules are those of Kubernetes'
-generated marshallers (Antrea v2.7): scalars and structs that are no pointers are always written, also when
-empty; pointers only when set; fields in the order of their numbers; negative int32 as ten bytes.
+Building a protobuf message in Python costs about 25 times as much as joining encoded bytes, so group members
+and policy bodies are encoded once and kept as bytes. The output matches Kubernetes' generated marshallers
+(Antrea v2.7): non-pointer fields are always written, even if empty; pointers only when set; fields are in
+numeric order; a negative int32 takes ten bytes.
 
-Functions are named after the message they make. Those that end in ``_field`` return the message with the tag
-and length it has inside its parent, so that parents are plain concatenations.
+Functions are named after the message they encode. Those that end in ``_field`` include the tag and length, so
+that a parent message is a plain concatenation.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _SHORT: Final = tuple(bytes((length,)) for length in range(128))
 
 
 def varint(value: int) -> bytes:
-    """A protobuf varint; negative numbers are sign-extended to 64 bits."""
+    """Encode a protobuf varint. Negative numbers are sign-extended to 64 bits."""
     if 0 <= value < 128:
         return _SHORT[value]
     if 0 <= value < 0x4000:
@@ -37,8 +37,9 @@ def varint(value: int) -> bytes:
 
 
 class _Heads(dict[int, bytes]):
-    """What stands before a length-delimited field, by its length: ``heads[len(payload)] + payload`` is
-    `delimited` without the call, for what is written of every pod, group and policy."""
+    """Caches the tag and length prefix of a field by payload length. On hot paths, ``heads[len(payload)] +
+    payload`` replaces a call of `delimited`.
+    """
 
     def __init__(self, tag: bytes) -> None:
         super().__init__({length: tag + varint(length) for length in range(256)})
@@ -54,13 +55,13 @@ _FIELD_1, _FIELD_2, _FIELD_3, _FIELD_4, _FIELD_5, _FIELD_6 = (
 
 
 def delimited(tag: bytes, payload: bytes) -> bytes:
-    """A length-delimited field: strings, bytes and messages. ``tag`` is number << 3 | 2."""
+    """Encode a length-delimited protobuf field (string, bytes or message). ``tag`` is number << 3 | 2."""
     length = len(payload)
     return tag + (_SHORT[length] if length < 128 else varint(length)) + payload
 
 
 def metadata_field(name: bytes, uid: bytes, version: str, generation: int = 0) -> bytes:
-    """``metadata`` (field 1) of any object here: all are cluster-scoped and have no other metadata."""
+    """Encode ``metadata`` (field 1) of a control plane object. These are all cluster-scoped."""
     number = version.encode()
     return _metadata_template(len(name), len(uid), len(number), generation) % (name, uid, number)
 
@@ -78,13 +79,15 @@ def _metadata_template(name: int, uid: int, version: int, generation: int) -> by
 
 
 def _template(heads: _Heads, missing: int, first: bytes, *others: bytes) -> bytes:
-    """A `template` of a whole field, between whose pieces so many bytes are missing."""
+    """Return a bytes format string for a protobuf field, with placeholders between the given parts.
+
+    Its length prefix allows for the ``missing`` bytes that will fill the placeholders.
+    """
     return template((heads[len(first) + sum(map(len, others)) + missing] + first, *others))
 
 
 def template(pieces: Iterable[bytes]) -> bytes:
-    """For the operator %, which puts bytes between the pieces. Names have few lengths, and all around them
-    follows from these."""
+    """Join the pieces into a bytes format string with a placeholder between each two."""
     return b"%b".join([piece.replace(b"%", b"%%") for piece in pieces])
 
 
@@ -95,25 +98,25 @@ REMOVED_TAG: Final = b"\x1a"  # removedGroupMembers of a patch
 
 
 def namespace_field(namespace: str) -> bytes:
-    """``namespace`` (field 2) of a PodReference; the same for all pods of a namespace, so callers keep it."""
+    """Encode ``namespace`` (field 2) of a PodReference. Callers reuse it for all Pods of the Namespace."""
     return delimited(b"\x12", namespace.encode())
 
 
 def pod_field(name: str, namespace: bytes) -> bytes:
-    """``pod`` (field 1) of a member. ``namespace`` comes from `namespace_field`."""
+    """Encode ``pod`` (field 1) of a GroupMember. ``namespace`` comes from `namespace_field`."""
     raw = name.encode()
     reference = _FIELD_1[len(raw)] + raw + namespace
     return _FIELD_1[len(reference)] + reference
 
 
 def ip_field(address: bytes) -> bytes:
-    """One of ``ips`` (field 3) of a member."""
+    """Encode an entry of ``ips`` (field 3) of a GroupMember."""
     return b"\x1a\x10" + address if len(address) == 16 else delimited(b"\x1a", address)
 
 
 @lru_cache(1024)
 def port_field(port: int, name: str, protocol: str) -> bytes:
-    """One of ``ports`` (field 4, NamedPort) of a member."""
+    """Encode an entry of ``ports`` (field 4, NamedPort) of a GroupMember."""
     return delimited(
         b"\x22",
         b"\x08" + varint(port) + delimited(b"\x12", name.encode()) + delimited(b"\x1a", protocol.encode()),
@@ -121,39 +124,40 @@ def port_field(port: int, name: str, protocol: str) -> bytes:
 
 
 def entity_field(name: str, namespace: str) -> bytes:
-    """``externalEntity`` (field 2) of a member."""
+    """Encode ``externalEntity`` (field 2) of a GroupMember."""
     return delimited(b"\x12", delimited(b"\x0a", name.encode()) + namespace_field(namespace))
 
 
 def node_field(name: str) -> bytes:
-    """``node`` (field 5) of a member."""
+    """Encode ``node`` (field 5) of a GroupMember."""
     return delimited(b"\x2a", delimited(b"\x0a", name.encode()))
 
 
 def service_field(name: str, namespace: str) -> bytes:
-    """``service`` (field 6) of a member."""
+    """Encode ``service`` (field 6) of a GroupMember."""
     return delimited(b"\x32", delimited(b"\x0a", name.encode()) + namespace_field(namespace))
 
 
 def member_field(member: bytes) -> bytes:
-    """A member (its fields joined) as it stands in a group or as an added member in a patch."""
+    """Add the tag and length that make an encoded GroupMember an entry of a group, or an addition
+    in a patch.
+    """
     return _FIELD_2[len(member)] + member
 
 
 @lru_cache(4096)
 def pod_heads(name: int, namespace: int, addresses: int, ports: int) -> tuple[bytes, bytes]:
-    """What stands before a pod's name in its `member_field`, with its addresses and without them; by the
-    lengths of the name and of the fields that follow."""
+    """Return the protobuf tags and lengths that start a Pod's GroupMember, with and without its IPs.
+
+    The arguments are the lengths in bytes of the name and of the encoded fields that follow it.
+    """
     head = _FIELD_1[len(_FIELD_1[name]) + name + namespace] + _FIELD_1[name]
     length = len(head) + name + namespace + ports
     return _FIELD_2[length + addresses] + head, _FIELD_2[length] + head
 
 
 def references(members: list[bytes]) -> list[bytes]:
-    """Pods as members (from `member_field`) without anything but their references.
-
-    Most have nothing else: the length of the member is that of its first field then.
-    """
+    """Strip encoded Pod members (from `member_field`) down to their Pod references."""
     return [member if member[1] == member[3] + 2 else _reference(member) for member in members]
 
 
@@ -175,7 +179,7 @@ def ip_block(cidr: CIDR, excepted: Iterable[CIDR] = ()) -> bytes:
 
 
 def peer(address_groups: Iterable[str] = (), ip_blocks: Iterable[bytes] = ()) -> bytes:
-    """NetworkPolicyPeer; ``ip_blocks`` come from `ip_block`."""
+    """Encode a NetworkPolicyPeer. ``ip_blocks`` come from `ip_block`."""
     return b"".join(
         [delimited(b"\x0a", name.encode()) for name in address_groups]
         + [delimited(b"\x12", block) for block in ip_blocks]
@@ -183,24 +187,39 @@ def peer(address_groups: Iterable[str] = (), ip_blocks: Iterable[bytes] = ()) ->
 
 
 def fqdn_field(name: str) -> bytes:
-    """One of ``fqdns`` (field 3) of a peer."""
+    """Encode an entry of ``fqdns`` (field 3) of a NetworkPolicyPeer."""
     return delimited(b"\x1a", name.encode())
 
 
 def to_service_field(namespace: str, name: str) -> bytes:
-    """One of ``toServices`` (field 4) of a peer."""
+    """Encode an entry of ``toServices`` (field 4) of a NetworkPolicyPeer."""
     return delimited(b"\x22", delimited(b"\x0a", name.encode()) + namespace_field(namespace))
 
 
+def label_identity_fields(ids: Iterable[int]) -> bytes:
+    """Encode ``labelIdentities`` (field 5) of a NetworkPolicyPeer."""
+    return b"".join([b"\x28" + varint(number) for number in ids])
+
+
+def unknown_identities_peer(ip_blocks: Iterable[bytes]) -> bytes:
+    """Encode a NetworkPolicyPeer that has ``unknownLabelIdentities`` (field 100) set."""
+    return peer((), ip_blocks) + b"\xa0\x06\x01"
+
+
+def known_identity_fields(ranges: Iterable[tuple[int, int]]) -> bytes:
+    """Encode ``knownLabelIdentities`` (field 101) of a NetworkPolicy."""
+    return b"".join([b"\xa8\x06" + varint(number) for bounds in ranges for number in bounds])
+
+
 def int_or_string(value: int | str) -> bytes:
-    """All three fields are always written: type, number, text."""
+    """Encode an IntOrString. All three fields are always written: type, number and text."""
     if isinstance(value, str):
         return b"\x08\x01\x10\x00" + delimited(b"\x1a", value.encode())
     return b"\x08\x00\x10" + varint(value) + b"\x1a\x00"
 
 
 def service(protocol: str | None, port: int | str | None = None, end_port: int | None = None) -> bytes:
-    """Service. ``groupAddress`` (field 7) is no pointer and therefore always there."""
+    """Encode a Service message. ``groupAddress`` (field 7) is not a pointer, so it is always written."""
     parts = []
     if protocol is not None:
         parts.append(delimited(b"\x0a", protocol.encode()))
@@ -213,14 +232,14 @@ def service(protocol: str | None, port: int | str | None = None, end_port: int |
 
 
 def source_ports(first: int | None, last: int | None) -> bytes:
-    """``srcPort`` and ``srcEndPort`` (fields 8 and 9), which follow the others of a `service`."""
+    """Encode ``srcPort`` and ``srcEndPort`` (fields 8 and 9), to be appended to the result of `service`."""
     return (b"" if first is None else b"\x40" + varint(first)) + (
         b"" if last is None else b"\x48" + varint(last)
     )
 
 
 def icmp_service(icmp_type: int | None, icmp_code: int | None) -> bytes:
-    """Service of ICMP messages; None: any."""
+    """Encode a Service message for ICMP. None matches any type or code."""
     parts = [delimited(b"\x0a", b"ICMP")]
     if icmp_type is not None:
         parts.append(b"\x20" + varint(icmp_type))
@@ -230,19 +249,19 @@ def icmp_service(icmp_type: int | None, icmp_code: int | None) -> bytes:
 
 
 def igmp_service(igmp_type: int | None, group_address: str) -> bytes:
-    """Service of IGMP messages; None and "": any."""
+    """Encode a Service message for IGMP. None and "" match any type or group."""
     kind = b"" if igmp_type is None else b"\x30" + varint(igmp_type)
     return delimited(b"\x0a", b"IGMP") + kind + delimited(b"\x3a", group_address.encode())
 
 
 def http_protocol(host: str, method: str, path: str) -> bytes:
-    """L7Protocol for HTTP."""
+    """Encode an L7Protocol message that matches HTTP requests."""
     fields = ((b"\x0a", host), (b"\x12", method), (b"\x1a", path))
     return delimited(b"\x0a", b"".join([delimited(tag, text.encode()) for tag, text in fields]))
 
 
 def tls_protocol(sni: str) -> bytes:
-    """L7Protocol for TLS."""
+    """Encode an L7Protocol message that matches a TLS server name."""
     return delimited(b"\x12", delimited(b"\x0a", sni.encode()))
 
 
@@ -253,7 +272,7 @@ NO_DETAILS: Final = b"\x4a\x00\x5a\x00"
 def rule_details(
     applied_to_groups: Iterable[str], name: str, layer7: Iterable[bytes], log_label: str
 ) -> bytes:
-    """What only Antrea's own policies say of a rule: fields 8 to 11."""
+    """Encode fields 8 to 11 of a rule, which only Antrea-native policies use."""
     return b"".join(
         (
             *[delimited(b"\x42", group.encode()) for group in applied_to_groups],
@@ -273,8 +292,7 @@ def rule_field(
     enable_logging: bool,
     details: bytes = NO_DETAILS,
 ) -> bytes:
-    """One of ``rules`` (field 2) of a policy. ``peers`` (from `peer`) is what the other side may be, and
-    ``details`` come from `rule_details`."""
+    """Encode one of a policy's ``rules`` (field 2), from the results of `peer` and `rule_details`."""
     ingress = direction == "In"
     parts = [
         b"\x0a",
@@ -293,18 +311,18 @@ def rule_field(
 
 
 def applied_to_field(name: str) -> bytes:
-    """One of ``appliedToGroups`` (field 3) of a policy."""
+    """Encode an entry of ``appliedToGroups`` (field 3) of a policy."""
     raw = name.encode()
     return _FIELD_3[len(raw)] + raw
 
 
 def priority_fields(priority: float, tier_priority: int) -> bytes:
-    """``priority`` and ``tierPriority`` (fields 4 and 5) of a policy."""
+    """Encode ``priority`` and ``tierPriority`` (fields 4 and 5) of a policy."""
     return b"\x21" + pack("<d", priority) + b"\x28" + varint(tier_priority)
 
 
 def source_field(kind: bytes, namespace: bytes, name: str, uid: str) -> bytes:
-    """``sourceRef`` (field 6) of a policy: the object that the user wrote.
+    """Encode ``sourceRef`` (field 6) of a policy, which identifies the object that the user wrote.
 
     ``namespace`` comes from `namespace_field`, which has the same number in this message.
     """
@@ -347,7 +365,7 @@ _STAGED_RULE = b"\xa2\x06"  # the tag of field 100
 
 
 def staged(rules: bytes) -> bytes:
-    """Fields from `rule_field` as ``stagedRules``: who does not know these sees a policy without rules."""
+    """Retag encoded rules as ``stagedRules``. An agent that lacks that field sees a policy without rules."""
     parts = []
     position = 0
     while position < len(rules):
@@ -358,10 +376,10 @@ def staged(rules: bytes) -> bytes:
 
 
 def with_logging(body: bytes, enabled: bool) -> bytes:
-    """A policy's body with ``enableLogging`` of all its rules set.
+    """Return an encoded Kubernetes NetworkPolicy with ``enableLogging`` set to ``enabled`` in every rule.
 
-    For policies of Kubernetes: their rules end with enableLogging, an empty name and an empty logLabel, two
-    bytes each, and they are the body's first fields.
+    This relies on the layout: rules come first, and each ends with enableLogging, an empty name and an empty
+    logLabel, two bytes each.
     """
     changed = bytearray(body)
     position = 0
@@ -374,7 +392,7 @@ def with_logging(body: bytes, enabled: bool) -> bytes:
 
 
 def member_identity(member: bytes) -> bytes:
-    """What tells an encoded member (from `member_field`) from others: all of it but its ports."""
+    """Return the identity of an encoded member (from `member_field`): everything except its ports."""
     _, position = read_varint(member, 1)
     parts = []
     while position < len(member):

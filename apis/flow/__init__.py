@@ -1,1 +1,1 @@
-"""Flow records: who talked to whom, their forms on the wire, and the questions that can be asked of them."""
+"""Flow records, their wire formats, and queries over them."""

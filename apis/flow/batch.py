@@ -1,4 +1,4 @@
-"""Records as columns: the form in which they are cheapest to pack, and to hand to another process."""
+"""Store flow records by column, which is the cheapest form to serialize and send to another process."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ class Batch(msgspec.Struct, array_like=True, gc=False):
 
     @classmethod
     def of_columns(cls, count: int, columns: Iterable[Sequence[Any]]) -> Batch:
-        """A column has ``count`` values, or one for all."""
+        """Build a batch from columns. Each has ``count`` values, or one value for all records."""
         return cls(count, [each[0] if len(each) == 1 or _uniform(each) else each for each in columns])
 
     @classmethod
     def of(cls, flows: Sequence[Flow], zeroed: Iterable[int] = ()) -> Batch:
-        """Of at least one record. ``zeroed``: the places of numbers that are not needed."""
+        """Build a batch from one or more records. ``zeroed`` lists the numeric columns to discard."""
         columns = list(zip(*map(msgspec.structs.astuple, flows), strict=True))
         for place in zeroed:
             columns[place] = (0,)
@@ -40,7 +40,7 @@ class Batch(msgspec.Struct, array_like=True, gc=False):
 
 
 def _uniform(column: Sequence[Any]) -> bool:
-    """Not of long texts: who bounds a batch's bytes shall bound those of its records."""
+    """Return whether the column can be stored as one value. Long texts never are, to bound expansion."""
     first = column[0]
     return (
         first == column[-1]

@@ -1,6 +1,6 @@
-"""The records of an ExportRequest as a list for each field.
+"""Decode the records of an ExportRequest into one list for each field.
 
-To ask a message for a field takes three times as long as to take a value from a list, and a record has 21.
+Reading a protobuf field takes three times as long as indexing a list, and a record has 21 fields.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _ZEROS = _zeros()  # senders leave these out; of a field that comes twice the la
 
 
 def read(request: bytes) -> list[list[Any]]:
-    """In the order of FIELDS, all of one length. Raises DecodeError."""
+    """Return the columns in the order of FIELDS, all of equal length. Raises DecodeError."""
     records = pb.Encoded.FromString(request).flows[:]
     rows = pb.Rows.FromString(pb.Encoded(flows=[_ZEROS + record for record in records]).SerializeToString())
     # Bytes in the place of a number are an unknown field, which would be read as many numbers. To look for
@@ -57,5 +57,5 @@ def _table(rows: pb.Rows) -> list[list[Any]]:
 
 
 def check(request: bytes) -> None:
-    """Raises DecodeError where ``read`` would, in less time."""
+    """Validate an ExportRequest without building its columns. Raises DecodeError where ``read`` would."""
     pb.Rows.FromString(request)

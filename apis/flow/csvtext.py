@@ -1,4 +1,4 @@
-"""CSV in which text stays text: one line for a record, no control character, no formula."""
+"""Write CSV safely: one line for each record, with no control characters or spreadsheet formulas."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _rows = msgspec.json.Decoder().decode_lines
 
 
 def of_json(rows: bytes, quote: str = '"') -> bytes:
-    """``lines`` of rows that are given as lines of JSON. Usually their brackets and quotes need only go."""
+    """Convert rows given as JSON lines to CSV. Usually only brackets and quotes must be removed."""
     [first] = _rows(rows[: rows.index(b"\n")])
     frame = msgspec.json.encode([type(value)() for value in first]).replace(b"0", b"") + b"\n"
     if (
@@ -32,7 +32,9 @@ def of_json(rows: bytes, quote: str = '"') -> bytes:
 
 
 def lines(rows: Iterable[Sequence[Any]], quote: str = '"') -> str:
-    """A column has texts or numbers, not both. Each text is looked at once, however often it is there."""
+    """Return the rows as CSV. A column holds texts or numbers, not both. Each distinct text is
+    escaped once.
+    """
     columns: list[Iterable[Any]] = []
     for column in zip(*rows, strict=True):
         texts = set(column) if isinstance(column[0], str) else ()

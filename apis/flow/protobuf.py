@@ -1,4 +1,4 @@
-"""Records as the messages of FlowExportService and FlowStreamService."""
+"""Convert flow records to and from the messages of FlowExportService and FlowStreamService."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from apis.flow.values import ADDRESSES, MalformedError, Memo, address_bytes
 
 EXPORT_SERVICE = f"{pb.DESCRIPTOR.package}.FlowExportService"
 STREAM_SERVICE = f"{pb.DESCRIPTOR.package}.FlowStreamService"
-MAX_MESSAGE = 4 << 20  # what gRPC servers take unless they are told otherwise
+MAX_MESSAGE = 4 << 20  # the default limit of gRPC servers
 MAX_TEXT = 65535  # bytes of a record's names, and of its HTTP requests
 
 # The fields of the message Kubernetes have the names of a record's.
@@ -55,7 +55,7 @@ _TIME_BYTES = Memo[int, bytes](lambda time: Timestamp(seconds=time).SerializeToS
 
 
 def encode(flows: Iterable[Flow], domain: int, now: int, dropped: int = 0) -> bytes:
-    """An ExportRequest, which is a GetFlowsResponse too."""
+    """Encode records as an ExportRequest, which is also a valid GetFlowsResponse."""
     batch = pb.ShallowFlows(dropped_count=dropped)
     origin = pb.IPFIX(export_time=Timestamp(seconds=now), observation_domain_id=domain)
     add = batch.flows.add
@@ -110,7 +110,7 @@ def _fill_aggregation(message: pb.Aggregation, flow: Flow) -> None:
 
 
 def _run(first: str, last: str) -> slice:
-    """Neighbouring fields of a record. Records are made by position: to set a field takes longer."""
+    """Return the slice for a run of adjacent record fields. Records are built by position, for speed."""
     return slice(Flow.__struct_fields__.index(first), Flow.__struct_fields__.index(last) + 1)
 
 
@@ -126,7 +126,7 @@ _NO_TEXT = ("",)
 
 
 def _kubernetes(data: bytes) -> tuple[Any, ...]:
-    """Flow type, names and UIDs of a message Kubernetes. Labels are the aggregator's to add."""
+    """Decode the flow type, names and UIDs of a Kubernetes message. The aggregator adds the labels."""
     if len(data) > MAX_TEXT:
         raise ValueError(f"its names have more than {MAX_TEXT} bytes")
     message = pb.Kubernetes.FromString(data)
@@ -148,7 +148,7 @@ def _addresses(data: bytes) -> tuple[str, str]:
 
 
 def _times(seconds: Sequence[int]) -> Sequence[int]:
-    """Go's time that is not set lies before 1970."""
+    """Replace times before 1970, such as Go's zero time, with 0."""
     return [0 if each >> 32 else each for each in seconds] if max(seconds) >> 32 else seconds
 
 
@@ -166,7 +166,7 @@ _FIXED = {1: 8, 5: 4}  # bytes of a value, by wire type
 
 
 def regrouped(requests: Sequence[bytes]) -> Iterator[bytes]:
-    """ExportRequests with the same records: long ones cut, those of one record joined for speed."""
+    """Yield the same records, splitting long ExportRequests and joining single-record ones for speed."""
     lengths = list(map(len, requests))
     usual = min(lengths, default=0) > 130 and max(lengths) < 1 << 14
     if usual and all(map(bytes.startswith, requests, map(_ONE_RECORD.__getitem__, lengths))):
@@ -177,7 +177,7 @@ def regrouped(requests: Sequence[bytes]) -> Iterator[bytes]:
 
 
 def pieces(data: bytes, size: int = PIECE) -> Iterator[bytes]:
-    """An ExportRequest as several, cut between fields. What cannot be cut is left to ``decode``."""
+    """Split an ExportRequest at field boundaries. Malformed data is left for ``decode`` to reject."""
     start = at = fields = 0
     with suppress(EnvelopeError):
         while at < len(data):
@@ -201,13 +201,17 @@ def _behind_field(data: bytes, at: int) -> int:
 
 
 def decode(data: bytes, exporter: str = "", refuse: Callable[[str], None] | None = None) -> list[Flow]:
-    """What an agent says in an ExportRequest. ``refuse`` hears why a record is left out; without it, raises
-    MalformedError."""
+    """Return the records of an ExportRequest. ``refuse`` receives the reason for each skipped record; without
+    it, MalformedError is raised.
+    """
     return [flow for batch in batches(data, exporter, refuse or _raise) for flow in batch.flows()]
 
 
 def batches(data: bytes, exporter: str, refuse: Callable[[str], None]) -> list[Batch]:
-    """As ``decode``. There is one, unless no record is left."""
+    """Decode an ExportRequest into one column-oriented batch, or none if it has no valid record.
+
+    ``refuse`` works as in ``decode``.
+    """
     try:
         table = columns.read(data)
     except DecodeError:
@@ -242,14 +246,14 @@ def _raise(reason: str) -> None:
 def _layer7(data: bytes) -> tuple[str, str]:
     if not data:
         return "", ""
-    told = pb.App.FromString(data)
-    if len(told.http_vals) > MAX_TEXT:
+    app = pb.App.FromString(data)
+    if len(app.http_vals) > MAX_TEXT:
         raise ValueError(f"its HTTP requests have more than {MAX_TEXT} bytes")
-    return _STATES[told.protocol_name], told.http_vals.decode(errors="replace")
+    return _STATES[app.protocol_name], app.http_vals.decode(errors="replace")
 
 
 def _batch(table: Sequence[Sequence[Any]], exporter: str) -> Batch:
-    """``table``: by ``columns.FIELDS``, not empty."""
+    """Build a batch from non-empty columns in the order of ``columns.FIELDS``."""
     start, end, reason, ip, k8s, app, snat, snat_port, domain, source, port, protocol, state, *counts = table
     addresses = _transposed(map(_ADDRESS_PAIRS.__getitem__, ip))
     kind, *described = _transposed(map(_KUBERNETES_VALUES.__getitem__, k8s))

@@ -1,4 +1,4 @@
-"""A question about flows, as ``antctl flows`` asks it of the aggregator, and the answer."""
+"""The query that ``antctl flows`` sends to the aggregator, and its response."""
 
 from __future__ import annotations
 
@@ -12,13 +12,16 @@ from apis.flow.words import POLICY_TYPES
 GROUP = "flow.antrea.io"
 VERSION = "v1alpha1"
 MAX_LIMIT = 10_000
+HIDDEN = "(hidden)"  # replaces the name of a Pod or policy that the reader may not see
+QUERY_VERSION = 2
+_SINCE_VERSION_2 = ("port", "protocol", "labels", "exclude")
 TOP = ("bytes", "packets", "connections")
 # The fields that are stored: what each of the two nodes has counted is for collectors alone.
 KEPT = tuple(field for field in msgspec.structs.fields(Flow) if "_count_from_" not in field.name)
 
 
 class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """All conditions hold at once; an empty one holds for every flow."""
+    """A filter on flows. All conditions must hold, and an empty one matches every flow."""
 
     namespace: str = ""  # of either end
     source: str = ""  # namespace/pod (a * at the end for any rest), an address, a CIDR, or "outside"
@@ -31,14 +34,19 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     since: int = 0  # seconds before now
     top: str = ""  # one of TOP: sums, the largest first; else the newest records, the newest last
     limit: int = 100
+    port: str = ""  # comma-separated: 80, 8000-8080 or 53/udp, of the destination or its Service
+    protocol: str = ""  # comma-separated names or numbers
+    labels: str = ""  # a label selector that either Pod matches
+    exclude: str = ""  # comma-separated: dns, ports, protocols, or values as for ``destination``
+    workloads: bool = False  # with ``top``: sum up replicas that have equal labels
 
     def named_policy(self) -> tuple[str, str]:
-        """Namespace and name."""
+        """The Namespace and name in the policy filter."""
         namespace, _, name = self.policy.rpartition(":")[2].rpartition("/")
         return namespace, name
 
     def policy_type(self) -> int | None:
-        """Of the kind before the policy's name, as sentences have it; None without one. Raises ValueError."""
+        """The policy type from the filter's kind prefix, or None if it has none. Raises ValueError."""
         kind = self.policy.rpartition(":")[0]
         for number, name in POLICY_TYPES.items():
             if name.lower() == kind.lower():
@@ -50,7 +58,7 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return None
 
     def path(self) -> str:
-        """The Namespace is a part of it, so that a Role there is enough."""
+        """The request path. It includes the Namespace, so that a Role there is enough."""
         place = f"/namespaces/{quote(self.namespace, safe='')}" if self.namespace else ""
         return f"/apis/{GROUP}/{VERSION}{place}/flows"
 
@@ -61,8 +69,11 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class FlowSum(Flow):
-    """What two ends exchanged on one port under the same policies: their last record, without a source port,
-    and with the sums in totals and deltas. In a record that is no sum ``connections`` is 0."""
+    """The summed traffic between two endpoints for one port and the same policies.
+
+    It is their last record, without a source port and with summed counters. ``connections`` is 0 in a plain
+    record.
+    """
 
     connections: int = 0
 
@@ -76,10 +87,18 @@ class FlowList(msgspec.Struct):
     items: list[FlowSum]
     more: bool = False  # the limit has left some out
     problem: str = ""  # why recent flows may be missing
+    query_version: int = msgspec.field(default=1, name="queryVersion")
+
+    def unsupported(self, query: FlowQuery) -> str:
+        """Return an error message if an older aggregator has ignored one of the query's filters."""
+        used = [name for name in _SINCE_VERSION_2 if getattr(query, name)]
+        if used and self.query_version < 2:
+            return f"the flow aggregator is too old for the filter {used[0]!r}: upgrade it"
+        return ""
 
 
 def unserved(status: int, message: str) -> str:
-    """What it means for the user that the Kubernetes API answers a question about flows so."""
+    """Return the message for the user when the Kubernetes API fails a flow query with this status."""
     if status == 404:
         return (
             "no flow aggregator is installed in this cluster, so no flows are kept: "

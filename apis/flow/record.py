@@ -36,14 +36,14 @@ class RuleAction(IntEnum):
 
 
 def column_name(field: str) -> str:
-    """``source_ip`` is ``sourceIP`` in JSON, CSV and ClickHouse."""
+    """Return a Flow field's name in JSON, CSV and ClickHouse, such as ``sourceIP`` for ``source_ip``."""
     first, *others = field.split("_")
     return first + "".join(word.upper() if word in ("ip", "uid", "uuid") else word.title() for word in others)
 
 
 @plain_stores
 class Flow(msgspec.Struct, rename=column_name, omit_defaults=True, gc=False):
-    """Times are seconds since 1970, addresses are text; what is not known is 0 or empty.
+    """A flow record. Times are Unix seconds, addresses are text, and unknown values are 0 or empty.
 
     A long connection has several records: their deltas add up, and the last one has the totals.
     """
@@ -105,7 +105,7 @@ class Flow(msgspec.Struct, rename=column_name, omit_defaults=True, gc=False):
     reverse_throughput_from_source_node: int = 0
     throughput_from_destination_node: int = 0
     reverse_throughput_from_destination_node: int = 0
-    # What each of the two nodes has counted; only collectors are told.
+    # Each node's own counters, which only collectors receive.
     packet_total_count_from_source_node: int = 0
     octet_total_count_from_source_node: int = 0
     packet_delta_count_from_source_node: int = 0
@@ -132,7 +132,7 @@ class Flow(msgspec.Struct, rename=column_name, omit_defaults=True, gc=False):
     egress_network_policy_uid: str = ""
     egress_uid: str = ""
     egress_node_uid: str = ""
-    # Who has sent the record to the aggregator.
+    # The exporter that sent the record to the aggregator.
     original_observation_domain_id: int = 0
     original_exporter_ip: str = ""
     flow_direction: int = 255  # 0 into that node, 1 out of it; known in mode Proxy

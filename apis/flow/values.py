@@ -1,4 +1,4 @@
-"""Values of a record and their bytes.
+"""Convert the values in flow records to and from bytes.
 
 Names and addresses repeat from record to record. Each is converted once, and records share the result.
 """
@@ -14,11 +14,13 @@ Value = TypeVar("Value")
 
 
 class MalformedError(ValueError):
-    """Bytes that are no flow records."""
+    """The data is not a valid flow record."""
 
 
 class Memo(dict[Key, Value]):
-    """``memo[key]`` is ``convert(key)``. It starts over when its keys weigh about ``budget`` bytes."""
+    """A dictionary that caches ``convert(key)``. It is cleared when its keys exceed about
+    ``budget`` bytes.
+    """
 
     def __init__(self, convert: Callable[[Key], Value], budget: int = 8 << 20) -> None:
         self._convert = convert
@@ -35,7 +37,7 @@ class Memo(dict[Key, Value]):
 
 
 def address_text(packed: bytes) -> str:
-    """Empty for none, and for the zeros that stand for none. Raises ValueError."""
+    """Format a packed IP address. Return "" for an empty or all-zero one. Raises ValueError."""
     if not any(packed):
         return ""
     if len(packed) == 4:
@@ -45,7 +47,7 @@ def address_text(packed: bytes) -> str:
 
 
 def address_bytes(text: str) -> bytes:
-    """Empty for what is no address."""
+    """Pack an IP address. Return no bytes if the text is not one."""
     try:
         return socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
     except (OSError, ValueError):
@@ -53,7 +55,7 @@ def address_bytes(text: str) -> bytes:
 
 
 def observation_domain(name: bytes) -> int:
-    """The domain of a node's name, or of the 16 bytes of a cluster's UUID: FNV-1 with 32 bits."""
+    """Return the observation domain ID for a node name or a cluster's binary UUID: its 32-bit FNV-1 hash."""
     value = 0x811C9DC5
     for byte in name:
         value = (value * 0x01000193 & 0xFFFFFFFF) ^ byte

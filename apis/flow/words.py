@@ -1,5 +1,4 @@
-"""How the parts of a flow are named for people. A record's texts come from the network: whoever prints them
-makes them ``printable``."""
+"""Format the parts of a flow for display. Record text is untrusted, so pass it through ``printable``."""
 
 from __future__ import annotations
 
@@ -18,7 +17,7 @@ POLICY_TYPES = {
 
 
 class Decision(NamedTuple):
-    """What the policies of one end did."""
+    """The policy verdict at the source or the destination of a flow."""
 
     direction: str
     type: int
@@ -40,7 +39,7 @@ class Decision(NamedTuple):
 
 
 def decisions(flow: Flow) -> list[Decision]:
-    """The source's, then the destination's."""
+    """Return the source's verdict, then the destination's."""
     return [
         Decision(side, *(getattr(flow, f"{side}_network_policy_{field}") for field in Decision._fields[1:]))
         for side in ("egress", "ingress")
@@ -52,7 +51,7 @@ def denied(flow: Flow) -> bool:
 
 
 def unconfirmed(flow: Flow) -> bool:
-    """The destination's node, which has not reported it, may have dropped it."""
+    """Return whether the destination's node has not reported the flow, and so may have dropped it."""
     alone = flow.flow_end_seconds_from_source_node > 0 and not flow.flow_end_seconds_from_destination_node
     answered = flow.reverse_packet_total_count or flow.tcp_state in ("ESTABLISHED", "TIME_WAIT")
     return (
@@ -81,7 +80,7 @@ def destination(flow: Flow) -> str:
 
 
 def service(flow: Flow) -> str:
-    """namespace/name, or empty."""
+    """Return the flow's Service as namespace/name, or ""."""
     return flow.destination_service_port_name.partition(":")[0]
 
 
@@ -92,7 +91,7 @@ def port(flow: Flow) -> str:
 
 
 def printable(text: str) -> str:
-    """With JSON's escapes for what a terminal would obey and for line breaks, so that JSON stays JSON."""
+    """Escape control characters and line breaks as JSON does, so that valid JSON stays valid."""
     if text.isprintable():
         return text
     return "".join(sign if sign.isprintable() else _escape(sign) for sign in text)

@@ -1,11 +1,11 @@
-"""JSON as Go's encoding/json reads and writes it, where Antrea makes the difference visible.
+"""Reproduce Go's encoding/json where users of Antrea can see the difference.
 
-Users see Go's words when an object does not decode (a webhook's refusal quotes them), and names of rules
-are hashes of Go's encoding. Parts: ``unmarshal`` (typed decoding with Go's error texts), ``syntax`` (what Go
-says of text that is no JSON), ``marshal`` (the encoding of a struct, omitempty and all), ``quote`` (%q).
+Webhooks quote Go's error message when an object does not decode, and generated rule names are hashes of Go's
+encoding. The parts are ``unmarshal`` (typed decoding), ``syntax`` (syntax error messages), ``marshal``
+(encoding, with omitempty) and ``quote`` (%q).
 
-The types are msgspec structs: fields in the order of the Go struct, None for what is absent, and marks for
-what msgspec has no need to know::
+The types are msgspec structs with fields in Go's order, None for absent values, and annotations for
+Go-specific details::
 
     class PacketSpec(GoStruct):
         package: ClassVar[str] = "v1beta1"

@@ -1,4 +1,4 @@
-"""Bytes in JSON: base64, with Go's word on where it is broken."""
+"""Decode base64 in JSON, with Go's error messages."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _NEWLINES: Final = str.maketrans("", "", "\r\n")
 
 
 def decode_base64(text: str) -> bytes:
-    """Standard alphabet, with padding; line ends do not count. Raises GoJSONError."""
+    """Decode standard padded base64, ignoring line breaks. Raises GoJSONError."""
     broken = _broken(text)
     if broken is not None:
         raise GoJSONError(f"illegal base64 data at input byte {broken}")
@@ -21,7 +21,7 @@ def decode_base64(text: str) -> bytes:
 
 
 def _broken(text: str) -> int | None:
-    """The offset, in bytes of UTF-8, that Go reports; None for good text."""
+    """Return the byte offset of the error as Go reports it, or None for valid text."""
     held = 0  # characters of a group of four so far
     length = len(text.encode())
     offset = 0

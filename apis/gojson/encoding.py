@@ -1,4 +1,4 @@
-"""A struct as Go's json.Marshal encodes it: compact, fields in their order, zero values left out."""
+"""Encode structs as Go's json.Marshal does: compactly, in field order, and omitting zero values."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class _Field(NamedTuple):
 
 
 def marshal(value: Any) -> str:
-    """JSON text. Structs are msgspec's; an absent value (None) inside a list or map is ``null``."""
+    """Encode a value as Go's json.Marshal does. None inside a list or map becomes ``null``."""
     if value is None:
         return "null"
     if isinstance(value, str):
@@ -74,7 +74,7 @@ def _marks(annotation: Any) -> set[Mark]:
 
 
 def _zero(annotation: Any) -> str:
-    """What stands for an absent field that is always encoded."""
+    """Return the JSON zero value for an absent field that is always encoded."""
     while get_origin(annotation) is Annotated:
         annotation = annotation.__origin__
     for candidate, text in ((bool, "false"), (str, '""'), (int, "0"), (float, "0")):

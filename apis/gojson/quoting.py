@@ -1,4 +1,4 @@
-"""Text in quotes as Go's %q writes it."""
+"""Quote strings as Go's %q does."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _SHORT: Final = {
 
 
 def quote(text: str) -> str:
-    """Printable characters stay; others become escapes, as in a Go string literal."""
+    """Quote text as a Go string literal, escaping non-printable characters."""
     if text.isprintable() and "\\" not in text and '"' not in text:
         return f'"{text}"'
     return '"' + "".join(map(_escaped, text)) + '"'

@@ -1,4 +1,4 @@
-"""What Go says of text that is no JSON: which character it did not expect, and where it stood."""
+"""Produce Go's error messages for JSON syntax errors."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ import re
 from typing import Final
 
 LONGEST: Final = 128 * 1024
-"""Bytes of the longest text that is looked through, which takes a second per megabyte or two: strangers send
-such texts to webhooks. Where a longer one is wrong, the words of another decoder do."""
+"""The longest text to scan for syntax errors, in bytes. Longer texts get another decoder's message.
+
+Scanning takes up to a second per megabyte, and unauthenticated clients can send text to webhooks.
+"""
 
 _SPACE: Final = b" \t\r\n"
 _DEPTH: Final = 10_000
@@ -24,8 +26,9 @@ class _Problem(Exception):
 
 
 def problem(text: bytes) -> str | None:
-    """The message for the first character that is wrong, or None when the text is JSON, or too long to be
-    looked through."""
+    """Return Go's message for the first JSON syntax error, or None if the text is valid or too long
+    to scan.
+    """
     if len(text) > LONGEST:
         return None
     try:
@@ -49,7 +52,7 @@ def _quoted(character: int) -> str:
 
 
 class _Scanner:
-    """Reads values without recursion: nesting is a stack of closing brackets."""
+    """Checks JSON syntax without recursion, by keeping a stack of the expected closing brackets."""
 
     def __init__(self, text: bytes) -> None:
         self._text = text

@@ -1,4 +1,4 @@
-"""How structs say what Go's reflection would know of them."""
+"""Annotations that give structs the type information that Go's reflection would have."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Named:
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """A property of a field that matters for encoding."""
+    """An annotation that changes how a struct field is encoded, such as ALWAYS for no omitempty."""
 
     name: str
 

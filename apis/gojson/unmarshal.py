@@ -1,7 +1,6 @@
-"""Typed decoding that fails with Go's words.
+"""Decode JSON into typed structs, with Go's error messages.
 
-msgspec does the decoding. Only when it fails is the text read again, value by value in the order of the
-document, for the first value that Go would not have taken.
+msgspec does the decoding. Only if it fails is the text read again, to find the first value that Go rejects.
 """
 
 from __future__ import annotations
@@ -19,14 +18,14 @@ from apis.gojson.types import GoStruct, Named
 
 T = TypeVar("T")
 
-# To read a text a second time, as untyped data, holds the interpreter for as long as there are values in it.
-# A long one is read if it has the values of an object, not of somebody who wants to keep others waiting.
+# The second, untyped pass blocks the interpreter in proportion to the number of values. So a long text is
+# read again only if that number is plausible for a real object.
 _BYTES_PER_VALUE: Final = 6
 _INT32: Final = (-(2**31), 2**31 - 1)
 
 
 def unmarshal(text: bytes | msgspec.Raw, kind: type[T]) -> T:
-    """The value in the text, as ``kind``. Raises GoJSONError. Unknown fields are ignored, null is absence."""
+    """Decode JSON into the type ``kind``, ignoring unknown fields and nulls. Raises GoJSONError."""
     wanted: Any = kind
     decoder: Callable[[bytes | msgspec.Raw], T] = _decoder(wanted).decode
     try:
@@ -49,7 +48,7 @@ def unmarshal(text: bytes | msgspec.Raw, kind: type[T]) -> T:
 
 
 def _misfit(readable: bytes, kind: Any) -> str | None:
-    """What Go would say of JSON that could not be decoded."""
+    """Return Go's error message for JSON that failed to decode."""
     try:
         return _mismatch(_LOOSE.decode(readable), _shape(kind), _Place())
     except RecursionError:
@@ -64,14 +63,14 @@ def _decoder(kind: Any) -> msgspec.json.Decoder[Any]:
 
 
 class _Number(str):
-    """A number that is no integer, as it was written."""
+    """The original text of a non-integer JSON number."""
 
 
 _LOOSE: Final = msgspec.json.Decoder(float_hook=_Number)
 
 
 class _Place:
-    """Where in the document: the struct that is being filled, and the fields on the way there."""
+    """A value's location for error messages: the enclosing struct and the field path."""
 
     __slots__ = ("fields", "struct")
 
@@ -97,7 +96,7 @@ def _word(value: Any) -> str:
 
 
 class _Shape(NamedTuple):
-    """A type as the search for a mismatch needs it."""
+    """A simplified description of a type, used to find JSON values that do not match it."""
 
     kind: str  # any, struct, array, map, integer, number, intstr, string, bool
     name: str  # of the Go type
@@ -106,7 +105,7 @@ class _Shape(NamedTuple):
 
 
 def _mismatch(value: Any, shape: _Shape, place: _Place) -> str | None:
-    """The first value below that does not fit, in Go's words."""
+    """Return Go's error message for the first nested value of the wrong type, if any."""
     if value is None or shape.kind == "any":
         return None
     word = _word(value)
@@ -149,7 +148,7 @@ _ZEROES: Final[dict[str, Any]] = {
 
 
 def _filled(value: Any, shape: _Shape) -> Any:
-    """With zero values where lists and maps hold null, as Go fills them."""
+    """Replace nulls in lists and maps with zero values, as Go does."""
     if shape.kind == "struct" and isinstance(value, dict):
         fields = _fields(shape.inner)
         return {key: _filled(item, fields[key]) for key, item in value.items() if key in fields}
@@ -168,7 +167,7 @@ def _fields(cls: type[msgspec.Struct]) -> dict[str, _Shape]:
 
 
 def _parts(annotation: Any) -> tuple[Any, list[Any]]:
-    """An annotation without Annotated and ``| None``, and the marks met on the way."""
+    """Split a type annotation into its bare type, without ``| None``, and its Annotated metadata."""
     marks: list[Any] = []
     while True:
         if get_origin(annotation) is Annotated:

@@ -1,9 +1,8 @@
-"""Policies of policy.networking.k8s.io, which are for the whole cluster.
+"""Types for the cluster-scoped policies of policy.networking.k8s.io.
 
-ClusterNetworkPolicy (v1alpha2) stands in one of two tiers. AdminNetworkPolicy and BaselineAdminNetworkPolicy
-(v1alpha1) are its forerunners, one for each tier. One set of structs reads them: a field that a kind lacks is
-not set there. Of a peer or a port exactly one field is set; none means that the object is of a newer version,
-with a field that is not known here.
+ClusterNetworkPolicy (v1alpha2) belongs to one of two tiers. AdminNetworkPolicy and BaselineAdminNetworkPolicy
+(v1alpha1) are its predecessors, one for each tier. All three share one set of structs. A peer or port has
+exactly one field set; if none is, it uses a field from a newer API version.
 """
 
 from __future__ import annotations
@@ -18,21 +17,21 @@ from apis.labels import LabelSelector
 
 
 class NamespacedPod(msgspec.Struct, rename="camel"):
-    """Pods by their own labels and those of their namespaces."""
+    """Selects Pods by a Pod selector and a Namespace selector."""
 
     namespace_selector: LabelSelector = msgspec.field(default_factory=LabelSelector)
     pod_selector: LabelSelector = msgspec.field(default_factory=LabelSelector)
 
 
 class Subject(msgspec.Struct):
-    """To whom a policy applies."""
+    """The Pods that a policy applies to."""
 
     namespaces: LabelSelector | None = None
     pods: NamespacedPod | None = None
 
 
 class Peer(Subject, rename="camel"):
-    """Who is at the other end. What is not a pod can only be where traffic goes to."""
+    """A rule's peer. Peers other than Pods are valid only in egress rules."""
 
     nodes: LabelSelector | None = None
     networks: tuple[str, ...] | None = None
@@ -40,7 +39,7 @@ class Peer(Subject, rename="camel"):
 
 
 class PortRange(msgspec.Struct):
-    """``protocol`` is said here by v1alpha1 only."""
+    """A port range. Only v1alpha1 sets ``protocol`` here."""
 
     start: int
     end: int
@@ -66,7 +65,7 @@ class DestinationPort(msgspec.Struct):
 
 
 class Transport(msgspec.Struct, rename="camel"):
-    """What is demanded of a transport protocol; nothing: all of its ports."""
+    """A match on one transport protocol. Without a destination port it matches all ports."""
 
     destination_port: DestinationPort | None = None
 
@@ -92,7 +91,7 @@ class Rule(msgspec.Struct):
 
 
 class Spec(msgspec.Struct):
-    """``tier`` is said by v1alpha2 only: Admin or Baseline."""
+    """A policy's spec. Only v1alpha2 has ``tier``: Admin or Baseline."""
 
     subject: Subject = msgspec.field(default_factory=Subject)
     tier: str = ""
@@ -106,8 +105,10 @@ class Status(msgspec.Struct):
 
 
 class ClusterPolicy(msgspec.Struct):
-    """What the three kinds have in common. ``reference`` is the type by which Antrea's API names the kind,
-    ``noun`` what it is called in a sentence."""
+    """The base class of ClusterNetworkPolicy, AdminNetworkPolicy and BaselineAdminNetworkPolicy.
+
+    ``reference`` is the kind's ``sourceRef.type`` in the control plane API; ``noun`` is its name in messages.
+    """
 
     reference: ClassVar[str]
     noun: ClassVar[str]
@@ -118,7 +119,7 @@ class ClusterPolicy(msgspec.Struct):
 
 
 class ClusterNetworkPolicy(ClusterPolicy):
-    """Antrea has a kind of this name, too."""
+    """The Kubernetes ClusterNetworkPolicy, not Antrea's kind of the same name."""
 
     reference = "K8sClusterNetworkPolicy"
     noun = "Kubernetes ClusterNetworkPolicy"
@@ -129,6 +130,6 @@ class AdminNetworkPolicy(ClusterPolicy):
 
 
 class BaselineAdminNetworkPolicy(ClusterPolicy):
-    """There is one, called default, and it has no priority."""
+    """The cluster's single baseline policy. It is named default and has no priority."""
 
     reference = noun = "BaselineAdminNetworkPolicy"

@@ -87,11 +87,11 @@ class Codec(Generic[T]):
         return msgspec.json.Decoder(WatchEvent[self._struct])  # type: ignore[name-defined]
 
     def object(self, data: bytes | msgspec.Raw) -> T:
-        """One object. Raises msgspec.DecodeError, msgspec.ValidationError."""
+        """Decode one object from JSON. Raises msgspec.DecodeError, msgspec.ValidationError."""
         return self._object.decode(data)
 
     def page(self, data: bytes) -> tuple[ListMeta, list[T], list[Malformed]]:
-        """A list or one page of it, with what could not be decoded. Raises where it is not a list at all."""
+        """Decode a list page, reporting malformed items separately. Raises if the data is not a list."""
         try:
             page: Page[T] = self._page.decode(data)
             return page.metadata, page.items or [], []
@@ -111,7 +111,7 @@ class Codec(Generic[T]):
         return items, malformed
 
     def event(self, line: bytes) -> WatchEvent[T] | WatchEvent[WatchStatus] | Malformed:
-        """One line of a watch. An ERROR event carries a `WatchStatus`. Raises where it is no watch event."""
+        """Decode one watch event, or raise if the line is not one. An ERROR event carries a `WatchStatus`."""
         try:
             event: WatchEvent[T] = self._event.decode(line)
         except msgspec.ValidationError as error:
@@ -122,7 +122,7 @@ class Codec(Generic[T]):
         return event if event.type != "ERROR" else _ERROR.decode(line)
 
     def _malformed(self, raw: msgspec.Raw, error: Exception) -> Malformed:
-        # Read without types: what is broken may stand right beside the name.
+        # Decode without types, because the invalid field may be next to the name.
         document: Any = msgspec.json.decode(raw)
         metadata = document.get("metadata") if isinstance(document, dict) else None
         namespace, name = (

@@ -1,4 +1,4 @@
-"""Pods, Services, Namespaces and Nodes of core/v1, as far as anything here reads them."""
+"""The fields of core/v1 Pods, Services, Namespaces and Nodes that this project reads."""
 
 from __future__ import annotations
 
@@ -33,8 +33,7 @@ class PodSpec(msgspec.Struct, gc=False, rename="camel", omit_defaults=True):
     init_containers: tuple[Container, ...] | None = None
 
     def declared_ports(self) -> list[ContainerPort]:
-        """Of all containers that run for as long as the pod does. Sidecars come last, as where Kubernetes
-        looks for names."""
+        """The ports of all long-running containers. Sidecars come last, as in Kubernetes' name lookup."""
         ports: list[ContainerPort] = []
         for container in self.containers or ():
             if container.ports:
@@ -65,14 +64,14 @@ class ServiceSpec(msgspec.Struct, gc=False, omit_defaults=True):
 
 
 class Service(msgspec.Struct, gc=False, omit_defaults=True):
-    """As far as a group may stand for its Pods."""
+    """The fields of a Service that a group's serviceReference needs."""
 
     metadata: ObjectMeta = msgspec.field(default_factory=ObjectMeta)
     spec: ServiceSpec = msgspec.field(default_factory=ServiceSpec)
 
 
 class NamespaceAnnotations(msgspec.Struct, gc=False, omit_defaults=True):
-    """The only annotation that policies read."""
+    """The Namespace annotation that enables policy logging. Other annotations are not decoded."""
 
     enable_logging: str | None = msgspec.field(default=None, name=LOGGING_ANNOTATION)
 

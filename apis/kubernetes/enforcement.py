@@ -26,7 +26,9 @@ class PolicyMeta(ObjectMeta):
 
     @property
     def misspelling(self) -> str:
-        """What is wrong with the annotation, or nothing. Such a policy is enforced: a typo opens nothing."""
+        """An error message for an invalid annotation value, or "". Such a policy is enforced, to
+        fail closed.
+        """
         value = self.annotations.enforcement if self.annotations is not None else None
         if value is None or value in (AUDIT, ENFORCE):
             return ""

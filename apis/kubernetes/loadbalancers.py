@@ -1,4 +1,4 @@
-"""Services of type LoadBalancer, as far as their external address goes."""
+"""The fields of a LoadBalancer Service that concern its external IP."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Status(msgspec.Struct, gc=False, rename="camel", omit_defaults=True):
 
 
 class LoadBalancer(msgspec.Struct, gc=False, omit_defaults=True):
-    """Any Service; its type says whether it is one."""
+    """A Service of any type; check its type to see whether it is a LoadBalancer."""
 
     metadata: Metadata = msgspec.field(default_factory=Metadata)
     spec: Spec = msgspec.field(default_factory=Spec)
@@ -51,17 +51,17 @@ class LoadBalancer(msgspec.Struct, gc=False, omit_defaults=True):
 
     @property
     def pool(self) -> str:
-        """The ExternalIPPool that gives it its address; empty where Antrea has nothing to do with it."""
+        """The ExternalIPPool that provides the Service's IP, or "" if Antrea does not manage it."""
         annotations = self.metadata.annotations
         return (annotations.pool or "") if annotations and self.spec.type == "LoadBalancer" else ""
 
     @property
     def sharing(self) -> bool:
-        """Whether its address may be that of other Services, too."""
+        """Whether the Service may share its IP with other Services."""
         annotations = self.metadata.annotations
         return annotations is not None and annotations.sharing in _TRUE
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        """Under which it is reached, as its status says; one with a name alone is ""."""
+        """The ingress IPs in the Service's status. An entry with only a host name gives ""."""
         return tuple(each.ip for each in self.status.load_balancer.ingress or ())

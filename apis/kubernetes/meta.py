@@ -1,8 +1,7 @@
-"""The parts of Kubernetes' object and list metadata that anything here reads.
+"""The parts of Kubernetes' object and list metadata that this project reads.
 
-All structs of this package decode *partially*: fields that nobody needs (managedFields, volumes,
-tolerations …) are skipped by the parser and never become Python objects. Every field has a default, because
-a sender may leave out what is empty, and may write null for it.
+All structs of this package decode *partially*: the parser skips unused fields, such as managedFields and
+volumes. Every field has a default, because a sender may omit an empty value or write null.
 """
 
 from __future__ import annotations

@@ -1,12 +1,10 @@
-"""From Kubernetes' lists of Pods in protobuf to the very structs that apis.kubernetes.codec makes of JSON.
+"""Decode protobuf Pod lists into the same structs that apis.kubernetes.codec builds from JSON.
 
-kube-apiserver writes a list in protobuf with a quarter of the CPU that JSON takes it, and Pods are most of
-what a cluster has. Reading costs less than JSON, because a part of a list is parsed as one message, and
-because what repeats from object to object is decoded once and shared: nobody may change what is in these
-structs. The other kinds stay JSON: the many small messages of a policy take longer to read than its text.
+kube-apiserver needs a quarter of the CPU for protobuf, and most of a cluster's objects are Pods. Decoding is
+cheaper too, because repeated values are decoded once and shared, so callers must not modify the structs.
+Other kinds use JSON, which is faster for a policy's many small messages.
 
-In Go's protobuf a string that is not set is written as an empty one, and a list or map that is empty is not
-written. JSON with ``omitempty`` says the same.
+Go's protobuf writes an unset string as empty and omits an empty list or map, which matches ``omitempty``.
 """
 
 from __future__ import annotations
@@ -31,7 +29,9 @@ _SHARED: Final = 1024  # values of a kind that are kept
 
 
 class ListCodec(Generic[T]):
-    """Decodes lists of one kind. ``parse`` reads the list's message, ``convert`` makes an item's struct."""
+    """Decodes protobuf lists of one kind. ``parse`` reads the list; ``convert`` turns an item into
+    a struct.
+    """
 
     def __init__(self, kind: str, parse: Callable[[bytes], Any], convert: Callable[[Any], T]) -> None:
         self.kind = kind
@@ -39,7 +39,7 @@ class ListCodec(Generic[T]):
         self._convert = convert
 
     def objects(self, part: bytes) -> Iterator[T | Malformed]:
-        """The objects of a list's message, or of a part of it that was cut between two fields."""
+        """Decode the objects of a protobuf list, or of a chunk of it that ends at a field boundary."""
         try:
             items = self._parse(part).items[:]
         except DecodeError:
@@ -54,7 +54,7 @@ class ListCodec(Generic[T]):
             yield found
 
     def _each(self, part: bytes) -> Iterator[T | Malformed]:
-        """One by one, so that a malformed object costs only itself."""
+        """Decode the objects one by one, so that a malformed one does not affect the others."""
         for number, raw in fields(part):
             if number != ITEMS or not isinstance(raw, bytes):
                 continue
@@ -80,9 +80,9 @@ def _named(item: bytes) -> tuple[str, str]:
     return found[3], found[1]
 
 
-# 100,000 Pods decide how soon a controller is ready, so note what costs: a message, and above all the
-# container of a repeated field, is made anew by each access; and to iterate over the container itself ends
-# with an exception inside, so that it is copied by [:] instead.
+# This code determines the controller's start time with 100,000 Pods. Each access to a message or repeated
+# field creates a new wrapper. Iterating over a repeated field raises an internal exception, so it is copied
+# with [:] first.
 
 
 def _metadata(meta: pb.ObjectMeta) -> ObjectMeta:

@@ -1,9 +1,7 @@
-"""Kubernetes' built-in kinds out of their protobuf form, by a table of fields
-(openapi/kubernetes/fields.json).
+"""Decode Kubernetes' built-in kinds from protobuf, with the field table openapi/kubernetes/fields.json.
 
-Some commands of kubectl (``create namespace``, ``create configmap``, ``auth can-i``) send protobuf and
-nothing else, so a server of these kinds has to read it. It is the client's way in only: answers are JSON,
-which every client takes.
+Some kubectl commands (``create namespace``, ``create configmap``, ``auth can-i``) send only protobuf. No
+encoder is needed, because every client accepts JSON responses.
 """
 
 from __future__ import annotations
@@ -26,7 +24,7 @@ Row = tuple[str, str]
 
 @functools.cache
 def _table() -> tuple[dict[str, str], dict[str, dict[int, Row]]]:
-    """(kind → message, message → number → (JSON name, type)), read when first needed."""
+    """Load the field table: the message of each kind, and each message's JSON names and types by number."""
     text = resources.files("openapi.kubernetes").joinpath("fields.json").read_text()
     table = json.loads(text)
     messages = {name: {row[0]: (row[1], row[2]) for row in rows} for name, rows in table["messages"].items()}
@@ -38,7 +36,7 @@ def knows(api_version: str, kind: str) -> bool:
 
 
 def decode(api_version: str, kind: str, message: bytes) -> dict[str, Any]:
-    """The object in JSON form, without kind and apiVersion. Raises ConvertError."""
+    """Decode a built-in kind from protobuf to JSON data, without kind and apiVersion. Raises ConvertError."""
     kinds, _ = _table()
     name = kinds.get(f"{api_version}/{kind}")
     if name is None:

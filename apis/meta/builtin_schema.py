@@ -40,7 +40,7 @@ def _table() -> Any:
 
 
 def schema_name(message: str) -> str:
-    """``core/v1.Pod`` → ``io.k8s.api.core.v1.Pod``."""
+    """Return a message's OpenAPI name, such as ``io.k8s.api.core.v1.Pod`` for ``core/v1.Pod``."""
     package, name = message.rsplit(".", 1)
     if package == "meta":
         return f"io.k8s.apimachinery.pkg.apis.meta.v1.{name}"
@@ -89,7 +89,7 @@ def _properties(message: str) -> tuple[Schema, list[str]]:
 
 @functools.cache
 def definition(message: str) -> Schema:
-    """The schema of one message; others are referred to. Not to be changed."""
+    """Return one message's schema, with references to nested messages. Do not modify it."""
     properties, required = _properties(message)
     if message in _table()["kinds"].values():
         properties = {**TYPE_META, **properties}
@@ -105,7 +105,7 @@ def _by_name() -> dict[str, str]:
 
 
 def resolve(reference: str) -> Schema:
-    """The schema behind a ``$ref``; nothing is known about others than the built-in ones."""
+    """Return the schema for a ``$ref``. Only built-in types are known."""
     message = _by_name().get(reference.removeprefix(REF))
     return definition(message) if message is not None else {}
 
@@ -131,8 +131,7 @@ def closure(message: str) -> dict[str, Schema]:
 
 @functools.cache
 def list_strategy(kind: str) -> dict[tuple[str, ...], str]:
-    """For a kind that has one of the names in the table: path of fields → merge key ("" for sets of
-    values)."""
+    """Return a built-in kind's list merge keys by field path ("" for a set of values)."""
     keys: dict[tuple[str, ...], str] = {}
     message = next((m for k, m in _table()["kinds"].items() if k.rsplit("/", 1)[1] == kind), None)
     if message is not None:

@@ -1,4 +1,4 @@
-"""Between protobuf messages and the JSON form of Kubernetes objects, driven by the message descriptors.
+"""Convert between protobuf messages and Kubernetes JSON objects, using the message descriptors.
 
 Kubernetes' protobuf and JSON come from the same Go types, so three questions decide each field:
 
@@ -30,11 +30,11 @@ FieldDescriptor: Any = _FieldDescriptor
 
 
 class ConvertError(ValueError):
-    """The object does not fit the message; names the field."""
+    """An object cannot be converted between JSON and protobuf. The error message names the field."""
 
 
 class _Field(msgspec.Struct, frozen=True):
-    """What its descriptor and the rules say of a field."""
+    """How to convert one field, derived from its descriptor and the `Rules`."""
 
     name: str
     key: str  # in JSON
@@ -51,7 +51,10 @@ class _Field(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class Rules:
-    """What the descriptors do not say. Entries are ``Message.field``, ``*.field`` stands for any message."""
+    """Records which protobuf fields are Go pointers or lack omitempty, which descriptors do not show.
+
+    Entries are ``Message.field``, or ``*.field`` for any message.
+    """
 
     pointers: frozenset[str] = frozenset()  # scalars and messages that are Go pointers
     always: frozenset[str] = frozenset()  # in JSON also when empty
@@ -60,7 +63,7 @@ class Rules:
     _fields: dict[Any, list[_Field]] = field(default_factory=dict, init=False, repr=False, compare=False)
 
     def fields(self, message: Message) -> list[_Field]:
-        """Found out once for each type: that takes far longer than to convert a message."""
+        """Return a message type's fields. They are cached, because deriving them is slow."""
         descriptor = message.DESCRIPTOR
         if descriptor not in self._fields:
             self._fields[descriptor] = [self._field(each) for each in descriptor.fields]
@@ -122,7 +125,7 @@ def merged(first: Rules, second: Rules) -> Rules:
 
 
 def time_text(seconds: int, nanos: int = 0) -> str:
-    """RFC 3339 in UTC, without fractions as Kubernetes' Time writes it."""
+    """Format a Unix time as RFC 3339 in UTC, in whole seconds like Kubernetes' Time."""
     return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
@@ -151,7 +154,7 @@ _TO_JSON: dict[str, Callable[[Any], Any]] = {
 
 
 def to_json(message: Message, rules: Rules = META_RULES) -> Object:
-    """The JSON form of a message, without kind and apiVersion, keys in field order."""
+    """Convert a protobuf message to JSON data in field order, without kind and apiVersion."""
     out: Object = {}
     for each in rules.fields(message):
         value = getattr(message, each.name)
@@ -183,7 +186,7 @@ def _value_to_json(of: _Field, value: Any, rules: Rules) -> Any:
 
 
 def parse_time(text: str) -> int:
-    """Seconds since 1970 of an RFC 3339 time."""
+    """Parse an RFC 3339 time into Unix seconds."""
     try:
         return int(datetime.fromisoformat(text).timestamp())
     except (ValueError, OverflowError) as error:
@@ -243,7 +246,7 @@ def from_json(message: Message, document: Object, rules: Rules = META_RULES, pat
 
 
 def _set_field(target: Any, of: _Field, value: Any, rules: Rules, where: str) -> None:
-    """Of a field that is a map, a list or a message."""
+    """Set a map, list or message field from its JSON value."""
     if of.is_map:
         for key, item in sorted((value or {}).items()):
             target[key] = item

@@ -1,4 +1,4 @@
-"""Kubernetes' meta/v1 kinds in both encodings, as far as every API server needs them."""
+"""Convert the meta/v1 kinds that every API server needs between JSON and protobuf."""
 
 from __future__ import annotations
 
@@ -17,27 +17,27 @@ _MESSAGES: dict[str, Any] = {
 
 
 def encode_kind(kind: str, document: Object) -> bytes:
-    """The protobuf message of a meta/v1 kind (no envelope). Raises ConvertError."""
+    """Encode a meta/v1 object as protobuf, without the envelope. Raises ConvertError."""
     return bytes(from_json(_MESSAGES[kind](), document, META_RULES).SerializeToString())
 
 
 def decode_kind(kind: str, data: bytes) -> Object:
-    """The JSON form of a message of a meta/v1 kind. Raises ConvertError."""
+    """Decode a meta/v1 object from protobuf to JSON data. Raises ConvertError."""
     return to_json(decode(_MESSAGES[kind](), data))
 
 
 def encode_status(document: Object) -> bytes:
-    """A whole protobuf body for a Status."""
+    """Encode a Status as a protobuf response body, including the envelope."""
     return wrap("v1", "Status", encode_kind("Status", document))
 
 
 def encode_object_meta(metadata: Object) -> bytes:
-    """The ObjectMeta message; its first eight fields are written even when empty, as Go does."""
+    """Encode ObjectMeta as protobuf. As in Go, the first eight fields are written even when empty."""
     return bytes(from_json(v1_pb2.ObjectMeta(), metadata, META_RULES).SerializeToString(deterministic=True))
 
 
 def encode_list_meta(version: str, token: str = "", remaining: int | None = None) -> bytes:
-    """The ListMeta message."""
+    """Encode ListMeta as protobuf."""
     message = v1_pb2.ListMeta(selfLink="", resourceVersion=version)
     setattr(message, "continue", token)
     if remaining is not None:

@@ -20,7 +20,7 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: What the agent of one Node reports of itself.
+        description: The state reported by a Node's agent.
         type: object
         properties:
           version:
@@ -46,10 +46,10 @@ spec:
                 description: UID of the object.
                 type: string
               resourceVersion:
-                description: Version of the object that is meant.
+                description: Version of the referenced object.
                 type: string
               fieldPath:
-                description: Part of the object that is meant.
+                description: Part of the referenced object.
                 type: string
           nodeRef:
             description: Node of the agent.
@@ -71,10 +71,10 @@ spec:
                 description: UID of the object.
                 type: string
               resourceVersion:
-                description: Version of the object that is meant.
+                description: Version of the referenced object.
                 type: string
               fieldPath:
-                description: Part of the object that is meant.
+                description: Part of the referenced object.
                 type: string
           nodeSubnets:
             description: Pod subnets of the Node.
@@ -137,8 +137,9 @@ spec:
                   - OVSDBConnectionUp
                   - OpenflowConnectionUp
                   - TrafficEncrypted
+                  - SecondaryBridgeReady
                 status:
-                  description: Whether it is so.
+                  description: Status of the condition.
                   type: string
                   enum:
                   - 'True'

@@ -20,7 +20,7 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: What the controller reports of itself.
+        description: The state reported by the controller.
         type: object
         properties:
           version:
@@ -46,10 +46,10 @@ spec:
                 description: UID of the object.
                 type: string
               resourceVersion:
-                description: Version of the object that is meant.
+                description: Version of the referenced object.
                 type: string
               fieldPath:
-                description: Part of the object that is meant.
+                description: Part of the referenced object.
                 type: string
           nodeRef:
             description: Node that the controller runs on.
@@ -71,10 +71,10 @@ spec:
                 description: UID of the object.
                 type: string
               resourceVersion:
-                description: Version of the object that is meant.
+                description: Version of the referenced object.
                 type: string
               fieldPath:
-                description: Part of the object that is meant.
+                description: Part of the referenced object.
                 type: string
           serviceRef:
             description: Service of the controller.
@@ -96,10 +96,10 @@ spec:
                 description: UID of the object.
                 type: string
               resourceVersion:
-                description: Version of the object that is meant.
+                description: Version of the referenced object.
                 type: string
               fieldPath:
-                description: Part of the object that is meant.
+                description: Part of the referenced object.
                 type: string
           networkPolicyControllerInfo:
             description: How many policies and groups the process holds.
@@ -138,7 +138,7 @@ spec:
                   enum:
                   - ControllerHealthy
                 status:
-                  description: Whether it is so.
+                  description: Status of the condition.
                   type: string
                   enum:
                   - 'True'

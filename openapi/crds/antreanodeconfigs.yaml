@@ -20,19 +20,19 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Configuration of Nodes chosen by their labels. The oldest that matches a Node holds.
+        description: Configuration of Nodes chosen by their labels. The oldest that matches a Node applies.
         type: object
         required:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - nodeSelector
             properties:
               nodeSelector:
-                description: Nodes that are configured so.
+                description: Nodes that this applies to.
                 type: object
                 properties:
                   matchExpressions:

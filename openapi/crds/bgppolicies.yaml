@@ -16,20 +16,20 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: What Nodes advertise over BGP, and to whom. The oldest that matches a Node holds.
+        description: What Nodes advertise over BGP, and to whom. The oldest that matches a Node applies.
         type: object
         required:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - nodeSelector
             - localASN
             properties:
               nodeSelector:
-                description: Nodes that speak BGP so.
+                description: Nodes that this applies to.
                 type: object
                 properties:
                   matchExpressions:
@@ -64,8 +64,8 @@ spec:
                 description: Autonomous system of the Nodes.
                 type: integer
                 minimum: 1
-                maximum: 65535
-                format: int32
+                maximum: 4294967294
+                format: int64
               listenPort:
                 description: BGP port of the Nodes.
                 type: integer
@@ -81,16 +81,16 @@ spec:
                     description: Number of the confederation.
                     type: integer
                     minimum: 1
-                    maximum: 65535
-                    format: int32
+                    maximum: 4294967294
+                    format: int64
                   memberASNs:
                     description: Autonomous systems of the confederation.
                     type: array
                     items:
                       type: integer
                       minimum: 1
-                      maximum: 65535
-                      format: int32
+                      maximum: 4294967294
+                      format: int64
               advertisements:
                 description: What is advertised.
                 type: object
@@ -115,7 +115,7 @@ spec:
                     description: Advertise Egress addresses of the Node, if present.
                     type: object
               bgpPeers:
-                description: Routers that are spoken to.
+                description: BGP peers.
                 type: array
                 items:
                   description: A router.
@@ -141,8 +141,8 @@ spec:
                       description: Autonomous system of the peer.
                       type: integer
                       minimum: 1
-                      maximum: 65535
-                      format: int32
+                      maximum: 4294967294
+                      format: int64
                     multihopTTL:
                       description: Hops that the peer may be away.
                       type: integer
@@ -157,6 +157,95 @@ spec:
                       maximum: 3600
                       format: int32
                       default: 120
+                    gracefulRestartEnabled:
+                      description: 'Whether to offer graceful restart. Default: true.'
+                      type: boolean
+                    holdTimeSeconds:
+                      description: 'Silence that ends the session. Default: 90.'
+                      type: integer
+                      minimum: 3
+                      maximum: 65535
+                      format: int32
+                    keepaliveIntervalSeconds:
+                      description: 'Must be below the hold time. Default: a third of it.'
+                      type: integer
+                      minimum: 1
+                      maximum: 65534
+                      format: int32
+                    connectRetrySeconds:
+                      description: 'Timeout of a connection attempt. Default: 5.'
+                      type: integer
+                      minimum: 2
+                      maximum: 65535
+                      format: int32
+                    idleHoldTimeAfterResetSeconds:
+                      description: 'Pause after a session error. Default: 2.'
+                      type: integer
+                      minimum: 1
+                      maximum: 3600
+                      format: int32
+                    bfd:
+                      description: Bidirectional Forwarding Detection.
+                      type: object
+                      required:
+                      - enabled
+                      properties:
+                        enabled:
+                          description: Whether to use BFD.
+                          type: boolean
+                        minReceiveIntervalMilliseconds:
+                          description: 'Interval of the peer''s packets. Default: 300.'
+                          type: integer
+                          minimum: 10
+                          maximum: 60000
+                          format: int32
+                        minTransmitIntervalMilliseconds:
+                          description: 'Interval of the Node''s packets. Default: 300.'
+                          type: integer
+                          minimum: 10
+                          maximum: 60000
+                          format: int32
+                        detectionMultiplier:
+                          description: 'Missed packets that end the session. Default: 3.'
+                          type: integer
+                          minimum: 1
+                          maximum: 255
+                          format: int32
+              drainOnTaints:
+                description: 'When a Node withdraws its Service routes. Default: while it is cordoned.'
+                type: object
+                required:
+                - enabled
+                properties:
+                  enabled:
+                    description: 'True: on any NoSchedule or NoExecute taint. False: never.'
+                    type: boolean
+                  tolerations:
+                    description: Taints to ignore.
+                    type: array
+                    items:
+                      description: A toleration, as in a Pod.
+                      type: object
+                      properties:
+                        key:
+                          description: Key of the taint. Empty with Exists matches all.
+                          type: string
+                        operator:
+                          description: 'Default: Equal.'
+                          type: string
+                          enum:
+                          - Equal
+                          - Exists
+                        value:
+                          description: Value of the taint, for Equal.
+                          type: string
+                        effect:
+                          description: 'Effect of the taint. Default: all.'
+                          type: string
+                          enum:
+                          - NoSchedule
+                          - PreferNoSchedule
+                          - NoExecute
     additionalPrinterColumns:
     - name: Local ASN
       type: integer

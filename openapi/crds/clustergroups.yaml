@@ -62,7 +62,7 @@ spec:
                       type: string
                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
               namespaceSelector:
-                description: Namespaces all or some of whose members are meant.
+                description: Namespaces in which members are selected.
                 type: object
                 properties:
                   matchExpressions:
@@ -181,7 +181,7 @@ spec:
                         type: string
                         format: cidr
               serviceReference:
-                description: Service whose endpoints are meant.
+                description: Service whose endpoints are selected.
                 type: object
                 properties:
                   name:
@@ -196,7 +196,7 @@ spec:
                 items:
                   type: string
           status:
-            description: What is computed.
+            description: The observed state.
             type: object
             properties:
               conditions:

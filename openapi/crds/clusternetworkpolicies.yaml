@@ -24,7 +24,7 @@ spec:
         type: object
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - priority
@@ -42,7 +42,7 @@ spec:
                 description: What the policy applies to. Not together with appliedTo in rules.
                 type: array
                 items:
-                  description: A selection. Its fields limit each other where they may go together.
+                  description: A selection. If fields are combined, all must match.
                   type: object
                   properties:
                     podSelector:
@@ -130,7 +130,7 @@ spec:
                           description: Namespace of the ServiceAccount.
                           type: string
                     service:
-                      description: Service whose NodePort traffic is meant.
+                      description: Service whose NodePort traffic is selected.
                       type: object
                       required:
                       - name
@@ -287,7 +287,7 @@ spec:
                             type: object
                             properties:
                               host:
-                                description: Host that is asked, exact or with wildcards.
+                                description: Host of the request, exact or with wildcards.
                                 type: string
                               method:
                                 description: Method of the request.
@@ -316,7 +316,7 @@ spec:
                       description: Where the traffic comes from; anywhere if absent.
                       type: array
                       items:
-                        description: A selection. Its fields limit each other where they may go together.
+                        description: A selection. If fields are combined, all must match.
                         type: object
                         properties:
                           podSelector:
@@ -477,7 +477,7 @@ spec:
                       description: What this rule applies to, where the policy itself does not say.
                       type: array
                       items:
-                        description: A selection. Its fields limit each other where they may go together.
+                        description: A selection. If fields are combined, all must match.
                         type: object
                         properties:
                           podSelector:
@@ -565,7 +565,7 @@ spec:
                                 description: Namespace of the ServiceAccount.
                                 type: string
                           service:
-                            description: Service whose NodePort traffic is meant.
+                            description: Service whose NodePort traffic is selected.
                             type: object
                             required:
                             - name
@@ -690,7 +690,7 @@ spec:
                             type: object
                             properties:
                               host:
-                                description: Host that is asked, exact or with wildcards.
+                                description: Host of the request, exact or with wildcards.
                                 type: string
                               method:
                                 description: Method of the request.
@@ -719,7 +719,7 @@ spec:
                       description: Where the traffic goes; anywhere if absent.
                       type: array
                       items:
-                        description: A selection. Its fields limit each other where they may go together.
+                        description: A selection. If fields are combined, all must match.
                         type: object
                         properties:
                           podSelector:
@@ -899,7 +899,7 @@ spec:
                       description: What this rule applies to, where the policy itself does not say.
                       type: array
                       items:
-                        description: A selection. Its fields limit each other where they may go together.
+                        description: A selection. If fields are combined, all must match.
                         type: object
                         properties:
                           podSelector:
@@ -987,7 +987,7 @@ spec:
                                 description: Namespace of the ServiceAccount.
                                 type: string
           status:
-            description: What is realized.
+            description: The realization status.
             type: object
             properties:
               phase:

@@ -27,7 +27,7 @@ spec:
         - spec
         properties:
           spec:
-            description: 'What is wanted: an address, a pool that gives one, or an address of a pool.'
+            description: 'The desired state: an IP, a pool to allocate one from, or an IP in a pool.'
             type: object
             oneOf:
             - anyOf:
@@ -44,7 +44,7 @@ spec:
             - appliedTo
             properties:
               appliedTo:
-                description: Pods whose traffic leaves the cluster this way.
+                description: Pods that use this Egress.
                 type: object
                 properties:
                   podSelector:
@@ -82,7 +82,7 @@ spec:
                           type: string
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   namespaceSelector:
-                    description: Namespaces all or some of whose Pods are meant.
+                    description: Namespaces in which Pods are selected.
                     type: object
                     properties:
                       matchExpressions:
@@ -122,7 +122,7 @@ spec:
                 - format: ipv4
                 - format: ipv6
               egressIPs:
-                description: Several source addresses. Refused for now.
+                description: Several source addresses. Not supported.
                 type: array
                 items:
                   type: string
@@ -131,10 +131,10 @@ spec:
                   - format: ipv4
                   - format: ipv6
               externalIPPool:
-                description: ExternalIPPool that the address is of.
+                description: ExternalIPPool that the address belongs to.
                 type: string
               externalIPPools:
-                description: Several ExternalIPPools. Refused for now.
+                description: Several ExternalIPPools. Not supported.
                 type: array
                 items:
                   type: string
@@ -208,7 +208,7 @@ spec:
         - spec
         properties:
           spec:
-            description: 'What is wanted: an address, a pool that gives one, or an address of a pool.'
+            description: 'The desired state: an IP, a pool to allocate one from, or an IP in a pool.'
             type: object
             oneOf:
             - anyOf:
@@ -225,7 +225,7 @@ spec:
             - appliedTo
             properties:
               appliedTo:
-                description: Pods whose traffic leaves the cluster this way.
+                description: Pods that use this Egress.
                 type: object
                 properties:
                   podSelector:
@@ -263,7 +263,7 @@ spec:
                           type: string
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   namespaceSelector:
-                    description: Namespaces all or some of whose Pods are meant.
+                    description: Namespaces in which Pods are selected.
                     type: object
                     properties:
                       matchExpressions:
@@ -303,7 +303,7 @@ spec:
                 - format: ipv4
                 - format: ipv6
               egressIPs:
-                description: Several source addresses. Refused for now.
+                description: Several source addresses. Not supported.
                 type: array
                 items:
                   type: string
@@ -312,10 +312,10 @@ spec:
                   - format: ipv4
                   - format: ipv6
               externalIPPool:
-                description: ExternalIPPool that the address is of.
+                description: ExternalIPPool that the address belongs to.
                 type: string
               externalIPPools:
-                description: Several ExternalIPPools. Refused for now.
+                description: Several ExternalIPPools. Not supported.
                 type: array
                 items:
                   type: string

@@ -24,7 +24,7 @@ spec:
         type: object
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             properties:
               endpoints:

@@ -21,13 +21,13 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Addresses that Nodes take on, for Egresses and for Services of type LoadBalancer.
+        description: Addresses assigned to Nodes, for Egresses and for Services of type LoadBalancer.
         type: object
         required:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - ipRanges
@@ -124,14 +124,14 @@ spec:
             type: object
             properties:
               usage:
-                description: How much of the pool is given out.
+                description: Usage of the pool.
                 type: object
                 properties:
                   total:
-                    description: Addresses that the pool can give out.
+                    description: Allocatable addresses.
                     type: integer
                   used:
-                    description: Addresses that are given out.
+                    description: Allocated addresses.
                     type: integer
     additionalPrinterColumns:
     - name: Total
@@ -152,13 +152,13 @@ spec:
     deprecationWarning: crd.antrea.io/v1alpha2 ExternalIPPool is deprecated; use crd.antrea.io/v1beta1 ExternalIPPool
     schema:
       openAPIV3Schema:
-        description: Addresses that Nodes take on, for Egresses and for Services of type LoadBalancer.
+        description: Addresses assigned to Nodes, for Egresses and for Services of type LoadBalancer.
         type: object
         required:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - ipRanges
@@ -255,14 +255,14 @@ spec:
             type: object
             properties:
               usage:
-                description: How much of the pool is given out.
+                description: Usage of the pool.
                 type: object
                 properties:
                   total:
-                    description: Addresses that the pool can give out.
+                    description: Allocatable addresses.
                     type: integer
                   used:
-                    description: Addresses that are given out.
+                    description: Allocated addresses.
                     type: integer
     additionalPrinterColumns:
     - name: Total

@@ -26,7 +26,7 @@ spec:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - interfaces
@@ -53,7 +53,7 @@ spec:
                       description: Name of the interface.
                       type: string
           status:
-            description: What has come of it.
+            description: The observed state.
             type: object
             properties:
               conditions:

@@ -26,7 +26,7 @@ spec:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - address

@@ -57,7 +57,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
               namespaceSelector:
-                description: Namespaces all or some of whose members are meant.
+                description: Namespaces in which members are selected.
                 type: object
                 properties:
                   matchExpressions:
@@ -136,7 +136,7 @@ spec:
                         type: string
                         format: cidr
               serviceReference:
-                description: Service whose endpoints are meant.
+                description: Service whose endpoints are selected.
                 type: object
                 properties:
                   name:
@@ -151,7 +151,7 @@ spec:
                 items:
                   type: string
           status:
-            description: What is computed.
+            description: The observed state.
             type: object
             properties:
               conditions:

@@ -27,7 +27,7 @@ spec:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - ipRanges
@@ -96,7 +96,7 @@ spec:
             type: object
             properties:
               ipAddresses:
-                description: Addresses that are given out.
+                description: Allocated addresses.
                 type: array
                 items:
                   description: One address.
@@ -109,7 +109,7 @@ spec:
                       description: Allocated, Preallocated or Reserved.
                       type: string
                     owner:
-                      description: Who has the address.
+                      description: Owner of the address.
                       type: object
                       properties:
                         pod:
@@ -128,6 +128,9 @@ spec:
                             ifName:
                               description: Interface of the Pod.
                               type: string
+                            nodeName:
+                              description: Node of the Pod. The agents of other Nodes cannot change this entry.
+                              type: string
                         statefulSet:
                           description: StatefulSet that has the address.
                           type: object
@@ -142,14 +145,14 @@ spec:
                               description: Index of the Pod in the StatefulSet.
                               type: integer
               usage:
-                description: How much of the pool is given out.
+                description: Usage of the pool.
                 type: object
                 properties:
                   total:
-                    description: Addresses that the pool can give out.
+                    description: Allocatable addresses.
                     type: integer
                   used:
-                    description: Addresses that are given out.
+                    description: Allocated addresses.
                     type: integer
     additionalPrinterColumns:
     - name: Total
@@ -176,7 +179,7 @@ spec:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - ipVersion
@@ -242,7 +245,7 @@ spec:
             type: object
             properties:
               ipAddresses:
-                description: Addresses that are given out.
+                description: Allocated addresses.
                 type: array
                 items:
                   description: One address.
@@ -255,7 +258,7 @@ spec:
                       description: Allocated, Preallocated or Reserved.
                       type: string
                     owner:
-                      description: Who has the address.
+                      description: Owner of the address.
                       type: object
                       properties:
                         pod:
@@ -274,6 +277,9 @@ spec:
                             ifName:
                               description: Interface of the Pod.
                               type: string
+                            nodeName:
+                              description: Node of the Pod. The agents of other Nodes cannot change this entry.
+                              type: string
                         statefulSet:
                           description: StatefulSet that has the address.
                           type: object
@@ -288,14 +294,14 @@ spec:
                               description: Index of the Pod in the StatefulSet.
                               type: integer
               usage:
-                description: How much of the pool is given out.
+                description: Usage of the pool.
                 type: object
                 properties:
                   total:
-                    description: Addresses that the pool can give out.
+                    description: Allocatable addresses.
                     type: integer
                   used:
-                    description: Addresses that are given out.
+                    description: Allocated addresses.
                     type: integer
     additionalPrinterColumns:
     - name: Total

@@ -25,7 +25,7 @@ spec:
         type: object
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - priority
@@ -43,7 +43,7 @@ spec:
                 description: What the policy applies to. Not together with appliedTo in rules.
                 type: array
                 items:
-                  description: A selection. Its fields limit each other where they may go together.
+                  description: A selection. If fields are combined, all must match.
                   type: object
                   properties:
                     podSelector:
@@ -228,7 +228,7 @@ spec:
                             type: object
                             properties:
                               host:
-                                description: Host that is asked, exact or with wildcards.
+                                description: Host of the request, exact or with wildcards.
                                 type: string
                               method:
                                 description: Method of the request.
@@ -257,7 +257,7 @@ spec:
                       description: Where the traffic comes from; anywhere if absent.
                       type: array
                       items:
-                        description: A selection. Its fields limit each other where they may go together.
+                        description: A selection. If fields are combined, all must match.
                         type: object
                         properties:
                           podSelector:
@@ -423,7 +423,7 @@ spec:
                       description: What this rule applies to, where the policy itself does not say.
                       type: array
                       items:
-                        description: A selection. Its fields limit each other where they may go together.
+                        description: A selection. If fields are combined, all must match.
                         type: object
                         properties:
                           podSelector:
@@ -576,7 +576,7 @@ spec:
                             type: object
                             properties:
                               host:
-                                description: Host that is asked, exact or with wildcards.
+                                description: Host of the request, exact or with wildcards.
                                 type: string
                               method:
                                 description: Method of the request.
@@ -605,7 +605,7 @@ spec:
                       description: Where the traffic goes; anywhere if absent.
                       type: array
                       items:
-                        description: A selection. Its fields limit each other where they may go together.
+                        description: A selection. If fields are combined, all must match.
                         type: object
                         properties:
                           podSelector:
@@ -786,7 +786,7 @@ spec:
                       description: What this rule applies to, where the policy itself does not say.
                       type: array
                       items:
-                        description: A selection. Its fields limit each other where they may go together.
+                        description: A selection. If fields are combined, all must match.
                         type: object
                         properties:
                           podSelector:
@@ -827,7 +827,7 @@ spec:
                             description: Group of the policy's Namespace, for its members.
                             type: string
           status:
-            description: What is realized.
+            description: The realization status.
             type: object
             properties:
               phase:

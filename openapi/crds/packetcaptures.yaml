@@ -26,7 +26,7 @@ spec:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             x-kubernetes-validations:
             - rule: has(self.source.pod) || has(self.destination.pod)
@@ -155,7 +155,7 @@ spec:
                                   minimum: 0
                                   maximum: 255
                                 mask:
-                                  description: Flags that are looked at.
+                                  description: Flags to compare.
                                   type: integer
                                   minimum: 0
                                   maximum: 255
@@ -251,12 +251,18 @@ spec:
                     type: string
                     format: byte
           status:
-            description: How far the capture is.
+            description: Progress of the capture.
             type: object
             properties:
               numberCaptured:
                 description: Packets captured so far.
                 type: integer
+              numberDropped:
+                description: Matching packets that the capture missed because it was too slow.
+                type: integer
+              nodeName:
+                description: The Node that captures.
+                type: string
               filePath:
                 description: 'Where the file is: agent''s Pod and path.'
                 type: string

@@ -22,7 +22,7 @@ spec:
         type: object
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             anyOf:
             - required:
@@ -34,7 +34,7 @@ spec:
             - authentication
             properties:
               nodes:
-                description: Nodes whose bundles are collected; all of them if nothing else is said.
+                description: Nodes whose bundles are collected; all of them by default.
                 type: object
                 properties:
                   nodeNames:
@@ -75,7 +75,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
               externalNodes:
-                description: ExternalNodes whose bundles are collected; all of them if nothing else is said.
+                description: ExternalNodes whose bundles are collected; all of them by default.
                 type: object
                 required:
                 - namespace
@@ -161,14 +161,14 @@ spec:
                         description: Namespace of the Secret.
                         type: string
           status:
-            description: How far the collection is.
+            description: Progress of the collection.
             type: object
             properties:
               collectedNodes:
-                description: Nodes whose bundle is there.
+                description: Nodes whose bundle was collected.
                 type: integer
               desiredNodes:
-                description: Nodes whose bundle is wanted.
+                description: Nodes whose bundle is requested.
                 type: integer
               conditions:
                 description: Latest observations of the state.

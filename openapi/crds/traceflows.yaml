@@ -26,7 +26,7 @@ spec:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             properties:
               source:
@@ -164,7 +164,7 @@ spec:
                 minimum: 1
                 maximum: 300
           status:
-            description: What was seen.
+            description: The trace's progress and results.
             type: object
             properties:
               phase:
@@ -214,7 +214,7 @@ spec:
                               MarkedForSNAT, ForwardedToEgressNode.'
                             type: string
                           pod:
-                            description: Pod that the packet was delivered to.
+                            description: Pod that the packet was load-balanced or delivered to.
                             type: string
                           dstMAC:
                             description: Destination MAC address.
@@ -251,6 +251,25 @@ spec:
                             type: integer
                             minimum: 0
                             maximum: 255
+                          details:
+                            description: Values for fields that upstream Antrea leaves empty in this step.
+                            type: object
+                            properties:
+                              pod:
+                                description: Pod that the packet was load-balanced or delivered to.
+                                type: string
+                              networkPolicy:
+                                description: Policy that decided.
+                                type: string
+                              networkPolicyRule:
+                                description: Rule of the policy that decided.
+                                type: string
+                              egress:
+                                description: Egress that applies.
+                                type: string
+                              egressNode:
+                                description: Node that has the address of the Egress.
+                                type: string
               capturedPacket:
                 description: The packet of live traffic.
                 type: object

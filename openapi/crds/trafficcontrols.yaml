@@ -24,7 +24,7 @@ spec:
         - spec
         properties:
           spec:
-            description: What is wanted.
+            description: The desired state.
             type: object
             required:
             - appliedTo
@@ -33,7 +33,7 @@ spec:
             - targetPort
             properties:
               appliedTo:
-                description: Pods whose traffic is meant.
+                description: Pods whose traffic is selected.
                 type: object
                 properties:
                   podSelector:
@@ -69,7 +69,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                   namespaceSelector:
-                    description: Namespaces all or some of whose Pods are meant.
+                    description: Namespaces in which Pods are selected.
                     type: object
                     properties:
                       matchExpressions:

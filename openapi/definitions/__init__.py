@@ -1,13 +1,13 @@
-"""The custom resources of crd.antrea.io, as written down once.
+"""The source of the crd.antrea.io CustomResourceDefinitions.
 
-    schema, shapes   words for schemas; shapes that several kinds share
-    resource         names, versions, columns: a CustomResourceDefinition
-    policies, ...    one module per subject, each with the definitions of its kinds
-    roles            ClusterRoles that aggregate into the cluster's own
+    schema, shapes   schema builders; schemas shared by several kinds
+    resource         a CRD's names, versions and columns
+    policies, ...    the definitions, one module per feature
+    roles            ClusterRoles that aggregate into the built-in roles
 
-``python -m openapi.generate`` writes all of it as manifests into openapi/crds/, from where ``kubectl apply
--k`` and the lab take them. Every name, bound, default and message is part of the contract with clients of
-Antrea v2.7; the descriptions are what ``kubectl explain`` shows.
+``python -m openapi.generate`` writes the manifests to openapi/crds/, for ``kubectl apply -k`` and the lab.
+All names, bounds, defaults and messages must stay compatible with Antrea v2.7 clients. ``kubectl explain``
+shows the descriptions.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Egress and ExternalIPPool.
 
-Both are also served as v1alpha2, in which manifests of Antrea 1.x were written. Its schema is the one of
-v1beta1: a field that it lacked would be lost when an old client reads an object and writes it back, and
-what the old selectors let through besides strings would be stored as a v1beta1 object that no typed client
-can read. The controller converts, because a CIDR of one or two addresses meant something else then.
+Both are also served as v1alpha2, for Antrea 1.x manifests, with the v1beta1 schema. With the old schema, a
+read-modify-write would lose newer fields, and non-string selector values would be stored and break typed
+clients. The controller converts between versions because a CIDR of one or two addresses had a different
+meaning in v1alpha2.
 """
 
 from __future__ import annotations
@@ -27,20 +27,20 @@ def _egress() -> Schema:
     address = {"oneOf": [{"maxLength": 0}, {"format": "ipv4"}, {"format": "ipv6"}]}
     applied_to = {
         "podSelector": selector("Pods, in all Namespaces unless some are selected."),
-        "namespaceSelector": selector("Namespaces all or some of whose Pods are meant."),
+        "namespaceSelector": selector("Namespaces in which Pods are selected."),
     }
     bandwidth = {
         "rate": required(string("Bits per second, as a quantity: 500k, 10M, 1Gi.")),
         "burst": required(string("Bits that may pass at once, as a quantity.")),
     }
     spec = record(
-        "What is wanted: an address, a pool that gives one, or an address of a pool.",
+        "The desired state: an IP, a pool to allocate one from, or an IP in a pool.",
         {
-            "appliedTo": required(record("Pods whose traffic leaves the cluster this way.", applied_to)),
+            "appliedTo": required(record("Pods that use this Egress.", applied_to)),
             "egressIP": ip("Source address that the traffic gets."),
-            "egressIPs": strings("Several source addresses. Refused for now.", **address),
-            "externalIPPool": string("ExternalIPPool that the address is of."),
-            "externalIPPools": strings("Several ExternalIPPools. Refused for now."),
+            "egressIPs": strings("Several source addresses. Not supported.", **address),
+            "externalIPPool": string("ExternalIPPool that the address belongs to."),
+            "externalIPPools": strings("Several ExternalIPPools. Not supported."),
             "bandwidth": record("Limit for the traffic of all Pods that share the address.", bandwidth),
         },
         **one_of(any_of("egressIP", "externalIPPool"), any_of("egressIPs", "externalIPPools")),
@@ -63,7 +63,7 @@ def _external_ip_pool() -> Schema:
         "vlan": integer("VLAN of the subnet; 0 is none.", 0, 4094),
     }
     spec = record(
-        "What is wanted.",
+        "The desired state.",
         {
             "ipRanges": required(items("Ranges that addresses are taken from.", ip_range())),
             "subnetInfo": record("Subnet of the addresses, where it is not that of the Nodes.", subnet),
@@ -71,7 +71,7 @@ def _external_ip_pool() -> Schema:
         },
     )
     status = record("How the pool is used.", {"usage": usage()})
-    text = "Addresses that Nodes take on, for Egresses and for Services of type LoadBalancer."
+    text = "Addresses assigned to Nodes, for Egresses and for Services of type LoadBalancer."
     return root(text, required(spec), status)
 
 

@@ -15,7 +15,7 @@ def _entity() -> Schema:
         "name": string("Name of the port."),
     }
     spec = record(
-        "What is wanted.",
+        "The desired state.",
         {
             "endpoints": items("Addresses of the entity.", record("One address.", endpoint)),
             "ports": items("Ports that have names.", record("One port.", port)),
@@ -35,8 +35,8 @@ def _node() -> Schema:
         minItems=1,
         maxItems=1,
     )
-    spec = record("What is wanted.", {"interfaces": required(interfaces)})
-    status = record("What has come of it.", {"conditions": conditions("Valid", "InterfaceReady")})
+    spec = record("The desired state.", {"interfaces": required(interfaces)})
+    status = record("The observed state.", {"conditions": conditions("Valid", "InterfaceReady")})
     return root("A machine outside the cluster on which an agent enforces policies.", required(spec), status)
 
 

@@ -28,7 +28,7 @@ def _flow_destination() -> Schema:
     protocols = items("Protocols; all if absent.", {"type": "string", "enum": ["tcp", "udp", "sctp"]})
     timeout = "Seconds after which an {} flow is exported."
     spec = record(
-        "What is wanted.",
+        "The desired state.",
         {
             "address": required(
                 string("Host and port; the host may be namespace/service.", pattern="^.+:[0-9]+$")

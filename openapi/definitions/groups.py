@@ -1,4 +1,4 @@
-"""Tier, ClusterGroup and Group: what policies refer to."""
+"""The CRDs of Tier, ClusterGroup and Group, which Antrea-native policies refer to."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from openapi.definitions.shapes import conditions, ip_block, namespaced_name, se
 
 def _tier() -> Schema:
     spec = record(
-        "What is wanted.",
+        "The desired state.",
         {
             "priority": required(integer("Order among the tiers: lower goes first.", 0, 255)),
             "description": string("What the tier is for."),
@@ -25,17 +25,17 @@ def _group(*, cluster: bool) -> Schema:
     kind = "ClusterGroup" if cluster else "Group"
     fields = {
         "podSelector": pick("Pods, in all Namespaces unless some are selected." if cluster else "Pods."),
-        "namespaceSelector": pick("Namespaces all or some of whose members are meant."),
+        "namespaceSelector": pick("Namespaces in which members are selected."),
         "externalEntitySelector": pick("ExternalEntities."),
     }
     if cluster:
         fields["nodeSelector"] = pick("Nodes.")
     fields |= {
         "ipBlocks": items("Ranges of addresses.", ip_block("A range of addresses.")),
-        "serviceReference": namespaced_name("Service whose endpoints are meant.", "Service", needed=False),
+        "serviceReference": namespaced_name("Service whose endpoints are selected.", "Service", needed=False),
         "childGroups": strings(f"{kind}s whose members this one has too. They have no children themselves."),
     }
-    status = record("What is computed.", {"conditions": conditions("GroupMembersComputed")})
+    status = record("The observed state.", {"conditions": conditions("GroupMembersComputed")})
     text = "One way of selecting, or a Namespace selector with one for Pods or ExternalEntities."
     title = f"Workloads or addresses {'' if cluster else 'of a Namespace '}under a name that policies use."
     return root(title, record(text, fields), status)

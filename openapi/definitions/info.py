@@ -1,6 +1,6 @@
-"""AntreaAgentInfo and AntreaControllerInfo: what agents and controller report of themselves.
+"""AntreaAgentInfo and AntreaControllerInfo: the state reported by agents and the controller.
 
-Everything is at the root: these objects have neither spec nor status.
+All fields are top-level; there is no spec or status.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ def _agent() -> Schema:
         ),
     }
     return record(
-        "What the agent of one Node reports of itself.",
+        "The state reported by a Node's agent.",
         {
             "version": string("Version of the agent."),
             "podRef": object_reference("Pod of the agent."),
@@ -41,6 +41,7 @@ def _agent() -> Schema:
                 "OVSDBConnectionUp",
                 "OpenflowConnectionUp",
                 "TrafficEncrypted",
+                "SecondaryBridgeReady",
             ),
             "apiPort": port_number("Port of the agent's API."),
             "apiCABundle": string("CA certificates of the agent's API.", format="byte"),
@@ -52,7 +53,7 @@ def _agent() -> Schema:
 
 def _controller() -> Schema:
     return record(
-        "What the controller reports of itself.",
+        "The state reported by the controller.",
         {
             "version": string("Version of the controller."),
             "podRef": object_reference("Pod of the controller."),

@@ -34,7 +34,7 @@ def _v1beta1() -> Schema:
         "vlan": integer("VLAN of the subnet; 0 is none.", 0, 4094),
     }
     spec = record(
-        "What is wanted.",
+        "The desired state.",
         {
             "ipRanges": required(items("Ranges that addresses are taken from.", ip_range())),
             "subnetInfo": required(record("Subnet of all ranges.", subnet)),
@@ -49,7 +49,7 @@ def _v1alpha2() -> Schema:
     )
     each["properties"]["vlan"] = integer("VLAN of the subnet; 0 is none.", 0, 4094)
     spec = record(
-        "What is wanted.",
+        "The desired state.",
         {
             "ipVersion": required(choice("IP family of the ranges.", 4, 6)),
             "ipRanges": required(items("Ranges with their subnet, which is the same for all.", each)),
@@ -65,16 +65,17 @@ def _status() -> Schema:
     pod["properties"] |= {
         "containerID": string("Container of the Pod's network."),
         "ifName": string("Interface of the Pod."),
+        "nodeName": string("Node of the Pod. The agents of other Nodes cannot change this entry."),
     }
     address = {
         "ipAddress": string("The address."),
         "phase": string("Allocated, Preallocated or Reserved."),
-        "owner": record("Who has the address.", {"pod": pod, "statefulSet": stateful_set}),
+        "owner": record("Owner of the address.", {"pod": pod, "statefulSet": stateful_set}),
     }
     return record(
         "How the pool is used.",
         {
-            "ipAddresses": items("Addresses that are given out.", record("One address.", address)),
+            "ipAddresses": items("Allocated addresses.", record("One address.", address)),
             "usage": usage(),
         },
     )

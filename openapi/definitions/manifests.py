@@ -1,4 +1,4 @@
-"""The definitions as files: one for each kind, one for the ClusterRoles, and a kustomization of them all."""
+"""Render the manifests: one file for each CRD, one for the ClusterRoles, and a kustomization."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 import yaml
 
-from openapi.definitions import DEFINITIONS
+from openapi.definitions import DEFINITIONS, multicluster
 from openapi.definitions.roles import roles
 
 HEADER = "# Written by python -m openapi.generate from openapi/definitions/: edit it there.\n"
@@ -16,7 +16,7 @@ ROLES = "clusterroles.yaml"
 
 
 class _Plain(yaml.SafeDumper):
-    """Without anchors: a shape that occurs twice is written twice."""
+    """A YAML dumper that never emits anchors or aliases."""
 
     def ignore_aliases(self, data: Any) -> bool:
         return True
@@ -29,24 +29,28 @@ def files() -> Iterator[tuple[str, str]]:
         names.append(f"{definition.plural}.yaml")
         yield names[-1], _text(definition.manifest())
     yield ROLES, _text(*roles())
-    yield (
-        "kustomization.yaml",
-        _text(
-            {
-                "apiVersion": "kustomize.config.k8s.io/v1beta1",
-                "kind": "Kustomization",
-                "resources": [*sorted(names), ROLES],
-            }
-        ),
-    )
+    yield _kustomization([*sorted(names), ROLES])
 
 
-def write(directory: Path) -> list[Path]:
-    """Writes the files; returns their paths."""
-    directory.mkdir(parents=True, exist_ok=True)
+def multicluster_files() -> Iterator[tuple[str, str]]:
+    """(relative path, content) of everything in openapi/multicluster/."""
+    for directory, definitions in multicluster.DEFINITIONS.items():
+        texts = {f"{each.plural}.yaml": _text(each.manifest()) for each in definitions}
+        for name, text in (*texts.items(), _kustomization(sorted(texts))):
+            yield f"{directory}/{name}", text
+
+
+def _kustomization(resources: list[str]) -> tuple[str, str]:
+    header = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
+    return "kustomization.yaml", _text({**header, "resources": resources})
+
+
+def write(directory: Path, contents: Iterator[tuple[str, str]] | None = None) -> list[Path]:
+    """Write ``contents``, by default `files`, to ``directory`` and return the paths."""
     written = []
-    for name, text in files():
+    for name, text in contents or files():
         written.append(directory / name)
+        written[-1].parent.mkdir(parents=True, exist_ok=True)
         written[-1].write_text(text)
     return written
 

@@ -1,4 +1,4 @@
-"""AntreaNodeConfig, BGPPolicy and NodeLatencyMonitor: what Nodes do besides policies."""
+"""AntreaNodeConfig, BGPPolicy and NodeLatencyMonitor."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from openapi.definitions.schema import (
     Schema,
     boolean,
     cel,
+    choice,
     int32,
+    integer,
     items,
     record,
     required,
@@ -26,7 +28,7 @@ KEPT_BRIDGES = (
 
 
 def _list_map(key: str) -> Schema:
-    """Server-side apply merges the items by this key."""
+    """Return the schema keywords that make server-side apply merge a list's items by this key."""
     return {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": [key]}
 
 
@@ -55,18 +57,50 @@ def _node_config() -> Schema:
         **cel(KEPT_BRIDGES),
     )
     spec = record(
-        "What is wanted.",
+        "The desired state.",
         {
-            "nodeSelector": required(selector("Nodes that are configured so.", typed=False)),
+            "nodeSelector": required(selector("Nodes that this applies to.", typed=False)),
             "secondaryNetwork": record("Networks besides the Pods' own.", {"ovsBridges": bridges}),
         },
     )
-    text = "Configuration of Nodes chosen by their labels. The oldest that matches a Node holds."
+    text = "Configuration of Nodes chosen by their labels. The oldest that matches a Node applies."
     return root(text, required(spec))
 
 
 def _asn(description: str) -> Schema:
-    return int32(description, 1, 65535)
+    return integer(description, 1, 2**32 - 2, format="int64")
+
+
+def _session_settings() -> dict[str, Schema]:
+    """Return the peer fields that upstream lacks. The agent applies the defaults, so none are stored."""
+    bfd = {
+        "enabled": required(boolean("Whether to use BFD.")),
+        "minReceiveIntervalMilliseconds": int32("Interval of the peer's packets. Default: 300.", 10, 60000),
+        "minTransmitIntervalMilliseconds": int32("Interval of the Node's packets. Default: 300.", 10, 60000),
+        "detectionMultiplier": int32("Missed packets that end the session. Default: 3.", 1, 255),
+    }
+    return {
+        "gracefulRestartEnabled": boolean("Whether to offer graceful restart. Default: true."),
+        "holdTimeSeconds": int32("Silence that ends the session. Default: 90.", 3, 65535),
+        "keepaliveIntervalSeconds": int32("Must be below the hold time. Default: a third of it.", 1, 65534),
+        "connectRetrySeconds": int32("Timeout of a connection attempt. Default: 5.", 2, 65535),
+        "idleHoldTimeAfterResetSeconds": int32("Pause after a session error. Default: 2.", 1, 3600),
+        "bfd": record("Bidirectional Forwarding Detection.", bfd),
+    }
+
+
+def _drain_on_taints() -> Schema:
+    toleration = {
+        "key": string("Key of the taint. Empty with Exists matches all."),
+        "operator": choice("Default: Equal.", "Equal", "Exists"),
+        "value": string("Value of the taint, for Equal."),
+        "effect": choice("Effect of the taint. Default: all.", "NoSchedule", "PreferNoSchedule", "NoExecute"),
+    }
+    fields = {
+        "enabled": required(boolean("True: on any NoSchedule or NoExecute taint. False: never.")),
+        "tolerations": items("Taints to ignore.", record("A toleration, as in a Pod.", toleration)),
+    }
+    return record("When a Node withdraws its Service routes. Default: while it is cordoned.", fields)
 
 
 def _bgp() -> Schema:
@@ -78,6 +112,7 @@ def _bgp() -> Schema:
         "gracefulRestartTimeSeconds": int32(
             "Seconds that the peer keeps routes during a restart.", 1, 3600, default=120
         ),
+        **_session_settings(),
     }
     members = items("Autonomous systems of the confederation.", _asn("Member."))
     del members["items"]["description"]
@@ -92,23 +127,24 @@ def _bgp() -> Schema:
         "egress": record("Advertise Egress addresses of the Node, if present."),
     }
     spec = record(
-        "What is wanted.",
+        "The desired state.",
         {
-            "nodeSelector": required(selector("Nodes that speak BGP so.", typed=False)),
+            "nodeSelector": required(selector("Nodes that this applies to.", typed=False)),
             "localASN": required(_asn("Autonomous system of the Nodes.")),
             "listenPort": int32("BGP port of the Nodes.", 1, 65535, default=179),
             "confederation": record("Confederation that the Nodes belong to.", confederation),
             "advertisements": record("What is advertised.", advertisements),
-            "bgpPeers": items("Routers that are spoken to.", record("A router.", peer)),
+            "bgpPeers": items("BGP peers.", record("A router.", peer)),
+            "drainOnTaints": _drain_on_taints(),
         },
     )
-    text = "What Nodes advertise over BGP, and to whom. The oldest that matches a Node holds."
+    text = "What Nodes advertise over BGP, and to whom. The oldest that matches a Node applies."
     return root(text, required(spec))
 
 
 def _latency() -> Schema:
     interval = int32("Seconds between two probes of a Node.", 1, default=60)
-    spec = record("What is wanted.", {"pingIntervalSeconds": required(interval)})
+    spec = record("The desired state.", {"pingIntervalSeconds": required(interval)})
     schema = root("Nodes measure how long packets take between them. Its name is default.", required(spec))
     name = {"type": "string", "pattern": "^default$"}
     schema["properties"]["metadata"] = {"type": "object", "properties": {"name": name}}

@@ -1,4 +1,4 @@
-"""PacketCapture: packets of a Pod, in a file."""
+"""PacketCapture: capture a Pod's packets to a file."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def _messages(protocol: str) -> Schema:
 def _transport_header() -> Schema:
     flag = {
         "value": required(integer("Flags that are set.", 0, 255)),
-        "mask": integer("Flags that are looked at.", 0, 255),
+        "mask": integer("Flags to compare.", 0, 255),
     }
     tcp = transport_ports("TCP") | {
         "flags": items("TCP flags, any of which must match.", record("One.", flag))
@@ -98,7 +98,7 @@ def _spec() -> Schema:
     }
     directions = ("SourceToDestination", "DestinationToSource", "Both")
     return record(
-        "What is wanted.",
+        "The desired state.",
         {
             "source": _end("Sender"),
             "destination": _end("Receiver"),
@@ -118,9 +118,11 @@ def _spec() -> Schema:
 def _status() -> Schema:
     kinds = ("PacketCaptureStarted", "PacketCaptureComplete", "PacketCaptureFileUploaded")
     return record(
-        "How far the capture is.",
+        "Progress of the capture.",
         {
             "numberCaptured": integer("Packets captured so far."),
+            "numberDropped": integer("Matching packets that the capture missed because it was too slow."),
+            "nodeName": string("The Node that captures."),
             "filePath": string("Where the file is: agent's Pod and path."),
             "conditions": conditions(*kinds),
         },

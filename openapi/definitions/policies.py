@@ -1,8 +1,7 @@
 """ClusterNetworkPolicy (ACNP) and NetworkPolicy (ANNP) of crd.antrea.io.
 
-The two differ in what may be selected: Namespaces, ServiceAccounts and Services cluster-wide in an ACNP,
-external entities in an ANNP. Rules differ by direction: IGMP queries come in and reports go out, ``scope`` is
-a matter of ``from``, ``fqdn`` and ``toServices`` of ``to``.
+An ACNP can select Namespaces, ServiceAccounts and Services cluster-wide; an ANNP can select ExternalEntities.
+IGMP queries and ``scope`` are ingress-only; IGMP reports, ``fqdn`` and ``toServices`` are egress-only.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ SCOPES = ("Cluster", "ClusterSet")
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """Which of the two kinds a schema is for: what can be selected depends on it."""
+    """Builds the schemas of an ACNP if ``cluster`` is true, otherwise of an ANNP."""
 
     cluster: bool
 
@@ -69,7 +68,7 @@ class Scope:
         return items("What this rule applies to, where the policy itself does not say.", _one(fields))
 
     def _workloads(self) -> dict[str, Schema]:
-        """What the appliedTo of a rule has in common with that of the policy."""
+        """Return the appliedTo fields shared by rules and policies."""
         fields = {"podSelector": self.pods, "group": self.group}
         if self.cluster:
             fields["namespaceSelector"] = selector("Namespaces, for all or some of their Pods.")
@@ -134,7 +133,7 @@ class Scope:
             "maximum": 10000.0,
         }
         spec = record(
-            "What is wanted.",
+            "The desired state.",
             {
                 "tier": string("Tier that the policy belongs to; application if absent."),
                 "priority": required(priority),
@@ -147,7 +146,7 @@ class Scope:
 
 
 def _one(fields: dict[str, Schema]) -> Schema:
-    return record("A selection. Its fields limit each other where they may go together.", fields)
+    return record("A selection. If fields are combined, all must match.", fields)
 
 
 def _service_account() -> Schema:
@@ -159,7 +158,7 @@ def _external_entities() -> Schema:
 
 
 def _node_port_service() -> Schema:
-    return namespaced_name("Service whose NodePort traffic is meant.", "Service")
+    return namespaced_name("Service whose NodePort traffic is selected.", "Service")
 
 
 def _namespaces() -> Schema:
@@ -198,7 +197,7 @@ def _protocols(ingress: bool) -> Schema:
 
 def _l7_protocols() -> Schema:
     http = {
-        "host": string("Host that is asked, exact or with wildcards."),
+        "host": string("Host of the request, exact or with wildcards."),
         "method": choice("Method of the request.", *METHODS),
         "path": string("Path of the request, exact or with wildcards."),
     }
@@ -210,7 +209,7 @@ def _l7_protocols() -> Schema:
 
 def _status() -> Schema:
     return record(
-        "What is realized.",
+        "The realization status.",
         {
             "phase": string("Pending, Realizing, Realized or Failed."),
             "observedGeneration": integer("Generation of the policy that the other fields are about."),
@@ -227,7 +226,7 @@ COLUMNS = (
     Column("Desired Nodes", ".status.desiredNodesRealized", "number", "int32"),
     Column("Current Nodes", ".status.currentNodesRealized", "number", "int32"),
     AGE,
-    # Upstream does not have it: as the last, it moves no other.
+    # Not in upstream Antrea. It comes last so that the other columns keep their positions.
     Column("Enforcement", r".metadata.annotations.policy\.antrea\.io/enforcement"),
 )
 

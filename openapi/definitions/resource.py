@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from openapi.definitions.schema import Required, Schema
@@ -36,7 +36,7 @@ AGE = Column("Age", ".metadata.creationTimestamp", "date")
 
 @dataclass(frozen=True, slots=True)
 class Version:
-    """One served version. ``schema`` is the root's; apiVersion, kind and metadata need not be in it."""
+    """One served version of a CRD. Its root ``schema`` may omit apiVersion, kind and metadata."""
 
     name: str
     schema: Schema
@@ -45,7 +45,7 @@ class Version:
     """Whether the status is a subresource of its own."""
     storage: bool = True
     deprecation: str = ""
-    """The warning that every use of the version is answered with."""
+    """The deprecation warning that the API server returns for requests to this version."""
 
     def manifest(self) -> dict[str, Any]:
         version: dict[str, Any] = {"name": self.name, "served": True, "storage": self.storage}
@@ -69,11 +69,13 @@ class Definition:
     labelled: bool = True
     """Whether the definition carries ``app: antrea``."""
     conversion: str = ""
-    """Path at which the controller converts between the versions; none if they differ in name only."""
+    """The path of the controller's conversion webhook. Empty if the versions differ only in name."""
+    group: str = GROUP
+    labels: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def name(self) -> str:
-        return f"{self.plural}.{GROUP}"
+        return f"{self.plural}.{self.group}"
 
     def manifest(self) -> dict[str, Any]:
         names: dict[str, Any] = {
@@ -85,10 +87,11 @@ class Definition:
             names["shortNames"] = list(self.short)
         metadata: dict[str, Any] = {"name": self.name}
         labels = ({"app": "antrea"} if self.labelled else {}) | (SERVED_BY if self.conversion else {})
+        labels.update(self.labels)
         if labels:
             metadata["labels"] = labels
         spec: dict[str, Any] = {
-            "group": GROUP,
+            "group": self.group,
             "scope": "Namespaced" if self.namespaced else "Cluster",
             "names": names,
             "versions": [version.manifest() for version in self.versions],
@@ -104,7 +107,7 @@ class Definition:
 
 
 def _webhook(path: str) -> dict[str, Any]:
-    """Without caBundle: the controller writes it once it has one."""
+    """Build the conversion webhook configuration. The controller fills in caBundle."""
     service = {"name": "antrea", "namespace": "kube-system", "path": path, "port": 443}
     return {
         "strategy": "Webhook",
@@ -113,7 +116,7 @@ def _webhook(path: str) -> dict[str, Any]:
 
 
 def root(description: str, spec: Schema | None = None, status: Schema | None = None) -> Schema:
-    """The schema of an object with spec and status. Mark the spec as required where it is."""
+    """Build an object's root schema. Wrap ``spec`` in ``required`` to make it mandatory."""
     schema: Schema = {"description": description, "type": "object"}
     if isinstance(spec, Required):
         schema["required"] = ["spec"]

@@ -1,4 +1,4 @@
-"""ClusterRoles that give the cluster's own admin, edit and view access to what users of Antrea write."""
+"""ClusterRoles that give the built-in admin, edit and view roles access to Antrea resources."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Words for OpenAPI v3 schemas, as CustomResourceDefinitions hold them (apiextensions.k8s.io/v1).
+"""Builders for the OpenAPI v3 schemas of CustomResourceDefinitions (apiextensions.k8s.io/v1).
 
-A schema is a dict ready to be written as YAML. Every word takes the description that ``kubectl explain``
-shows, then the rules of its kind; keyword arguments are JSON Schema's own keywords. Each call gives a new
-dict, so that a shape used twice can be changed in one place without the other.
+Each builder takes the description for ``kubectl explain``, then type-specific constraints; keyword arguments
+are JSON Schema keywords. Each call returns a new dict, which the caller may modify.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ Schema = dict[str, Any]
 
 
 class Required(dict[str, Any]):
-    """The schema of a field without which its parent is refused. Only ``record`` tells it from another."""
+    """Marks a field's schema so that its parent lists the field as required."""
 
 
 def required(schema: Schema) -> Required:
@@ -30,7 +29,7 @@ def boolean(description: str, **rules: Any) -> Schema:
 
 
 def integer(description: str, low: int | None = None, high: int | None = None, **rules: Any) -> Schema:
-    """Bounds are inclusive."""
+    """Build an integer schema with inclusive bounds."""
     bounds = {key: value for key, value in (("minimum", low), ("maximum", high)) if value is not None}
     return {"description": description, "type": "integer", **bounds, **rules}
 
@@ -44,13 +43,13 @@ def int_or_string(description: str, **rules: Any) -> Schema:
 
 
 def choice(description: str, *values: str | int, **rules: Any) -> Schema:
-    """One of a few values, in the order in which the refusal of another lists them."""
+    """Build an enum schema. Validation errors list the values in this order."""
     kind = "string" if isinstance(values[0], str) else "integer"
     return {"description": description, "type": kind, "enum": list(values), **rules}
 
 
 def record(description: str, fields: Mapping[str, Schema] | None = None, **rules: Any) -> Schema:
-    """An object with known fields. Those it does not know are pruned."""
+    """Build the schema of an object with fixed fields. The API server prunes unknown fields."""
     schema: Schema = {"description": description, "type": "object", **rules}
     needed = [name for name, field in (fields or {}).items() if isinstance(field, Required)]
     if needed:
@@ -61,12 +60,12 @@ def record(description: str, fields: Mapping[str, Schema] | None = None, **rules
 
 
 def mapping(description: str, values: Schema) -> Schema:
-    """An object with any keys."""
+    """Build the schema of a map with arbitrary keys."""
     return {"description": description, "type": "object", "additionalProperties": values}
 
 
 def items(description: str, each: Schema, **rules: Any) -> Schema:
-    """A list. Server-side apply replaces it as a whole, unless ``rules`` say x-kubernetes-list-type."""
+    """Build a list schema. Server-side apply replaces the whole list unless x-kubernetes-list-type is set."""
     return {"description": description, "type": "array", **rules, "items": each}
 
 
@@ -79,7 +78,10 @@ def present(*names: str) -> Schema:
 
 
 def one_of(*alternatives: str | Sequence[str] | Schema) -> Schema:
-    """``**one_of("http", "tls")``: exactly one of the alternatives, each a field or several of them."""
+    """Return the ``oneOf`` keyword that requires exactly one alternative: ``**one_of("http", "tls")``.
+
+    Each alternative is a field or a set of fields.
+    """
     return {"oneOf": [_alternative(each) for each in alternatives]}
 
 
@@ -94,5 +96,5 @@ def _alternative(each: str | Sequence[str] | Schema) -> Schema:
 
 
 def cel(*rules: tuple[str, str]) -> Schema:
-    """``**cel((rule, message))``: rules in the Common Expression Language."""
+    """Return the x-kubernetes-validations keyword for CEL rules: ``**cel((rule, message))``."""
     return {"x-kubernetes-validations": [{"rule": rule, "message": message} for rule, message in rules]}

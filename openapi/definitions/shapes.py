@@ -1,4 +1,4 @@
-"""Shapes that several kinds share."""
+"""OpenAPI schemas that several CRDs share."""
 
 from __future__ import annotations
 
@@ -22,10 +22,11 @@ LABEL_VALUE = "^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$"
 
 
 def selector(description: str, *, typed: bool = True, checked_values: bool = True) -> Schema:
-    """A LabelSelector (meta/v1).
+    """Build a LabelSelector (meta/v1) schema.
 
-    Where the values of matchLabels are not ``typed`` anything goes there, a number as well; where values are
-    not ``checked`` those of matchExpressions are any strings."""
+    Without ``typed``, matchLabels accepts values of any type. Without ``checked_values``, matchExpressions
+    accepts any strings.
+    """
     pattern = {"pattern": LABEL_VALUE} if checked_values else {}
     labels = mapping("Labels that must all be there.", {"type": "string", "pattern": LABEL_VALUE})
     if not typed:
@@ -52,7 +53,7 @@ def selector(description: str, *, typed: bool = True, checked_values: bool = Tru
 
 
 def ip(description: str) -> Schema:
-    """An IPv4 or IPv6 address. The empty string is none."""
+    """Build the schema of an IPv4 or IPv6 address. The empty string is invalid."""
     return string(description, oneOf=[{"format": "ipv4"}, {"format": "ipv6"}])
 
 
@@ -77,7 +78,7 @@ def port_number(description: str, **rules: Any) -> Schema:
 
 
 def namespaced_name(description: str, what: str, *, needed: bool = True, **rules: Any) -> Schema:
-    """A reference by Namespace and name."""
+    """Build the schema of a reference to an object by Namespace and name."""
     name, namespace = string(f"Name of the {what}.", **rules), string(f"Namespace of the {what}.", **rules)
     if needed:
         name, namespace = required(name), required(namespace)
@@ -85,15 +86,15 @@ def namespaced_name(description: str, what: str, *, needed: bool = True, **rules
 
 
 def object_reference(description: str) -> Schema:
-    """An ObjectReference (core/v1)."""
+    """Build the schema of an ObjectReference (core/v1)."""
     texts = {
         "apiVersion": "API version of the object.",
         "kind": "Kind of the object.",
         "namespace": "Namespace of the object.",
         "name": "Name of the object.",
         "uid": "UID of the object.",
-        "resourceVersion": "Version of the object that is meant.",
-        "fieldPath": "Part of the object that is meant.",
+        "resourceVersion": "Version of the referenced object.",
+        "fieldPath": "Part of the referenced object.",
     }
     return record(description, {name: string(text) for name, text in texts.items()})
 
@@ -113,12 +114,12 @@ def conditions(*types: str) -> Schema:
 
 
 def heartbeats(what: str, *types: str) -> Schema:
-    """Conditions that their owner confirms again and again."""
+    """Build the schema of health conditions that carry a lastHeartbeatTime."""
     each = record(
         "One aspect of the health.",
         {
             "type": required(choice("Aspect.", *types)),
-            "status": required(choice("Whether it is so.", "True", "False", "Unknown")),
+            "status": required(choice("Status of the condition.", "True", "False", "Unknown")),
             "lastHeartbeatTime": required(string("When this was last confirmed.", format="date-time")),
             "reason": string("Cause, in one word."),
             "message": string("Cause, for people."),
@@ -128,18 +129,18 @@ def heartbeats(what: str, *types: str) -> Schema:
 
 
 def usage() -> Schema:
-    """How full a pool is."""
+    """Build the schema of a pool's total and used address counts."""
     return record(
-        "How much of the pool is given out.",
+        "Usage of the pool.",
         {
-            "total": integer("Addresses that the pool can give out."),
-            "used": integer("Addresses that are given out."),
+            "total": integer("Allocatable addresses."),
+            "used": integer("Allocated addresses."),
         },
     )
 
 
 def ip_range(**more: Schema) -> Schema:
-    """A range of a pool: either a CIDR, or a first and a last address."""
+    """Build the schema of a pool's IP range: either a CIDR, or a first and a last address."""
     return record(
         "Either cidr, or start and end.",
         {
@@ -153,7 +154,7 @@ def ip_range(**more: Schema) -> Schema:
 
 
 def policy_counts() -> Schema:
-    """What a process has computed or received."""
+    """Build the schema of a component's policy and group counts."""
     return record(
         "How many policies and groups the process holds.",
         {

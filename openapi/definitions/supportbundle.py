@@ -18,7 +18,7 @@ from openapi.definitions.shapes import conditions, namespaced_name, selector
 
 def _chosen(what: str, **fields: Schema) -> Schema:
     return record(
-        f"{what}s whose bundles are collected; all of them if nothing else is said.",
+        f"{what}s whose bundles are collected; all of them by default.",
         {
             **fields,
             "nodeNames": strings(f"{what}s by name."),
@@ -38,7 +38,7 @@ def _spec() -> Schema:
     }
     namespace = required(string("Namespace of the ExternalNodes."))
     return record(
-        "What is wanted.",
+        "The desired state.",
         {
             "nodes": _chosen("Node"),
             "externalNodes": _chosen("ExternalNode", namespace=namespace),
@@ -53,10 +53,10 @@ def _spec() -> Schema:
 
 def _status() -> Schema:
     return record(
-        "How far the collection is.",
+        "Progress of the collection.",
         {
-            "collectedNodes": integer("Nodes whose bundle is there."),
-            "desiredNodes": integer("Nodes whose bundle is wanted."),
+            "collectedNodes": integer("Nodes whose bundle was collected."),
+            "desiredNodes": integer("Nodes whose bundle is requested."),
             "conditions": conditions("Started", "BundleCollected", "CollectionFailure", "Completed"),
         },
     )

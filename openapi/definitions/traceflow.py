@@ -1,4 +1,4 @@
-"""Traceflow: the way of a packet through the network."""
+"""Traceflow: trace a packet's path through the network."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ OBSERVED = {
     "componentInfo": "The part of it, such as a table of the pipeline.",
     "action": "What it did: Delivered, Received, Forwarded, Dropped, Rejected, ForwardedOutOfNetwork, "
     "MarkedForSNAT, ForwardedToEgressNode.",
-    "pod": "Pod that the packet was delivered to.",
+    "pod": "Pod that the packet was load-balanced or delivered to.",
     "dstMAC": "Destination MAC address.",
     "networkPolicy": "Policy that decided.",
     "networkPolicyRule": "Rule of the policy that decided.",
@@ -80,7 +80,7 @@ def _end(what: str, *, service: bool) -> Schema:
 
 def _spec() -> Schema:
     return record(
-        "What is wanted.",
+        "The desired state.",
         {
             "source": _end("Sender", service=False),
             "destination": _end("Receiver", service=True),
@@ -95,6 +95,11 @@ def _spec() -> Schema:
 def _status() -> Schema:
     observation = {name: string(text) for name, text in OBSERVED.items()}
     observation["ttl"] = integer("Time to live on arrival.", 0, 255)
+    additional = ("pod", "networkPolicy", "networkPolicyRule", "egress", "egressNode")
+    observation["details"] = record(
+        "Values for fields that upstream Antrea leaves empty in this step.",
+        {name: string(OBSERVED[name]) for name in additional},
+    )
     result = {
         "node": string("Node that observed this."),
         "role": string("Whether the Node is the sender's or the receiver's."),
@@ -108,7 +113,7 @@ def _status() -> Schema:
         **_headers(),
     }
     return record(
-        "What was seen.",
+        "The trace's progress and results.",
         {
             "phase": string("Empty, Running, Succeeded or Failed."),
             "reason": string("Why it failed."),

@@ -49,12 +49,12 @@ def _port(description: str, **more: Schema) -> Schema:
 def _spec() -> Schema:
     applied_to = {
         "podSelector": selector("Pods, in all Namespaces unless some are selected.", typed=False),
-        "namespaceSelector": selector("Namespaces all or some of whose Pods are meant.", typed=False),
+        "namespaceSelector": selector("Namespaces in which Pods are selected.", typed=False),
     }
     return record(
-        "What is wanted.",
+        "The desired state.",
         {
-            "appliedTo": required(record("Pods whose traffic is meant.", applied_to)),
+            "appliedTo": required(record("Pods whose traffic is selected.", applied_to)),
             "direction": required(
                 choice("Direction, as the Pod sees it.", "Ingress", "Egress", "Both")
             ),

@@ -1,1 +1,1 @@
-"""Kubernetes' own kinds: how they are written in protobuf (fields.json) and where that comes from."""
+"""The protobuf field table of built-in Kubernetes kinds (fields.json) and its generator."""

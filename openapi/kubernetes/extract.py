@@ -1,14 +1,14 @@
-"""Writes fields.json: the protobuf fields of Kubernetes' built-in kinds, read from the Go types of
-k8s.io/api.
+"""Generate fields.json, the protobuf fields of built-in Kubernetes kinds, from k8s.io/api's Go types.
 
     python -m openapi.kubernetes.extract           needs Go, which downloads the module k8s.io/api
 
-What the .proto files do not say and the Go types do is which fields are pointers: a zero in a field that is
-no pointer is not there in JSON, in a pointer it is. The result is committed; this is run again only when
-Kubernetes has new fields. Per message a list of ``[number, JSON name, type, options?]``; a type is a scalar
-(string, int, bool, double, bytes, quantity, time, micro, intstr, duration, fields, raw), the name of a
-message, ``[]`` or ``{}`` of one of these, ``*`` for a pointer, ``<`` for a message whose fields stand in the
-object that holds it. Options say whether the field is required and how a strategic merge patch treats it.
+Unlike the .proto files, the Go types show which fields are pointers; JSON omits a zero value unless the field
+is one. The result is committed, so rerun this only when Kubernetes adds fields.
+
+Each message is a list of ``[number, JSON name, type, options?]``. A type is a scalar (string, int, bool,
+double, bytes, quantity, time, micro, intstr, duration, fields, raw) or a message name, prefixed by ``[]``
+(list), ``{}`` (map), ``*`` (pointer) or ``<`` (inlined). Options mark required fields and the strategic merge
+behavior.
 """
 
 from __future__ import annotations
@@ -151,14 +151,14 @@ _TAG = re.compile(r'(\w+):"([^"]*)"')
 
 
 def download() -> Path:
-    """The module's folder in Go's cache. Raises CalledProcessError where Go cannot get it."""
+    """Download the Go module and return its directory. Raises CalledProcessError."""
     command = ["go", "mod", "download", "-json", MODULE]
     found = json.loads(subprocess.run(command, check=True, capture_output=True, text=True, cwd="/").stdout)
     return Path(found["Dir"])
 
 
 def read_package(module: Path, package: str) -> tuple[dict[str, str], dict[str, str]]:
-    """The structs and the named types of a package, as text."""
+    """Return the source text of a Go package's structs and named types."""
     source = (module / package / "types.go").read_text()
     return dict(_STRUCT.findall(source)), dict(_ALIAS.findall(source))
 
@@ -169,7 +169,7 @@ class Extractor:
         self.messages: dict[str, list[list[object]]] = dict(META)
 
     def add(self, package: str, name: str) -> str:
-        """The message with all that it refers to; returns its name in the table."""
+        """Add a message and those it references to the table, and return its key."""
         key = f"{package}.{name}"
         if key in self.messages:
             return key

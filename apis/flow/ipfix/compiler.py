@@ -1,8 +1,8 @@
-"""A function for each template that writes or reads its records.
+"""Compile each IPFIX template into a function that writes or reads its records.
 
-A loop over 40 to 80 elements a record would be most of an aggregator's work, so the functions are made as
-``dataclasses`` makes its methods: as source without loops over fields. Of a template that somebody has sent
-only numbers get into that source; all names are those of ``elements``.
+Looping over 40 to 80 elements for each record would be most of an aggregator's work, so the functions are
+generated as source, as ``dataclasses`` does. Only numbers from a received template enter that source; all
+names come from ``elements``.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ _VARIABLE_STEP = """
 
 @functools.cache
 def writer(elements: tuple[Element, ...]) -> Writer:
-    """The function raises struct.error for a value that its element cannot hold."""
+    """Compile a record writer. It raises struct.error for a value that its element cannot hold."""
     scope: dict[str, Any] = dict(_WRITE)
     parts: list[str] = []
     for variable, group in itertools.groupby(elements, lambda element: element.length == VARIABLE):
@@ -94,7 +94,7 @@ def writer(elements: tuple[Element, ...]) -> Writer:
 
 @functools.lru_cache(maxsize=64)
 def reader(fields: tuple[Field, ...]) -> Reader:
-    """The function appends the records of a set, and raises IndexError or struct.error if one is cut off."""
+    """Compile a reader that appends a set's records. It raises IndexError or struct.error on truncation."""
     scope: dict[str, Any] = {**_READ, "Flow": Flow}
     steps: list[str] = []
     values: dict[str, list[str]] = {}
@@ -126,7 +126,7 @@ def reader(fields: tuple[Field, ...]) -> Reader:
 
 
 def _fixed(element: Element | None, length: int, name: str) -> tuple[str, str]:
-    """The code for ``struct``, and the expression that makes a field's value of what that gives."""
+    """Return a fixed-length element's ``struct`` format, and the expression that converts its value."""
     if element and element.type in _READ:
         return f"{length}s", f"{element.type}[{name}]"
     if length in _INTEGERS:

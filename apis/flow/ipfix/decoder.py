@@ -1,4 +1,4 @@
-"""The messages of one transport session into records, whatever templates the exporter has."""
+"""Decode the IPFIX messages of one transport session into records, with the exporter's templates."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class TemplateError(MalformedError):
 
 
 def message_length(data: bytes, at: int = 0) -> int:
-    """From a message's first four bytes. Raises MalformedError, after which a stream makes no more sense."""
+    """Read a message's length from its header. Raises MalformedError; the stream is then unusable."""
     version, length = PAIR.unpack_from(data, at)
     if version != VERSION or length < HEADER.size:
         raise MalformedError(f"this is not IPFIX (version {version}, length {length})")
@@ -26,14 +26,14 @@ def message_length(data: bytes, at: int = 0) -> int:
 
 
 class Decoder:
-    """Elements that are not known are passed over; fields without an element stay empty."""
+    """Decodes one session's messages. Unknown elements are skipped, and missing ones leave fields empty."""
 
     def __init__(self, exporter: str = "") -> None:
         self.exporter = exporter
         self._readers: dict[tuple[int, int], Reader] = {}
 
     def decode(self, message: bytes) -> list[Flow]:
-        """Raises MalformedError; the next message can be decoded all the same."""
+        """Return a message's records. Raises MalformedError, which does not affect later messages."""
         flows: list[Flow] = []
         learned = 0
         try:
@@ -60,7 +60,7 @@ class Decoder:
         return flows
 
     def _learn(self, domain: int, body: bytes) -> bytes:
-        """Take the first template, and return what follows it."""
+        """Register or withdraw the first IPFIX template in ``body``, and return the remaining bytes."""
         template, count = PAIR.unpack_from(body)
         self._readers.pop((domain, template), None)
         at = PAIR.size

@@ -1,4 +1,4 @@
-"""The information elements, and the field of a record that each of them carries."""
+"""The IPFIX information elements, and the flow record field that each one maps to."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ _REGISTRY = {
 
 
 def _field(name: str) -> str:
-    """``sourceIPv4Address`` and ``sourceIPv6Address`` are both ``source_ip``."""
+    """Convert an IPFIX element name to a Flow field name, such as ``sourceIPv4Address`` to ``source_ip``."""
     name = re.sub("IPv[46](Address)?", "IP", name).replace("UUID", "UID").replace("clusterId", "clusterUUID")
     return re.sub("[A-Z]+", r"_\g<0>", name).lower()
 

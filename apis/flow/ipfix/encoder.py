@@ -1,4 +1,4 @@
-"""Records into the messages of one transport session."""
+"""Encode records as the IPFIX messages of one transport session."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ _OVERHEAD = HEADER.size + PAIR.size
 
 
 class Encoder:
-    """Each message has one set, and each template a message: upstream's collector reads no more.
+    """Encodes one set or one template in each message, because upstream's collector reads no more.
 
-    Messages are filled up to ``size`` bytes; a longer record travels alone, up to ``limit``. Beyond that it
-    loses its HTTP requests and labels (``shortened``), or is left out (``dropped``).
+    Messages are filled up to ``size`` bytes. A longer record is sent alone, up to ``limit``. Beyond that it
+    loses its HTTP requests and labels (``shortened``), or is omitted (``dropped``).
     """
 
     def __init__(
@@ -35,7 +35,7 @@ class Encoder:
         self._announced: dict[int, Writer] = {}
 
     def refresh_templates(self) -> None:
-        """Send each again before its next record."""
+        """Resend each template before its next record."""
         self._announced.clear()
 
     def encode(self, flows: Iterable[Flow], now: int) -> list[bytes]:

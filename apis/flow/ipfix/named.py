@@ -1,4 +1,4 @@
-"""Records by the names of their elements, as JSON collectors and /flowrecords have them."""
+"""Represent flow records by IPFIX element name, for JSON collectors and /flowrecords."""
 
 from __future__ import annotations
 

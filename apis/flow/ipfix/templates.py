@@ -1,4 +1,4 @@
-"""Which elements are sent, in upstream's order."""
+"""The information elements of each exported IPFIX template, in upstream's order."""
 
 from __future__ import annotations
 
@@ -44,14 +44,16 @@ _BY_MODE = {
 
 
 class Templates(NamedTuple):
-    """Those of an agent, or of an aggregator in one of its modes."""
+    """The IPFIX templates of an agent, or of an aggregator in one of its modes."""
 
     mode: str = "Agent"
     names: bool = True
     uids: bool = False
 
     def elements(self, ipv6: bool, layer7: bool) -> tuple[Element, ...]:
-        """Records with layer 7 have templates of their own, so that all others are exactly upstream's."""
+        """Return a template's elements. Layer 7 records have their own, so that the others match
+        upstream's.
+        """
         listed = (_COMMON + _BY_MODE[self.mode]).format(ip="IPv6" if ipv6 else "IPv4").split()
         wanted = [name for name in listed if self._wants(name)]
         if layer7:

@@ -1,0 +1,1 @@
+"""Names and formats that the clusters of a ClusterSet share."""
