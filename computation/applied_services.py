@@ -1,7 +1,7 @@
-"""Services that policies are applied to. Such a Service is on every node; it is there for as long as a policy
-names it, whether the cluster has it or not (Antrea v2.7).
+"""Track the Services that policies are applied to.
 
-There is a member for each Service and node, so they are made in the flush, in steps.
+Such a Service is a group member on every node for as long as a policy names it, whether or not it exists
+(Antrea v2.7). There is one member for each Service and node, so the flush creates them in steps.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class AppliedServices:
         self._members: dict[_Service, bytes] = {}
         self._nodes: set[str] = set()
         self._new: dict[_Service, None] = {}  # on no node yet
-        self._came_or_went: set[str] = set()  # nodes
+        self._came_or_went: set[str] = set()  # nodes added or removed since the last flush
 
     def set_node(self, node: str, present: bool) -> None:
         if present != (node in self._nodes):
@@ -56,7 +56,7 @@ class AppliedServices:
         return bool(self._new or self._came_or_went)
 
     def place(self) -> Iterator[None]:
-        """Have every Service on every node, and on no other."""
+        """Add and remove members so that every Service has one on each existing node."""
         changed = ((service, node) for node in self._came_or_went for service in self._members)
         new = ((service, node) for service in self._new for node in self._nodes)
         for pairs in (changed, new):
@@ -68,7 +68,7 @@ class AppliedServices:
         self._new.clear()
 
     def end(self, selection: Selection) -> Iterator[None]:
-        """Forget the Service of a selection that was released."""
+        """Remove a Service's per-node group members once no policy is applied to the Service."""
         assert selection.scope.namespace is not None
         service = selection.scope.namespace.name, _name(selection.pod_selector)
         del self._members[service]

@@ -1,9 +1,9 @@
-"""Pods that thousands of selectors select: their changes wait for the flush, and are made there in steps.
-So it is with Nodes and external entities.
+"""Apply deferred changes to Pods, Nodes and ExternalEntities that thousands of selectors match.
 
-At each pause every group has to have the pod exactly if that is noted there. So the pod is in a label set of
-its own meanwhile, which is linked or unlinked selection by selection; from there to its real label set, or
-back, it moves at once for all of them.
+Updating all their groups takes long, so it runs during a flush and yields periodically. At each pause, a
+group must contain the Pod exactly if the change is recorded in that group. So the Pod gets a temporary label
+set, which is attached to or detached from one selector at a time. The Pod then moves between that and its
+real label set for all selectors at once.
 """
 
 from __future__ import annotations
@@ -19,14 +19,17 @@ from computation.steps import Work, chunks
 
 
 def catch_up(population: Population, place: Callable[[str], Namespace], pending: Pending) -> Iterator[None]:
-    """Make the changes of `Population.backlog`. ``place`` finds or makes a namespace of the population."""
+    """Apply the endpoint updates that were deferred because they affect many groups, yielding periodically.
+
+    ``place`` returns the Namespace with a given name, creating it if needed.
+    """
     for (home, name), wanted in population.backlog.items():
         namespace = place(home)
         before = namespace.pods.get(name)
         if before is not None:
             yield from _leave(pending, name, before)
         if wanted is not None:
-            # The label set that it came with may be gone by now, or may never have been there.
+            # The member's label set may have been removed since, or never registered.
             label_set = namespace.label_sets.get(wanted.label_set.key)
             if label_set is None:
                 label_set = yield from _linked(population, namespace, wanted.label_set)

@@ -1,10 +1,9 @@
-"""Which pods each Egress selects: one group per Egress, which carries its name and uid.
+"""Compute the Pods that each Egress selects, as one group with the Egress's name and uid.
 
-The group is a union (computation.unions) of one selection, or of none where the Egress selects nobody. So it
-shares the selection with every policy that selects the same pods, and an Egress costs nothing where there is
-none. Its members are pods by name alone: what their traffic leaves with is the affair of their nodes.
+The group is built like a user-defined group (computation.unions), so it shares selector results with policies
+that select the same Pods. It is empty if the Egress has no selector. Members carry only the Pod's name.
 
-Upstream leaves a group as it was for as long as the Egress has no address; here it never waits for one.
+Upstream does not update the group while the Egress has no IP. This implementation always does.
 """
 
 from __future__ import annotations
@@ -24,11 +23,11 @@ from computation.populations import Populations, Selected
 from computation.reading import SelectorCache
 from computation.steps import chunks
 
-EGRESS: Final = "egress"  # what the unions are for
+EGRESS: Final = "egress"  # the `Union.purpose` of Egress groups
 
 
 class EgressGroup(AppliedToGroup):
-    """An applied-to group that no policy needs, and whose members have no ports."""
+    """An Egress's applied-to group. It exists without a policy, and its members have no ports."""
 
     resource = "egressgroups"
     patch = EgressGroupDelta
@@ -41,8 +40,11 @@ class EgressGroup(AppliedToGroup):
         return references(super().encoded(endpoints))
 
     def new_span_in_steps(self) -> Generator[None, None, frozenset[str]]:
-        """The first time, the members are sorted by node on the way: an Egress for the whole cluster is not
-        rare, and its nodes ask as soon as it is told."""
+        """Return the nodes that have a member of the group, yielding periodically.
+
+        The first call also indexes the members by node, because many nodes read a cluster-wide Egress as soon
+        as it is published.
+        """
         if self.record is not None:
             return (yield from super().new_span_in_steps())
         by_node: dict[str, dict[bytes, None]] = {}
@@ -65,7 +67,7 @@ class _Definition(NamedTuple):
 
 
 class Egresses:
-    """Like everything that may take long, a change is only noted until the next flush."""
+    """Records changes to Egresses, and updates their groups at the next flush."""
 
     def __init__(self, populations: Populations, pending: Pending) -> None:
         self._populations = populations
@@ -75,7 +77,7 @@ class Egresses:
         self.changed: dict[str, None] = {}  # by name
 
     def upsert(self, egress: Egress) -> None:
-        """Raises MalformedObject."""
+        """Add or update an Egress. Raises MalformedObject."""
         meta = egress.metadata
         if not (meta.name and meta.uid):
             raise MalformedObject("Egress", "", meta.name, "metadata", "name and uid must be set")
@@ -103,7 +105,7 @@ class Egresses:
         return () if pods is None and namespaces is None else (Selected("", pods, namespaces),)
 
     def build(self) -> Iterator[Step]:
-        """Let the groups select whom their Egresses select now, in steps; those that have ended are told."""
+        """Update the groups of changed Egresses. Yields the deletions of removed ones, and None to pause."""
         changed, self.changed = self.changed, {}
         unions = self._populations.unions
         for name in changed:

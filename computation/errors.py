@@ -1,10 +1,10 @@
-"""What the graph says about inputs that it cannot use."""
+"""The error that the policy computation raises for an invalid object."""
 
 from __future__ import annotations
 
 
 class MalformedObject(Exception):
-    """An object that cannot be computed with. It was left out whole: the graph is as it was before.
+    """An invalid object. When this is raised, the object is skipped and the graph is unchanged.
 
     ``field`` is the path inside the object, for example ``spec.podSelector.matchExpressions[0].operator``.
     """
@@ -16,4 +16,5 @@ class MalformedObject(Exception):
         self.field = field
         self.problem = problem
         where = "/".join(filter(None, (namespace, name))) or "without a name"
+        self.summary = f"{kind} {where} is invalid: {field}: {problem}"
         super().__init__(f"{kind} {where} was left out: {field}: {problem}")

@@ -1,17 +1,16 @@
-"""Which rule decides about the traffic from one pod to another.
+"""Find the rule that decides the traffic from one Pod to another.
 
-Each direction is decided for itself, egress at the source and ingress at the destination, and traffic passes
-if both let it. Where one does not, its verdict is the answer; where both do, that of the first rule.
+Egress is evaluated at the source and ingress at the destination, and traffic passes if both allow it. The
+result is the verdict that denies, or the first rule's if both allow.
 
-In each direction three stages are asked, and the first that has an opinion decides (Antrea v2.7):
+Each direction has three stages, and the first that gives a verdict decides (Antrea v2.7):
 
-1. Antrea's own policies, by their tiers, then their priorities, then their rules. Where the first that fits
-   says Pass, the others of this stage are not asked.
-2. Policies of Kubernetes, which add up: a pod that one of them isolates is reached by what any rule allows.
-3. Antrea's own policies of the baseline tier.
+1. Antrea-native policies, by tier, priority and rule. A matching Pass rule skips the rest of this stage.
+2. Kubernetes policies, which are additive: an isolated Pod accepts what any rule allows.
+3. Antrea-native policies of the baseline tier.
 
-The traffic is any that goes from the one pod's first address to the other's: ports do not count, and a rule
-for some ports allows. Of a pod that counts in no group the address is not known: only "any address" fits it.
+Only each Pod's first address is considered. Ports are ignored, so a rule for some ports allows. The address
+of a Pod that is in no group is unknown, and matches only "any address".
 """
 
 from __future__ import annotations
@@ -20,18 +19,18 @@ from collections.abc import Generator
 from typing import Final, NamedTuple
 
 from apis.controlplane.v1beta2_pb2 import NetworkPolicy, NetworkPolicyPeer, NetworkPolicyRule
-from computation.querying import DECODING, Source, Standing, in_block, numbered, peer_of, source_of
+from computation.querying import DECODING, Membership, Source, in_block, numbered, peer_of, source_of
 from computation.steps import Work
 
-ISOLATION: Final = 2**31 - 1  # stands for "isolated, and no rule fits" (Antrea v2.7)
+ISOLATION: Final = 2**31 - 1  # rule position for "isolated, and no rule matches" (Antrea v2.7)
 BASELINE: Final = 253  # the priority of the tier that comes after the policies of Kubernetes
 
 
 class Verdict(NamedTuple):
-    """The rule that decides, by its position among the policy's rules of its direction (In, Out).
+    """The deciding rule, identified by its position among the policy's rules of its direction (In, Out).
 
-    At the position `ISOLATION`, without an action, is no rule but the policy itself: it isolates the pod.
-    ``tier`` is the priority of the policy's tier, and None for policies of Kubernetes.
+    The position `ISOLATION`, without an action, means that the policy isolates the Pod and no rule matches.
+    ``tier`` is the priority of the policy's tier, or None for a Kubernetes policy.
     """
 
     policy: Source
@@ -44,7 +43,7 @@ class Verdict(NamedTuple):
 
     @property
     def allows(self) -> bool:
-        """What nobody decides passes, also after a Pass."""
+        """Whether the traffic passes. A Pass verdict that no later rule overrides allows it."""
         return self.action in ("Allow", "Pass")
 
     @property
@@ -52,21 +51,21 @@ class Verdict(NamedTuple):
         return 2 if self.tier is None else 1 if self.tier < BASELINE else 3
 
 
-def evaluate(source: Standing, destination: Standing) -> Generator[None, None, Verdict | None]:
-    """The verdict on traffic between two pods, in steps; None: no policy has a say, and it passes."""
+def evaluate(source: Membership, destination: Membership) -> Generator[None, None, Verdict | None]:
+    """Return the verdict on traffic between two Pods, or None if no policy restricts it."""
     egress = yield from _decide("Out", source, destination)
     ingress = yield from _decide("In", destination, source)
     verdicts = [verdict for verdict in (egress, ingress) if verdict is not None]
     for verdict in verdicts:
         if not verdict.allows:
             return verdict
-    # Who passes something on decides only where nobody else does.
+    # A Pass rule is reported only if no other rule decides.
     deciding = [verdict for verdict in verdicts if verdict.action != "Pass"] or verdicts
     return min(deciding, key=_precedence, default=None)
 
 
-def _decide(direction: str, pod: Standing, other: Standing) -> Generator[None, None, Verdict | None]:
-    """The verdict of the policies that apply to a pod, on traffic with another."""
+def _decide(direction: str, pod: Membership, other: Membership) -> Generator[None, None, Verdict | None]:
+    """Return the verdict of a Pod's policies on its traffic with another Pod."""
     first: dict[int, Verdict] = {}  # by stage
     work = Work()
     for body in pod.applied:
@@ -83,8 +82,8 @@ def _decide(direction: str, pod: Standing, other: Standing) -> Generator[None, N
     return first.get(2) or first.get(3) or passed
 
 
-def _verdicts(policy: NetworkPolicy, direction: str, pod: Standing, other: Standing) -> list[Verdict]:
-    """That of the first rule that fits, and that a policy of Kubernetes isolates."""
+def _verdicts(policy: NetworkPolicy, direction: str, pod: Membership, other: Membership) -> list[Verdict]:
+    """Return a verdict for the first matching rule and, for a Kubernetes policy, for its default deny."""
     rules = list(numbered(policy, direction))
     if not rules:
         return []
@@ -99,13 +98,13 @@ def _verdicts(policy: NetworkPolicy, direction: str, pod: Standing, other: Stand
     return found
 
 
-def _applies(policy: NetworkPolicy, rule: NetworkPolicyRule, pod: Standing) -> bool:
-    """A rule whose own groups do not exist names none, nor does its policy: it applies to nobody."""
+def _applies(policy: NetworkPolicy, rule: NetworkPolicyRule, pod: Membership) -> bool:
+    """Return whether the rule applies to the Pod. A rule whose groups do not exist applies to no Pod."""
     return not pod.targets.isdisjoint(rule.appliedToGroups or policy.appliedToGroups)
 
 
-def _fits(peer: NetworkPolicyPeer, pod: Standing) -> bool:
-    """Whether the pod is one of those at the other end of a rule."""
+def _fits(peer: NetworkPolicyPeer, pod: Membership) -> bool:
+    """Return whether the Pod matches the rule's peer."""
     if not pod.groups.isdisjoint(peer.addressGroups):
         return True
     address = pod.address

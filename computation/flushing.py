@@ -1,11 +1,9 @@
-"""What has changed since the last flush, and the order in which it is told.
+"""Track what has changed since the last flush, and emit the changes in dependency order.
 
-Groups come before the policies that need them, and what ends comes after: first every group that is new, has
-other members or gains nodes; then policies; then groups that lose nodes or are gone. A group that both
-grows and loses nodes in one batch is told twice.
+First come groups that are new, have other members or gain nodes; then policies; then groups that lose nodes
+or are deleted. A group that both grows and loses nodes in one batch is emitted twice.
 
-A flush is an iterator of steps. Each does the work of one object and is its change, or it is None: a piece of
-work that tells nothing yet (see computation.steps).
+A flush is an iterator. Each item is one object's change, or None for a pause (see computation.steps).
 """
 
 from __future__ import annotations
@@ -27,7 +25,7 @@ NETWORK_POLICIES = "networkpolicies"
 
 Step = Change | None
 AnyGroup = AddressGroup | AppliedToGroup
-Ending = tuple[AnyGroup, frozenset[str]]  # a group, the span that is left to it
+Ending = tuple[AnyGroup, frozenset[str]]  # a group and its remaining span
 
 
 def _keep(group: AnyGroup) -> Iterator[None]:
@@ -35,15 +33,15 @@ def _keep(group: AnyGroup) -> Iterator[None]:
 
 
 class Pending:
-    """The dirty objects. Each is in its set once, however often it was touched."""
+    """The groups and policies that have changed since the last flush, each listed once."""
 
     def __init__(self) -> None:
         self.addresses: dict[AddressGroup, None] = {}
         self.applied_to: dict[AppliedToGroup, None] = {}
         self.policies: dict[Policy, None] = {}
-        self.ended: dict[str, Policy] = {}  # by uid: removed policies whose end was not told yet
-        self.logging: dict[Namespace, None] = {}  # those whose policies are to be logged, or no more
-        # Called for each group that nothing uses any more, once that was told.
+        self.ended: dict[str, Policy] = {}  # by uid: policies whose deletion is not yet emitted
+        self.logging: dict[Namespace, None] = {}  # Namespaces whose logging setting changed
+        # Called for each unused group after its deletion is emitted.
         self.discard: Callable[[AnyGroup], Iterator[None]] = _keep
 
     def __bool__(self) -> bool:
@@ -57,7 +55,7 @@ class Pending:
         before: Endpoint | None,
         after: Endpoint | None,
     ) -> None:
-        """Tell the groups of the selections that a member changed for them."""
+        """Record that an endpoint was added, changed or removed, in the groups of all given selectors."""
         key = (namespace.name, name)
         for selection in selections:
             addresses, applied_to = selection.addresses, selection.applied_to
@@ -69,7 +67,10 @@ class Pending:
     def touch_all(
         self, selection: Selection, label_set: LabelSet, work: Work, leaving: bool
     ) -> Iterator[None]:
-        """The same for all pods of a label set, which enter or leave. They are noted in the last step."""
+        """Record that all Pods of a label set enter or leave one selector's groups.
+
+        Yields periodically; the changes take effect together at the end.
+        """
         addresses, applied_to = selection.addresses, selection.applied_to
         of_addresses: Notes = {}
         of_applied_to: Notes = {}
@@ -86,14 +87,14 @@ class Pending:
             self.applied_to[applied_to] = None
 
     def moved(self, policy: Policy) -> None:
-        """The policy may be in force on other nodes."""
+        """Queue a policy and its address groups for update because its set of nodes may have changed."""
         self.policies[policy] = None
         for group in policy.moved():
             group.respan = True
             self.addresses[group] = None
 
     def flush(self) -> Iterator[Step]:
-        """Every change since the last flush. Has to be run to its end before the next input."""
+        """Yield every change since the last flush. Exhaust it before the next input."""
         endings: list[Ending] = []
         if self.applied_to:
             yield from self._applied_to_groups(endings)
@@ -124,7 +125,7 @@ class Pending:
             if span is None:
                 span = yield from group.new_span_in_steps()
             if span == group.span:
-                span = group.span  # equal sets are kept once
+                span = group.span  # share one set to save memory
             else:
                 group.span = span
                 for policy in group.policies:
@@ -156,7 +157,7 @@ class Pending:
                     if group.selection.larger_than(steps.STEP):
                         yield from group.collect_in_steps()
                 elif span == old.span:
-                    span = old.span  # equal sets are kept once
+                    span = old.span  # share one set to save memory
             delta = (yield from self._long_delta(group, span)) if group.much_changed else None
             yield self._group(group, span, endings, delta)
 
@@ -172,7 +173,10 @@ class Pending:
         endings: list[Ending],
         delta: GroupDelta | None,
     ) -> Change | None:
-        """What is to be told of a group before the policies; the rest goes to ``endings``."""
+        """Return the group update to publish before the policies, if any.
+
+        If the group must also be withdrawn from some nodes, queue that in ``endings`` for after the policies.
+        """
         old = group.record
         if old is None:
             group.record = group.new_record(span)
@@ -183,7 +187,7 @@ class Pending:
         if leaving:
             endings.append((group, span))
             if not delta.added and span <= old.span:
-                return None  # it only shrinks: all of it is told at the end
+                return None  # it only shrinks, so it is emitted last
             span = span | leaving
         if span is not old.span or delta.added or delta.removed:
             return Change(group.resource, old, self._next(group, old, span, delta), delta)
@@ -195,7 +199,7 @@ class Pending:
         new = group.new_record(span)
         old.superseded(new, delta)
         group.record = new
-        group.told(delta)
+        group.mark_published(delta)
         return new
 
     # --- policies ---
@@ -242,12 +246,12 @@ class Pending:
     def _shrink(self, group: AnyGroup, span: frozenset[str]) -> Generator[None, None, Change]:
         old = group.record
         assert old is not None
-        # Empty if the group was told before.
+        # Empty if the group was already emitted.
         delta = (yield from group.delta_in_steps()) if group.much_changed else group.delta()
         return Change(group.resource, old, self._next(group, old, span, delta), delta)
 
     def end(self, group: AnyGroup) -> Iterator[Step]:
-        """Nothing needs the group any more."""
+        """Yield the deletion of a group that is no longer used."""
         old = group.record
         if old is not None:
             old.settled((yield from group.last_members()))

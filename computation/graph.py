@@ -1,28 +1,25 @@
-"""The computation as a whole: objects of Kubernetes go in, changes of policies and groups come out.
+"""The policy computation: Kubernetes objects go in, and changes to policies and groups come out.
 
     pods ──▶ label sets ◀──▶ selections ◀── policies
                                  │             │
                                  ▼             ▼
               applied-to groups, address groups, policies ──▶ flush
 
-Policies with tiers, which are Antrea's own and those of policy.networking.k8s.io (computation.native), select
-from more than pods (computation.populations), and by groups that users define (computation.unions). They are
-built anew whenever something that they name has changed. Egresses select pods as policies do
-(computation.egresses).
+Tiered policies (Antrea's and those of policy.networking.k8s.io; computation.native) can also select other
+kinds (computation.populations) and user-defined groups (computation.unions). They are rebuilt whenever an
+object that they refer to changes. Egresses select Pods as policies do (computation.egresses).
 
-Everything is a plain function call in one thread. Inputs update the graph at once, or note what may take
-long; `Graph.flush` then yields at most one change for each object that is different from what was last told
-(see computation.flushing for the one exception). Whatever the order of the inputs, the state is that of the
-objects now present.
+All calls are synchronous, in one thread. An input updates the graph at once, or defers long work.
+`Graph.flush` then yields at most one change for each object that differs from its published version (see
+computation.flushing for the one exception). The state never depends on the order of the inputs.
 
-No step is long, whatever the size of the cluster: an input does the work of one object, and `Graph.steps` is
-a flush with a pause at least every few milliseconds, at which the caller may do something else, and at which
-everything that was told before can be read as it was told.
+An input does the work of one object. `Graph.steps` is a flush that pauses every few milliseconds. During a
+pause the caller may do other work, and all published versions remain readable.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from typing import Final
 
 from apis.antrea.egresses import Egress
@@ -36,6 +33,7 @@ from apis.kubernetes.clusterpolicies import ClusterPolicy
 from apis.kubernetes.core import Namespace as KubernetesNamespace
 from apis.kubernetes.core import Node, Pod, Service
 from apis.kubernetes.networking import NetworkPolicy
+from apis.policy_subjects import Subject
 from apis.record import Change
 from computation import usage
 from computation.egresses import Egresses
@@ -43,12 +41,13 @@ from computation.errors import MalformedObject
 from computation.flushing import Pending, Step
 from computation.groups import AddressGroup
 from computation.namespaces import LabelSet, Namespace
-from computation.native.members import Questions
+from computation.native.members import GroupQueries
 from computation.native.policies import NativePolicies, antrea_source
 from computation.pods import Endpoint, labels_key, members, pod_labels
 from computation.policies import KubernetesPolicy
 from computation.populations import Populations
-from computation.reading import Warn, malformed
+from computation.reading import Warn, ignore_warning, malformed
+from computation.scopes import Selection
 from computation.translation import Translation, Translator
 
 # How Go's strconv.ParseBool reads the logging annotation.
@@ -56,18 +55,16 @@ _TRUE: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})
 _FALSE: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
 
 
-def _no_warning(message: str) -> None:
-    """For callers that do not care."""
-
-
 class Graph:
-    """The incremental computation. Not thread-safe; no inputs while a flush is open.
+    """The incremental computation. It is not thread-safe, and takes no inputs during a flush.
 
-    ``warn`` is called with a sentence for what is odd and was passed over. An object that cannot be used at
-    all raises `MalformedObject`, and then the graph is as it was before.
+    ``warn`` receives a message for each field that is ignored. An invalid object raises `MalformedObject` and
+    leaves the graph unchanged. With ``fail_closed``, invalid tiered policies and groups are kept instead
+    (computation.native.faults), and the method that takes such a policy returns its first fault.
     """
 
-    def __init__(self, warn: Warn = _no_warning) -> None:
+    def __init__(self, warn: Warn = ignore_warning, *, fail_closed: bool = False) -> None:
+        self._fail_closed = fail_closed
         self._warn = warn
         self._translator = Translator(warn)
         self._pending = Pending()
@@ -76,15 +73,18 @@ class Graph:
         self._native = NativePolicies(self._populations, self._pending, warn)
         self._egresses = Egresses(self._populations, self._pending)
         self._replicas: tuple[LabelSet | None, Mapping[str, str] | None, str] = None, None, ""
-        self.groups = Questions(self._populations, self._native.groups)
+        self.groups = GroupQueries(self._populations, self._native.groups)
+        self.cluster_set = self._native.cluster_set  # takes label identities and other clusters' addresses
+        # Called with the argument for which `subjects` may now give another result.
+        self.on_subjects: Callable[[str | None], None] = lambda namespace: None
 
     # --- pods ---
 
     def upsert_pod(self, pod: Pod) -> None:
-        """Raises MalformedObject."""
+        """Add or update a Pod. Raises MalformedObject."""
         meta = pod.metadata
         name, home = meta.name, meta.namespace
-        # The pods of a workload come one after the other: try the label set of the last.
+        # A workload's Pods usually arrive together, so try the previous Pod's label set first.
         label_set, labels, account = self._replicas
         if (
             label_set is not None
@@ -113,26 +113,34 @@ class Graph:
         self._pods.put(name, Endpoint(label_set, address, target, node))
 
     def delete_pod(self, namespace: str, name: str) -> None:
-        """Nothing happens where no such pod is known; so with all deletions."""
+        """Delete a Pod. Like all deletions, this ignores an unknown object."""
         self._pods.remove(namespace, name)
 
     def pod(self, namespace: str, name: str) -> Endpoint | None:
-        """Where questions begin (computation.querying). They may be asked when nothing is `dirty`."""
+        """Look up a Pod for use with computation.querying. Pending changes must have been flushed."""
         place = self._pods.namespaces.get(namespace)
         return place.pods.get(name) if place is not None else None
 
     def node(self, name: str) -> Endpoint | None:
-        """The same for a Node."""
+        """Look up a Node for use with computation.querying. Pending changes must have been flushed."""
         return self._populations.node(name)
 
+    def applied_service(self, namespace: str, name: str, node: str) -> Endpoint | None:
+        """Return the applied-to group member for a Service on a Node, or None if no policy applies to it."""
+        return self._populations.applied_service(namespace, name, node)
+
+    def selected_kind(self, selection: Selection) -> str:
+        """Return what a peer's selector selects: Pod, Node or ExternalEntity."""
+        return self._populations.selected_kind(selection)
+
     def with_address(self, address: bytes) -> Generator[None, None, list[Endpoint]]:
-        """The pods, Nodes and external entities that have an address (16 bytes); a question, in steps."""
+        """Return the Pods, Nodes and ExternalEntities that have an IP (16 bytes), yielding periodically."""
         return self._populations.with_address(address)
 
     # --- namespaces ---
 
     def upsert_namespace(self, namespace: KubernetesNamespace) -> None:
-        """Raises MalformedObject."""
+        """Add or update a Namespace. Raises MalformedObject."""
         meta = namespace.metadata
         if not meta.name:
             raise MalformedObject("Namespace", "", "", "metadata.name", "it must be set")
@@ -147,7 +155,7 @@ class Graph:
         self._set_logging(place, annotation in _TRUE)
 
     def delete_namespace(self, name: str) -> None:
-        """What the namespace contains is deleted by its own events, before or after."""
+        """Delete a Namespace. Its objects are deleted by their own events, before or after."""
         place = self._pods.namespaces.get(name)
         if place is None:
             return
@@ -170,7 +178,7 @@ class Graph:
     # --- nodes ---
 
     def upsert_node(self, node: Node) -> None:
-        """Raises MalformedObject."""
+        """Add or update a Node. Raises MalformedObject."""
         if not node.metadata.name:
             raise MalformedObject("Node", "", "", "metadata.name", "it must be set")
         self._populations.upsert_node(node)
@@ -181,7 +189,7 @@ class Graph:
     # --- policies of Kubernetes ---
 
     def upsert_network_policy(self, policy: NetworkPolicy) -> None:
-        """Raises MalformedObject."""
+        """Add or update a Kubernetes NetworkPolicy. Raises MalformedObject."""
         meta = policy.metadata
         if not (meta.name and meta.namespace and meta.uid):
             raise malformed(policy, "metadata", "name, namespace and uid must be set")
@@ -199,6 +207,7 @@ class Graph:
         known.set_version(meta, self._warn)
         self._build(known, translation, meta.name)
         self._pending.policies[known] = None
+        self.on_subjects(namespace.name)
 
     def delete_network_policy(self, namespace: str, name: str) -> None:
         place = self._pods.namespaces.get(namespace)
@@ -206,9 +215,10 @@ class Graph:
         if policy is not None:
             usage.remove(self._pending, policy)
             self._pods.tidy(policy.namespace)
+            self.on_subjects(namespace)
 
     def _build(self, policy: KubernetesPolicy, translation: Translation, name: str) -> None:
-        """Give the policy its groups and its body."""
+        """Assign the policy's groups and encode its body."""
         namespace, selections = policy.namespace, self._pods.selections
         target = usage.applied_to_of(selections.get(namespace, translation.applied_to, None))
         used: dict[AddressGroup, None] = {}
@@ -229,29 +239,30 @@ class Graph:
 
     # --- policies of Antrea ---
 
-    def upsert_antrea_policy(self, policy: AntreaPolicy) -> None:
-        """Of a namespace or, without one, of the cluster. Raises MalformedObject."""
-        self._native.upsert(policy)
+    def upsert_antrea_policy(self, policy: AntreaPolicy) -> MalformedObject | None:
+        """Add or update an Antrea NetworkPolicy or ClusterNetworkPolicy. Raises MalformedObject."""
+        return self._native.upsert(policy, self._fail_closed)
 
     def delete_antrea_policy(self, namespace: str, name: str) -> None:
         self._native.delete(antrea_source(namespace, name))
+        self.on_subjects(None)
 
     def upsert_group(self, group: Group) -> None:
-        """A Group or, without a namespace, a ClusterGroup. Raises MalformedObject."""
-        self._native.groups.upsert(group)
+        """Add or update a Group or ClusterGroup. Raises MalformedObject."""
+        self._native.groups.upsert(group, self._fail_closed)
 
     def delete_group(self, namespace: str, name: str) -> None:
         self._native.groups.delete(namespace, name)
 
     def upsert_service(self, service: Service) -> None:
-        """Groups may stand for the pods of a Service."""
+        """Record a Service's selector, for groups with a serviceReference."""
         self._native.groups.upsert_service(service)
 
     def delete_service(self, namespace: str, name: str) -> None:
         self._native.groups.delete_service(namespace, name)
 
     def upsert_external_entity(self, entity: ExternalEntity) -> None:
-        """Raises MalformedObject."""
+        """Add or update an ExternalEntity. Raises MalformedObject."""
         meta = entity.metadata
         if not (meta.name and meta.namespace):
             problem = "name and namespace must be set"
@@ -262,7 +273,7 @@ class Graph:
         self._populations.delete_entity(namespace, name)
 
     def upsert_tier(self, tier: Tier) -> None:
-        """Raises MalformedObject."""
+        """Add or update a Tier. Raises MalformedObject."""
         if not tier.metadata.name:
             raise MalformedObject("Tier", "", "", "metadata.name", "it must be set")
         self._native.set_tier(tier.metadata.name, tier.spec.priority)
@@ -272,46 +283,73 @@ class Graph:
 
     # --- policies of policy.networking.k8s.io ---
 
-    def upsert_cluster_policy(self, policy: ClusterPolicy) -> None:
-        """Raises MalformedObject."""
-        self._native.upsert(policy)
+    def upsert_cluster_policy(self, policy: ClusterPolicy) -> MalformedObject | None:
+        """Add or update a policy of policy.networking.k8s.io. Raises MalformedObject."""
+        return self._native.upsert(policy, self._fail_closed)
 
     def delete_cluster_policy(self, kind: type[ClusterPolicy], name: str) -> None:
         self._native.delete(Source(kind.reference, "", name))
+        self.on_subjects(None)
 
     # --- Egresses ---
 
     def upsert_egress(self, egress: Egress) -> None:
-        """Raises MalformedObject."""
+        """Add or update an Egress. Raises MalformedObject."""
         self._egresses.upsert(egress)
 
     def delete_egress(self, name: str) -> None:
         self._egresses.delete(name)
 
-    # --- out ---
+    # --- output ---
+
+    def subjects(self, namespace: str | None) -> Iterator[Subject]:
+        """Yield selectors for the Pods that a Namespace's enforced Kubernetes NetworkPolicies apply to.
+
+        With None, yield those of all other kinds of policy. The graph may change during the iteration.
+        """
+        if namespace is None:
+            yield from self._native.subjects()
+        elif found := self._pods.namespaces.get(namespace):
+            for policy in list(found.policies.values()):
+                if policy.targets and not policy.staged:
+                    yield Subject(namespace, "", str(policy.targets[0].selection.pod_selector or ""))
+
+    def namespaces_with_policies(self) -> list[str]:
+        """Return the Namespaces that have a Kubernetes NetworkPolicy."""
+        return [name for name, namespace in self._pods.namespaces.items() if namespace.policies]
 
     @property
     def dirty(self) -> bool:
-        """Whether a flush has something to do."""
+        """Whether any input has not been flushed yet."""
         return bool(self._pending or self._unsettled)
 
     @property
     def _unsettled(self) -> bool:
-        """Whether there is something to build before it is known what has changed."""
+        """Whether selectors, tiered policies or Egresses must be recomputed before changes are emitted."""
         return bool(self._populations.dirty or self._native.stale or self._egresses.changed)
 
     def flush(self) -> Iterator[Change]:
-        """The changes since the last flush, in causal order. Run it to its end before the next input."""
+        """Yield the changes since the last flush, in dependency order. Exhaust it before the next input."""
         return filter(None, self.steps())
 
     def steps(self) -> Iterator[Step]:
-        """A flush with its pauses: each item is a change, or None where a step only did work."""
+        """Yield the changes since the last flush, with None wherever the caller may pause for other work."""
         if self._unsettled:
             return self._steps()
         return self._pending.flush()
 
+    def pending_count(self, resource: str) -> int:
+        """Return how many addressgroups, appliedtogroups or networkpolicies wait for a flush."""
+        return {
+            "addressgroups": len(self._pending.addresses),
+            "appliedtogroups": len(self._pending.applied_to),
+            "networkpolicies": len(self._pending.policies),
+        }[resource]
+
     def _steps(self) -> Iterator[Step]:
         yield from self._populations.catch_up()
+        if self._native.stale:
+            self.on_subjects(None)
         yield from self._native.build()
         yield from self._egresses.build()
         yield from self._populations.settle()

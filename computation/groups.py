@@ -1,8 +1,7 @@
-"""Address groups and applied-to groups: who is in them, on which nodes they are, what changed since the last
-flush.
+"""Address groups and applied-to groups: their members, their unpublished changes and their spans.
 
-A group holds no members of its own: they are the pods of its selection's label sets. What it holds is the
-difference to its last published version, for as long as there is one.
+A group's span is the set of nodes that receive it. A group reads its members from its selector's matches
+(`Selection`), and stores only the difference from its last published version.
 """
 
 from __future__ import annotations
@@ -36,29 +35,29 @@ ADDRESS_GROUPS: Final = "addressgroups"
 APPLIED_TO_GROUPS: Final = "appliedtogroups"
 
 PodKey = tuple[str, str]  # namespace, name
-Replacement = tuple["Member | None", "Member | None"]  # what is published of a pod, and what is now
+Replacement = tuple["Member | None", "Member | None"]  # a Pod's published and current member
 Notes = dict[PodKey, Replacement]
 NO_NODES: Final[frozenset[str]] = frozenset()
 
-# Up to so many members, those of one node are looked for; above, they are counted and kept by node.
+# Groups with more members than this are counted and indexed by node. Smaller ones are scanned.
 LARGE_FROM: Final = 64
 
 
 class Group(msgspec.Struct, eq=False):
-    """What all kinds have in common. ``record`` is the published version, None before the first."""
+    """The base of all group kinds. ``record`` is the published version, or None before the first."""
 
     resource: ClassVar[str]
     patch: ClassVar[type[GroupDelta]] = GroupDelta
 
     selection: Selection
     name: str  # the selection's
-    # Pods whose membership is not the published one: what is published, and what is now.
+    # The unpublished member changes, by Pod.
     pending: Notes | None = None
     record: GroupRecord | None = None
 
     @abstractmethod
     def member(self, endpoint: Endpoint) -> Member | None:
-        """The endpoint as a member of this group, or None where it does not count."""
+        """Return the endpoint as a member of this group, or None if it is not eligible."""
 
     def endpoints(self) -> Iterable[Endpoint]:
         label_sets = self.selection.label_sets
@@ -68,20 +67,20 @@ class Group(msgspec.Struct, eq=False):
         return chain.from_iterable(each.pods.values() for each in label_sets)
 
     def larger_than(self, members: int) -> bool:
-        """Whether the published version has more, or nearly: pods that do not count as members count here."""
+        """Estimate whether the published group has more than ``members`` members; ineligible Pods count."""
         return self.selection.larger_than(members - len(self.pending or ()))
 
     def members(self) -> Iterator[Member]:
-        """The members as they are now."""
+        """Yield the current members, including unpublished ones."""
         for endpoint in self.endpoints():
             member = self.member(endpoint)
             if member is not None:
                 yield member
 
     def touch(self, key: PodKey, before: Endpoint | None, after: Endpoint | None) -> bool:
-        """Note that a pod changed from ``before`` to ``after`` (None: not selected by this group).
+        """Record that a Pod changed from ``before`` to ``after`` (None: not selected by this group).
 
-        False where that makes no difference to the group.
+        Return False if the change does not affect the group.
         """
         if self.record is None:
             return False  # not published yet: its first version has everything
@@ -97,7 +96,10 @@ class Group(msgspec.Struct, eq=False):
         return True
 
     def draft(self, notes: Notes, namespace: str, pods: list[tuple[str, Endpoint]], leaving: bool) -> None:
-        """Add to ``notes`` what `touch` would note of pods that enter or leave."""
+        """Record in ``notes`` that these Pods enter or leave the group, without changing the group yet.
+
+        ``notes`` maps each Pod to its published and its new GroupMember (None if absent). `note` applies it.
+        """
         if self.record is None:
             return
         pending = self.pending or {}
@@ -108,7 +110,7 @@ class Group(msgspec.Struct, eq=False):
                 notes[key] = (old if first is None else first[0], new)
 
     def note(self, notes: Notes) -> bool:
-        """Take over a draft. False where it is empty."""
+        """Add a batch of member changes to the unpublished ones. Return False if the batch is empty."""
         if self.pending is None:
             self.pending = notes or None
         else:
@@ -117,19 +119,21 @@ class Group(msgspec.Struct, eq=False):
 
     @abstractmethod
     def last_members(self) -> Generator[None, None, FixedMembers]:
-        """The members of the published version, for when the group is gone; in steps."""
+        """Return a copy of the published members for use after the group's deletion, yielding
+        periodically.
+        """
 
-    def told(self, delta: GroupDelta) -> None:
-        """The published version is now the one that ``delta`` makes."""
+    def mark_published(self, delta: GroupDelta) -> None:
+        """Update the group's caches after ``delta`` has been published."""
         self.pending = None
 
     @property
     def much_changed(self) -> bool:
-        """Whether so many pods changed that `delta` has to be made in steps."""
+        """Whether too many members changed to compute the group's patch without pausing."""
         return self.pending is not None and len(self.pending) > steps.STEP
 
     def delta(self, leaving: frozenset[str] = NO_NODES) -> GroupDelta:
-        """The difference between the published version and now."""
+        """Return the member changes since the published version."""
         views = self.record is not None and self.record.has_views
         added: list[Member] = []
         removed: list[Member] = []
@@ -162,7 +166,7 @@ def _sort(
     removed: list[Member],
     replaced: list[Member],
 ) -> None:
-    """Into the members that a patch adds and removes, and those that an added one replaces."""
+    """Sort changes into added members, removed members, and members that an added one replaces."""
     for old, new in changes:
         if old == new:
             continue
@@ -177,8 +181,8 @@ def _sort(
             (replaced if same else removed).append(old)
 
 
-class Reach(Protocol):
-    """Where policies are in force: an applied-to group, or several together (computation.native.policies)."""
+class PolicySpan(Protocol):
+    """Provides the nodes that enforce a policy, which are those of its applied-to groups."""
 
     @property
     def span(self) -> frozenset[str]: ...
@@ -188,14 +192,14 @@ class Reach(Protocol):
 
 
 class AddressGroup(Group):
-    """Pods that may be at the other end of a rule. Its span is that of the policies that use it."""
+    """The Pods that are a rule's peers. The group is sent to every node that enforces a policy using it."""
 
     resource = ADDRESS_GROUPS
 
-    # Where the policies that use this group are in force, each with the number of such uses.
-    targets: dict[Reach, int] = msgspec.field(default_factory=dict)
-    respan: bool = True  # whether the span of the published version may not be the present one
-    _members: list[bytes] | None = None  # of the published version, of a large group
+    # Reference counts for the spans of the policies that use this group.
+    targets: dict[PolicySpan, int] = msgspec.field(default_factory=dict)
+    respan: bool = True  # whether the published span may be out of date
+    _members: list[bytes] | None = None  # cache of a large group's published members
 
     @property
     def unused(self) -> bool:
@@ -217,15 +221,15 @@ class AddressGroup(Group):
         return found if not self.pending else _undone(found, self.pending.values(), None)
 
     def collect_in_steps(self) -> Iterator[None]:
-        """Before the first version of a large group is told: have its members at hand for who encodes it."""
+        """Cache a large group's members before it is first published, yielding periodically."""
         members: list[bytes] = []
         for part in chunks(self.endpoints()):
             members += [endpoint.address for endpoint in part if endpoint.address is not None]
             yield
         self._members = members
 
-    def told(self, delta: GroupDelta) -> None:
-        super().told(delta)
+    def mark_published(self, delta: GroupDelta) -> None:
+        super().mark_published(delta)
         if delta.added or delta.removed or delta.replaced:
             self._members = None
 
@@ -238,7 +242,7 @@ class AddressGroup(Group):
         return FixedMembers(found if not self.pending else _undone(found, self.pending.values(), None))
 
     def span(self) -> frozenset[str]:
-        """The union of the spans of the policies that use the group."""
+        """Return the nodes that need the group because they enforce a policy that uses it."""
         self.respan = False
         if len(self.targets) == 1:
             (target,) = self.targets
@@ -252,7 +256,7 @@ class AddressGroup(Group):
         for target in self.targets:
             union |= target.span
             size += 1 + len(target.span)
-            if size > 16 * steps.STEP:  # a set of names joins another much faster than names do
+            if size > 16 * steps.STEP:  # a set union is much faster than adding names one by one
                 size = 0
                 yield
         return frozenset(union)
@@ -260,11 +264,11 @@ class AddressGroup(Group):
     def new_record(self, span: frozenset[str]) -> AddressGroupRecord:
         return AddressGroupRecord(self.name, span, self, self.selection.uid)
 
-    def use(self, target: Reach) -> None:
+    def use(self, target: PolicySpan) -> None:
         self.respan = True
         self.targets[target] = self.targets.get(target, 0) + 1
 
-    def release(self, target: Reach) -> None:
+    def release(self, target: PolicySpan) -> None:
         self.respan = True
         left = self.targets[target] - 1
         if left:
@@ -274,7 +278,7 @@ class AddressGroup(Group):
 
 
 class AppliedToGroup(Group):
-    """Pods to which policies apply. Its span is the nodes of its members; each node sees its own."""
+    """The Pods to which policies apply. Each node that has members receives only its own."""
 
     resource = APPLIED_TO_GROUPS
 
@@ -291,7 +295,7 @@ class AppliedToGroup(Group):
         return None if endpoint.target is None else Member(endpoint.node, endpoint.target)
 
     def encoded(self, endpoints: Iterable[Endpoint]) -> list[bytes]:
-        """Those of the endpoints that count, as members."""
+        """Return the encoded members for those endpoints that are eligible for this group."""
         return [endpoint.target for endpoint in endpoints if endpoint.target is not None]
 
     def published(self, view: str | None) -> list[bytes]:
@@ -328,8 +332,8 @@ class AppliedToGroup(Group):
                 by_node.setdefault(old.node, {})[old.encoded] = None
         return by_node
 
-    def told(self, delta: GroupDelta) -> None:
-        super().told(delta)
+    def mark_published(self, delta: GroupDelta) -> None:
+        super().mark_published(delta)
         if self._by_node is not None:
             if len(delta.added) + len(delta.removed) > steps.STEP:
                 self._by_node = None
@@ -358,7 +362,9 @@ class AppliedToGroup(Group):
         return FixedMembers([member for member, _ in last], [node for _, node in last])
 
     def first_span(self) -> frozenset[str] | None:
-        """`new_span` before the first version; None where it has to be made in steps."""
+        """Return the nodes of a new group's members, or None if there are too many to scan without
+        pausing.
+        """
         nodes, left = [], steps.STEP
         for label_set in self.selection.label_sets:
             if (left := left - len(label_set.pods)) < 0:
@@ -370,20 +376,23 @@ class AppliedToGroup(Group):
 
     @property
     def respan_takes_long(self) -> bool:
-        """Whether `new_span` has to be made in steps."""
+        """Whether recomputing the nodes of the members is too much work to do without pausing."""
         if self.pending is not None and len(self.pending) > steps.STEP:
             return True
         return self._counts is None and self.selection.larger_than(steps.STEP)
 
     def new_span(self) -> frozenset[str]:
-        """The nodes of the members as they are now; the present object where nothing changed."""
+        """Return the nodes of the current members, reusing the previous set if it is unchanged."""
         gone: set[str] = set()
         come: set[str] = set()
         self._note((self.pending or {}).values(), gone, come)
         return self._moved_span(gone, come)
 
     def new_span_in_steps(self) -> Generator[None, None, frozenset[str]]:
-        """The same; counts the members of each node on the way, so that it is done in steps only once."""
+        """Return the nodes of the current members, yielding periodically.
+
+        Also counts members by node, so that later updates are quick.
+        """
         gone: set[str] = set()
         come: set[str] = set()
         for changes in chunks((self.pending or {}).values()):
@@ -424,7 +433,7 @@ class AppliedToGroup(Group):
         return self.span
 
     def _nodes_left(self, nodes: set[str]) -> set[str]:
-        """Those of ``nodes`` that still have a member."""
+        """Return the subset of ``nodes`` that still have a member."""
         if self._counts is None:
             if not self.selection.larger_than(LARGE_FROM):
                 return {member.node for member in self.members() if member.node in nodes}
@@ -440,7 +449,7 @@ class AppliedToGroup(Group):
 def _undone(
     found: list[bytes], changes: Iterable[tuple[Member | None, Member | None]], view: str | None
 ) -> list[bytes]:
-    """``found``, which is as of now, with the changes since the published version undone."""
+    """Return the published members, by reverting the unpublished changes in the current ones."""
     kept = dict.fromkeys(found)
     if len(kept) < len(found):
         pairs = list(changes)

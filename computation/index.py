@@ -1,7 +1,7 @@
-"""The two inverted indexes of the graph: from a selector to what it may match, and from labels to selectors.
+"""Inverted indexes from a selector to labeled objects, and from labels to selectors.
 
-Both are filters: what they return has to be checked with the selector itself. Both start from a positive
-requirement (the label must have one of some values, or exist); negative ones exclude too little to look up.
+Both return candidates, which the caller must check with the selector. Both look up a positive requirement
+(the label exists, or has one of some values), because negative ones exclude too few objects.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 
 class LabelIndex(Generic[L]):
-    """Which of many labelled things a selector may match: label key → value → things."""
+    """An index from label key and value to the objects that have that label."""
 
     __slots__ = ("_keys",)
 
@@ -35,7 +35,7 @@ class LabelIndex(Generic[L]):
 
     @classmethod
     def build(cls, things: Iterable[L]) -> Generator[None, None, LabelIndex[L]]:
-        """The index of many things, in steps."""
+        """Build the index for many objects, yielding periodically."""
         index = cls()
         for part in chunks(things):
             for thing in part:
@@ -48,7 +48,7 @@ class LabelIndex(Generic[L]):
             self._keys.setdefault(key, {}).setdefault(value, {})[thing] = None
 
     def remove(self, thing: L) -> None:
-        """``thing.labels`` must be what they were when it was added."""
+        """Remove an object. Its labels must be the same as when it was added."""
         for key, value in (thing.labels or {}).items():
             values = self._keys[key]
             del values[value][thing]
@@ -58,11 +58,10 @@ class LabelIndex(Generic[L]):
                     del self._keys[key]
 
     def candidates(self, selector: Selector) -> list[L] | None:
-        """Things among which are all that the selector matches, by its rarest positive requirement.
-
-        None where it has no such requirement: any thing may match.
+        """Return a superset of the selector's matches, or None if it has no positive requirement to
+        look up.
         """
-        if len(selector.requirements) == 1:  # as most are
+        if len(selector.requirements) == 1:  # the common case
             (only,) = selector.requirements
             if (wanted := only.positive_values) is not None and len(wanted) == 1:
                 return list(self._keys.get(only.key, {}).get(wanted[0], ()))
@@ -84,10 +83,10 @@ class LabelIndex(Generic[L]):
 
 
 class SelectorIndex(Generic[T]):
-    """Which of many things that have a selector may match given labels.
+    """An index from labels to the objects whose selectors may match them.
 
-    Each is filed under one of its positive requirements, preferably one with values, and can only match
-    labels that have it. A selector without such a requirement, or None, may match anything.
+    Each object is filed under one of its positive requirements, preferably one with values. A selector
+    without such a requirement, or None, may match any labels.
     """
 
     __slots__ = ("_places", "_selector_of")
@@ -103,7 +102,7 @@ class SelectorIndex(Generic[T]):
     def build(
         cls, selector_of: Callable[[T], Selector | None], things: Iterable[T]
     ) -> Generator[None, None, SelectorIndex[T]]:
-        """The index of many things, in steps."""
+        """Build the index for many objects, yielding periodically."""
         index = cls(selector_of)
         for part in chunks(things):
             for thing in part:
@@ -134,7 +133,7 @@ class SelectorIndex(Generic[T]):
                 del self._places[name]
 
     def candidates(self, labels: Mapping[str, str]) -> list[T]:
-        """Each thing comes once: it is filed under several values of one key at most, and labels have one."""
+        """Return the objects whose selectors may match these labels, each once."""
         places = self._places
         found = list(places.get(None, ()))
         for pair in labels.items():

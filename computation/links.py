@@ -1,9 +1,11 @@
-"""The links between selections and label sets that may take long to make, made in steps.
+"""Match selectors against Pods during a flush, where matching them immediately would take too long.
 
-A new selection may match every label set of the cluster, and a namespace with other labels may move 100,000
-pods from one group to another. Inputs only note such work; a flush does it before it tells anything, in
-steps. Between two steps each group can be read as it was last told: a reader undoes what is noted, so pods
-are noted as changed in the very step in which they are linked or unlinked.
+A *link* records that a selector matches a label set (the Pods of a Namespace with equal labels). A new
+selector may match every label set, and relabeling a Namespace may move 100,000 Pods between groups. Inputs
+only queue such work, and a flush does it first, yielding periodically.
+
+A reader gets a group's published version by reverting its recorded changes, so there is no pause between
+recording a Pod's change and updating its link.
 """
 
 from __future__ import annotations
@@ -25,24 +27,27 @@ CLUSTER_INDEX_FROM: Final = 32  # namespaces in one scope, for the index over al
 
 
 class Links:
-    """What is still to be linked. Each of the sets is empty after `settle`."""
+    """The new selectors and relabeled Namespaces whose matches the next flush must compute."""
 
     def __init__(self, namespaces: Mapping[str, Namespace], scope_index: SelectorIndex[Scope]) -> None:
         self._namespaces = namespaces
         self._scope_index = scope_index
-        # Made when the first selection or scope needs them: clusters without such selectors pay nothing.
+        # Built on first use, because many clusters have no selectors that need them.
         self.label_set_index: LabelIndex[LabelSet] | None = None
         self.namespace_index: LabelIndex[Namespace] | None = None
         self.scopes: dict[Scope, None] = {}  # new ones, which do not have their namespaces yet
         self.crowded: dict[Scope, None] = {}  # those with so many selections that they need an index
-        self.moved: dict[Namespace, None] = {}  # those whose labels are not what their scopes are for
+        self.moved: dict[Namespace, None] = {}  # relabeled Namespaces whose scopes are out of date
         self.unmatched: dict[Selection, None] = {}  # new ones, which do not have all label sets yet
 
     def __bool__(self) -> bool:
         return bool(self.scopes or self.crowded or self.moved or self.unmatched)
 
     def settle(self, pending: Pending) -> Iterator[None]:
-        """Does all of it, in this order: matching a selection needs its scope's namespaces."""
+        """Compute the matches of all queued selectors and Namespaces, yielding periodically.
+
+        Namespace selectors come first, because they determine where Pod selectors search.
+        """
         work = Work()
         for scope in self.scopes:
             yield from self._fill(scope, work)
@@ -74,7 +79,7 @@ class Links:
 
     @staticmethod
     def match(selection: Selection, candidates: Iterable[LabelSet]) -> None:
-        """Link a new selection at once to those of some label sets that it matches."""
+        """Test a new Pod selector against the candidate label sets, and record each match on both sides."""
         selector = selection.pod_selector
         for label_set in candidates:
             if selector is None or selector.matches(label_set.labels):
@@ -108,7 +113,7 @@ class Links:
                 yield
 
     def _move(self, namespace: Namespace, pending: Pending, work: Work) -> Iterator[None]:
-        """Let the namespace leave and enter scopes as its labels are now."""
+        """Re-evaluate namespace selectors for a relabeled Namespace, and move its Pods between groups."""
         left: set[Scope] = set()
         for scope in namespace.scopes:
             if not scope.includes(namespace):
@@ -141,7 +146,7 @@ class Links:
 def change(
     pending: Pending, selection: Selection, label_set: LabelSet, work: Work, linked: bool
 ) -> Iterator[None]:
-    """Unlink a selection and a label set that are linked, or link them."""
+    """Add a label set's Pods to a selector's matches and groups, or remove them if ``linked`` is true."""
     yield from pending.touch_all(selection, label_set, work, leaving=linked)
     if linked:
         unlink(selection, label_set)

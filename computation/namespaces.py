@@ -1,11 +1,10 @@
-"""A namespace as the graph sees it: its labels, its pods by label set, its policies, and who looks at it.
+"""The computation's state for each Namespace: labels, Pods, policies and the selectors that match it.
 
-Pods of one namespace with equal labels are one *label set*, and selectors are matched against label sets: a
-cluster has far fewer of them than pods, so that a change of a selector costs in proportion to what it
-touches.
+The Pods of a Namespace with equal labels form one *label set*. Selectors are matched against label sets, of
+which a cluster has far fewer than Pods.
 
-Namespaces come to be when anything names them: pods and policies may be known before their Namespace object.
-As long as that object is not known, no namespace selector but the empty one selects the namespace.
+Pods and policies may arrive before their Namespace object. Until then, only the empty namespaceSelector
+matches the Namespace.
 """
 
 from __future__ import annotations
@@ -24,12 +23,12 @@ if TYPE_CHECKING:
     from computation.policies import KubernetesPolicy
     from computation.scopes import Scope, Selection
 
-# Below this many label sets a namespace is looked through; only above it pays to keep an index of its own.
+# A Namespace with fewer label sets than this is scanned instead of indexed.
 INDEX_FROM: Final = 8
 
 
 class LabelSet(msgspec.Struct, eq=False):
-    """The pods of one namespace that carry the same labels, and the selections that select them."""
+    """The Pods of one Namespace that have the same labels, and the selectors that match them."""
 
     namespace: Namespace
     key: bytes
@@ -56,7 +55,7 @@ class Namespace:
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.field = namespace_field(name)  # as it stands in each of its pods' references
+        self.field = namespace_field(name)  # the encoded Namespace field of its Pod references
         self.labels: Mapping[str, str] | None = None
         self.logging = False
         self.pods: dict[str, Endpoint] = {}
@@ -68,7 +67,7 @@ class Namespace:
 
     @property
     def unused(self) -> bool:
-        """Whether nothing needs this namespace any more."""
+        """Whether the Namespace object is absent and no Pod, policy or selector refers to it."""
         return self.labels is None and not self.pods and not self.policies and self.own is None
 
     def add_label_set(self, label_set: LabelSet) -> None:
@@ -82,12 +81,12 @@ class Namespace:
             self._index.remove(label_set)
 
     def build_index(self) -> Iterator[None]:
-        """Make the index that `candidates` would make at once, in steps."""
+        """Index this Namespace's Pods by label if they are not indexed yet, yielding periodically."""
         if self._index is None:
             self._index = yield from LabelIndex.build(self.label_sets.values())
 
     def candidates(self, selector: Selector | None) -> Iterable[LabelSet]:
-        """Label sets of this namespace among which are all that the selector matches."""
+        """Return a superset of this Namespace's label sets that the selector matches."""
         if selector is None or len(self.label_sets) < INDEX_FROM:
             return self.label_sets.values()
         if self._index is None:

@@ -1,8 +1,7 @@
-"""From a Pod to what groups need of it: its encoded membership, its node, its labels.
+"""Extract a Pod's encoded group members, node and labels.
 
-A pod counts in address groups if it has addresses of its own, and in applied-to groups once it has a node;
-one that uses the host's network or has ended counts in neither (Antrea v2.7). Readiness and pending
-deletion do not matter.
+A Pod is eligible for address groups once it has IPs, and for applied-to groups once it has a node. A
+hostNetwork or terminated Pod is in neither (Antrea v2.7). Readiness and pending deletion do not matter.
 """
 
 from __future__ import annotations
@@ -28,8 +27,9 @@ _IPV4_FIELD: Final = ip_field(V4_MAPPED + bytes(4))[:-4]
 
 
 class Endpoint(msgspec.Struct, eq=False):
-    """One version of a pod, immutable: its member in address groups and in applied-to groups (None: it does
-    not count there), encoded as fields of a group, and its node ("" without one)."""
+    """An immutable version of a Pod: its node, and its encoded members for address groups and applied-to
+    groups (None if it is not eligible).
+    """
 
     label_set: LabelSet
     address: bytes | None
@@ -37,12 +37,12 @@ class Endpoint(msgspec.Struct, eq=False):
     node: str
 
     def same_as(self, other: Endpoint) -> bool:
-        """Whether the two are the same members, whatever their labels."""
+        """Return whether both endpoints have the same name, IPs, ports and node, ignoring labels."""
         return self.address == other.address and self.target == other.target and self.node == other.node
 
 
 def labels_key(pod: Pod) -> bytes:
-    """By this label sets are told apart: the labels in their order and the service account."""
+    """Return the key of the Pod's label set, made of its labels and its ServiceAccount."""
     return _encode_sorted(pod.metadata.labels or None) + pod.spec.service_account_name.encode()
 
 
@@ -54,7 +54,10 @@ def pod_labels(pod: Pod) -> Mapping[str, str]:
 
 
 def members(pod: Pod, namespace_field: bytes) -> tuple[bytes | None, bytes | None, str]:
-    """``(address, target, node)`` of an `Endpoint`. Raises MalformedObject."""
+    """Return the Pod's encoded address group member, encoded applied-to group member and node name.
+
+    A member is None if the Pod is not eligible. Raises MalformedObject for an invalid IP.
+    """
     spec, status = pod.spec, pod.status
     if spec.host_network or status.phase in ENDED:
         return None, None, ""

@@ -1,4 +1,4 @@
-"""Policies in the graph: which groups they use, their encoded body, and what is published of them."""
+"""Policies in the graph, with their groups, encoded bodies and published versions."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from apis.controlplane.records import PolicyRecord
 
 if TYPE_CHECKING:
     from apis.kubernetes.enforcement import PolicyMeta
-    from computation.groups import AddressGroup, AppliedToGroup, Reach
+    from computation.groups import AddressGroup, AppliedToGroup, PolicySpan
     from computation.namespaces import Namespace
     from computation.reading import Warn
 
 
 class Policy:
-    """One policy of a user. Replaced under its name by one with another uid, it is another policy.
+    """One policy. A replacement with the same name and another uid is a different policy.
 
-    ``targets`` are the applied-to groups; ``addresses`` the distinct address groups of its rules. ``body`` is
-    the encoded policy without metadata.
+    ``targets`` are its applied-to groups and ``addresses`` its distinct address groups. ``body`` is the
+    encoded policy without metadata.
     """
 
     __slots__ = ("addresses", "body", "generation", "record", "removed", "source_at", "targets", "uid")
@@ -35,8 +35,10 @@ class Policy:
         self.removed = False
 
     def set_version(self, meta: PolicyMeta, warn: Warn) -> None:
-        """An annotation does not change an object's generation, and agents report what they have in force by
-        that alone: so the generation of a staged policy is negative."""
+        """Copy the generation from the metadata, negated if the policy is staged (not enforced).
+
+        Agents report status by generation, and changing the staging annotation does not increment it.
+        """
         self.generation = meta.generation
         if meta.annotations is None:
             return
@@ -51,12 +53,12 @@ class Policy:
         return self.generation < 0
 
     @property
-    def reach(self) -> Reach:
-        """Where the policy is in force, and so where its address groups are needed."""
+    def reach(self) -> PolicySpan:
+        """The nodes that enforce the policy, and so need its address groups."""
         raise NotImplementedError
 
     def moved(self) -> tuple[AddressGroup, ...]:
-        """One of the targets has another span: the address groups for which that has not been noted yet."""
+        """Handle a change of the policy's nodes, and return the address groups to queue for update."""
         raise NotImplementedError
 
     def new_record(self, span: frozenset[str]) -> PolicyRecord:
@@ -64,14 +66,14 @@ class Policy:
 
 
 class KubernetesPolicy(Policy):
-    """A NetworkPolicy of Kubernetes: it has one applied-to group, and is in force where that is."""
+    """A Kubernetes NetworkPolicy. It is sent to the nodes of its only applied-to group."""
 
     __slots__ = ("namespace",)
 
-    namespace: Namespace  # set by who makes it
+    namespace: Namespace  # set by the graph
 
     @property
-    def reach(self) -> Reach:
+    def reach(self) -> PolicySpan:
         return self.targets[0]
 
     def moved(self) -> tuple[AddressGroup, ...]:

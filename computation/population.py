@@ -1,7 +1,6 @@
-"""What selectors select from: pods, in their namespaces and by their labels.
+"""The endpoints of one kind, indexed by Namespace and labels.
 
-A population knows its members and who selects them. Whatever enters, changes or leaves it is told to the
-groups that select it.
+Every addition, change and removal is recorded in the groups that select the endpoint.
 """
 
 from __future__ import annotations
@@ -16,8 +15,11 @@ from computation.selections import Form, Selections
 
 
 class Population:
-    """``form`` is how selections from this population are written (see `Selections`). A change that concerns
-    more than ``most`` selections goes into the ``backlog`` (computation.backlog)."""
+    """Indexes all endpoints of one kind, such as Pods or Nodes, and the selectors that match them.
+
+    ``form`` returns the canonical text of a selector. A change that affects more than ``most`` selectors is
+    deferred to the next flush (computation.backlog).
+    """
 
     def __init__(self, pending: Pending, form: Form, most: int = sys.maxsize) -> None:
         self.namespaces: dict[str, Namespace] = {}
@@ -29,13 +31,15 @@ class Population:
     # --- members ---
 
     def label_set(self, namespace: Namespace, key: bytes, labels: Mapping[str, str]) -> LabelSet:
-        """A new label set. Something has to be `put` into it at once."""
+        """Create the entry shared by endpoints with these labels. The caller must `put` one into it
+        at once.
+        """
         made = LabelSet(namespace, key, labels)
         self.selections.add_label_set(made, self._most)
         return made
 
     def put(self, name: str, after: Endpoint) -> None:
-        """Add a member to its label set, or replace the one of this name."""
+        """Add or replace an endpoint, and record the change in the groups that select it."""
         label_set = after.label_set
         namespace = label_set.namespace
         before = namespace.pods.get(name)
@@ -96,7 +100,7 @@ class Population:
     # --- namespaces ---
 
     def namespace(self, name: str) -> Namespace:
-        """The namespace, made if need be. Who does not use it after all has to `tidy`."""
+        """Return the Namespace, creating it if needed. Call `tidy` if it then stays unused."""
         namespace = self.namespaces.get(name)
         if namespace is None:
             namespace = self.namespaces[name] = Namespace(name)
@@ -104,7 +108,7 @@ class Population:
         return namespace
 
     def tidy(self, namespace: Namespace) -> None:
-        """Forget a namespace that nothing needs any more, unless that is done."""
+        """Remove a Namespace from the index if it is unused."""
         if namespace.unused and self.namespaces.get(namespace.name) is namespace:
             self.selections.remove_namespace(namespace)
             del self.namespaces[namespace.name]

@@ -1,7 +1,7 @@
-"""Everybody who can be in a group: pods, and what Antrea's own policies name besides.
+"""All possible group members: Pods, ExternalEntities, Nodes and Services.
 
-Each kind is a population of its own, so that a selector meets only those that it is for. External entities
-are in the same namespaces as pods. Nodes are in none. Services are in computation.applied_services.
+Each kind is its own population, so a selector is matched only against its kind. ExternalEntities share the
+Pods' Namespaces, and Nodes have none. Services are in computation.applied_services.
 """
 
 from __future__ import annotations
@@ -13,14 +13,14 @@ from apis.antrea.externals import ExternalEntity
 from apis.controlplane import wire
 from apis.controlplane.v1beta2_pb2 import AddressGroup as AddressGroupMessage
 from apis.kubernetes.core import Node
-from apis.labels import Selector
+from apis.labels import EVERYTHING, Selector
 from apis.naming import normal_form
 from computation import backlog, steps
 from computation.applied_services import AppliedServices
 from computation.flushing import Pending
 from computation.groups import AddressGroup, AppliedToGroup
 from computation.namespaces import LabelSet, Namespace
-from computation.outsiders import entity_members, labels_key, node_members
+from computation.nonpod_members import entity_members, labels_key, node_members, secondary_node_member
 from computation.pods import Endpoint
 from computation.population import Population
 from computation.scopes import Selection
@@ -28,11 +28,15 @@ from computation.steps import Work
 from computation.unions import Union, Unions
 
 _NO_NAMESPACE: Final = ""
+# A Node's secondary addresses are a member of their own in this pseudo-namespace, so that a selection can
+# include or omit them. Antrea's nodeSelector omits them; `nodes` of policy.networking.k8s.io includes them.
+_SECONDARY: Final = "secondary addresses"
 
 
 class Selected(NamedTuple):
-    """Whoever these selectors select; None: not set. Without a namespace and a selector of namespaces they
-    are in any. At most one of ``pods``, ``entities``, ``nodes`` and ``service`` (a name) is set."""
+    """The selectors of one peer or target; None means unset. Without ``namespace`` and ``namespaces`` they
+    select in all Namespaces. At most one of ``pods``, ``entities``, ``nodes`` and ``service`` is set.
+    """
 
     namespace: str = ""
     pods: Selector | None = None
@@ -40,6 +44,7 @@ class Selected(NamedTuple):
     entities: Selector | None = None
     nodes: Selector | None = None
     service: str = ""
+    all_addresses: bool = False  # with ``nodes``: include their secondary addresses
 
 
 def _entities(namespace: str, selector: Selector | None, namespaces: Selector | None) -> str:
@@ -47,7 +52,7 @@ def _entities(namespace: str, selector: Selector | None, namespaces: Selector | 
 
 
 def _nodes(namespace: str, selector: Selector | None, namespaces: Selector | None) -> str:
-    return normal_form(node_selector=selector)
+    return normal_form(namespace_selector=namespaces, node_selector=selector)
 
 
 class Populations:
@@ -61,10 +66,10 @@ class Populations:
         self.unions = Unions(pending)
         pending.discard = self.discard
 
-    # --- who comes and goes ---
+    # --- updates ---
 
     def relabel(self, namespace: Namespace, labels: Mapping[str, str] | None) -> None:
-        """Give a namespace of pods, and of external entities, its labels (None: the object is gone)."""
+        """Set a Namespace's labels (None if it was deleted), for both Pods and ExternalEntities."""
         self.pods.selections.relabel(namespace, labels)
         twin = self._entities.namespaces.get(namespace.name)
         if twin is not None:
@@ -72,7 +77,7 @@ class Populations:
             self._entities.tidy(twin)
 
     def _twin(self, name: str) -> Namespace:
-        """The namespace as one of external entities."""
+        """Return a Namespace's entry in the ExternalEntity index, creating it if needed."""
         known = self._entities.namespaces.get(name)
         if known is None:
             known = self._entities.namespace(name)
@@ -82,7 +87,7 @@ class Populations:
         return known
 
     def upsert_entity(self, entity: ExternalEntity) -> None:
-        """Raises MalformedObject."""
+        """Add or update an ExternalEntity. Raises MalformedObject."""
         address, target = entity_members(entity)
         meta = entity.metadata
         namespace = self._twin(meta.namespace)
@@ -99,9 +104,16 @@ class Populations:
         home = self._nodes.namespace(_NO_NAMESPACE)
         self._services.set_node(name, True)
         self._put(self._nodes, home, name, node.metadata.labels, address, target, name)
+        secondary = secondary_node_member(node)
+        if secondary is None:
+            self._nodes.remove(_SECONDARY, name)
+        else:
+            home = self._nodes.namespace(_SECONDARY)
+            self._put(self._nodes, home, name, node.metadata.labels, secondary, None, name)
 
     def delete_node(self, name: str) -> None:
         self._nodes.remove(_NO_NAMESPACE, name)
+        self._nodes.remove(_SECONDARY, name)
         self._services.set_node(name, False)
 
     @staticmethod
@@ -118,12 +130,17 @@ class Populations:
         label_set = namespace.label_sets.get(key) or population.label_set(namespace, key, labels or {})
         population.put(name, Endpoint(label_set, address, target, node))
 
-    # --- who is selected ---
+    # --- selections ---
 
     def selection(self, selected: Selected) -> Selection:
-        """The selection, made if need be: a group has to be made of it, or it has to be `release`d."""
+        """Return the shared object that tracks what these selectors match, creating it if needed.
+
+        The caller must use it for a group or `release` it.
+        """
         if selected.nodes is not None:
-            return self._nodes.selections.get(None, selected.nodes, None)
+            if selected.all_addresses:
+                return self._nodes.selections.get(None, selected.nodes, EVERYTHING)
+            return self._nodes.selections.get(self._nodes.namespace(_NO_NAMESPACE), selected.nodes, None)
         if selected.service:
             return self._services.selection(selected.namespace, selected.service)
         if selected.entities is not None:
@@ -133,15 +150,20 @@ class Populations:
         return self.pods.selections.get(home, selected.pods, selected.namespaces)
 
     def compose(self, union: Union, selected: Iterable[Selected]) -> Iterator[None]:
-        """Let a union select whom these selectors select, in steps."""
+        """Replace the selectors that define a group's members, and release those no longer in use."""
         parts = dict.fromkeys(map(self.selection, selected))
         for gone in (yield from self.unions.compose(union, parts)):
             yield from self.release(gone)
 
-    # --- questions ---
+    # --- queries ---
+
+    def selected_kind(self, selection: Selection) -> str:
+        if selection.scope.owner is self._nodes.selections:
+            return "Node"
+        return "ExternalEntity" if selection.scope.owner is self._entities.selections else "Pod"
 
     def _of(self, selected: Selected) -> tuple[Population, Selector | None]:
-        """Where to look for those that are selected, and by what."""
+        """Return the index to search (Pods, Nodes or ExternalEntities) and the label selector to apply."""
         if selected.nodes is not None:
             return self._nodes, selected.nodes
         if selected.entities is not None:
@@ -156,6 +178,8 @@ class Populations:
         namespace = label_set.namespace
         if population.namespaces.get(namespace.name) is not namespace:
             return False
+        if namespace.name == _SECONDARY and not selected.all_addresses:
+            return False
         if selected.namespaces is None:
             if selected.namespace not in ("", namespace.name):
                 return False
@@ -166,7 +190,7 @@ class Populations:
         return selector is None or selector.matches(label_set.labels)
 
     def present(self, selected: Selected) -> Iterator[tuple[str, Endpoint] | None]:
-        """Everybody who is selected, by name, whether a policy selects so or not; None: a pause."""
+        """Yield the name and endpoint of each match of the selectors, and None where the caller may pause."""
         population, selector = self._of(selected)
         work = Work()
         places = population.namespaces
@@ -179,8 +203,8 @@ class Populations:
                 if work.done(len(label_set.pods)):
                     yield None
 
-    def everybody(self) -> Iterator[Endpoint | None]:
-        """All pods, entities and nodes; None: a pause."""
+    def all_endpoints(self) -> Iterator[Endpoint | None]:
+        """Yield all Pods, ExternalEntities and Nodes, and None where the caller may pause."""
         work = Work()
         for population in (self.pods, self._entities, self._nodes):
             for namespace in population.namespaces.values():
@@ -189,10 +213,10 @@ class Populations:
                 yield from namespace.pods.values()
 
     def with_address(self, address: bytes) -> Generator[None, None, list[Endpoint]]:
-        """Those who have an address (16 bytes), in steps."""
+        """Return the endpoints that have an address (16 bytes), yielding periodically."""
         field = wire.ip_field(address)
         found = []
-        for present in self.everybody():
+        for present in self.all_endpoints():
             if present is None:
                 yield
             elif present.address is not None and field in present.address:
@@ -205,8 +229,12 @@ class Populations:
         home = self._nodes.namespaces.get(_NO_NAMESPACE)
         return home.pods.get(name) if home is not None else None
 
-    def somebody(self, namespace: str, name: str) -> Endpoint | None:
-        """A pod or, where there is none of this name, an external entity."""
+    def applied_service(self, namespace: str, name: str, node: str) -> Endpoint | None:
+        home = self._services.population.namespaces.get(namespace)
+        return home.pods.get(f"{name}/{node}") if home is not None else None
+
+    def pod_or_entity(self, namespace: str, name: str) -> Endpoint | None:
+        """Return the named Pod or, if there is no such Pod, the ExternalEntity."""
         for population, key in ((self.pods, name), (self._entities, f"{_ENTITY}{name}")):
             place = population.namespaces.get(namespace)
             if place is not None and key in place.pods:
@@ -217,13 +245,13 @@ class Populations:
 
     @property
     def dirty(self) -> bool:
-        """Whether selections are not up to date."""
+        """Whether any selector's matches need to be recomputed."""
         return bool(self.unions.noted or self._services.dirty) or any(
             each.backlog or each.selections.links for each in self._all
         )
 
     def catch_up(self) -> Iterator[None]:
-        """Make the changes of members that were put off, in steps."""
+        """Apply the deferred member changes, yielding periodically."""
         for population, namespace in (
             (self.pods, self.pods.namespace),
             (self._entities, self._twin),
@@ -233,7 +261,7 @@ class Populations:
                 yield from backlog.catch_up(population, namespace, self._pending)
 
     def settle(self) -> Iterator[None]:
-        """Bring all selections up to date, in steps."""
+        """Recompute the outdated matches of all selectors, yielding periodically."""
         if self._services.dirty:
             yield from self._services.place()
         for population in self._all:
@@ -242,7 +270,7 @@ class Populations:
         yield from self.unions.settle()
 
     def discard(self, group: AddressGroup | AppliedToGroup) -> Iterator[None]:
-        """Forget a group that nothing uses and whose end was told."""
+        """Remove an unused group after its deletion has been emitted."""
         selection = group.selection
         if isinstance(group, AddressGroup):
             selection.addresses = None
@@ -251,7 +279,7 @@ class Populations:
         yield from self.release(selection)
 
     def release(self, selection: Selection) -> Iterator[None]:
-        """Forget a selection, in steps, if nothing is made of it."""
+        """Stop tracking a selector's matches, unless a group still uses them. Yields periodically."""
         if selection.addresses is not None or selection.applied_to is not None or selection.unions:
             return
         if isinstance(selection, Union):
@@ -266,4 +294,4 @@ class Populations:
             population.tidy(freed)
 
 
-_ENTITY: Final = "externalentity/"  # before the names of entities, which are beside pods in unions
+_ENTITY: Final = "externalentity/"  # prefix that keeps entity names apart from Pod names in unions

@@ -1,11 +1,9 @@
-"""One pod as policies see it: which of them apply to it, and which rules name it as the other end.
+"""Find the policies that apply to a Pod, and the rules that have it as a peer.
 
-A question has two parts. The first reads the graph, between two flushes, and is quick; what it finds are
-encoded policies, which never change. Reading those is the second part: it may take its time while the graph
-goes on. Both are in steps (see computation.steps).
+A query first reads the graph between two flushes, which is quick and yields immutable encoded policies. It
+then decodes those, while the graph may change. Both parts yield periodically (see computation.steps).
 
-A pod that counts in no address group (on the host's network, ended, without an address) is known, and nothing
-applies to it.
+No policy applies to a Pod that uses the host's network, has terminated or has no IP.
 """
 
 from __future__ import annotations
@@ -23,19 +21,20 @@ from apis.controlplane.v1beta2_pb2 import (
     NetworkPolicyPeer,
     NetworkPolicyRule,
 )
-from computation.groups import AddressGroup, Reach
+from computation.groups import AddressGroup, PolicySpan
 from computation.pods import Endpoint
 from computation.scopes import Selection
 from computation.steps import Work
 
-DECODING: Final = 8  # elementary pieces that it takes to decode a policy
+DECODING: Final = 8  # units of work to decode one policy
 
 Policies = dict[bytes, None]  # an ordered set of encoded policies, without their metadata
 
 
-class Standing(NamedTuple):
-    """The policies that apply to a pod, the names of the applied-to groups and of the address groups that it
-    is in, and its first address (16 bytes; None where it counts in no group)."""
+class Membership(NamedTuple):
+    """A Pod's applied policies, applied-to group names, address group names and first IP (16 bytes; None if
+    the Pod is not eligible for groups).
+    """
 
     applied: Policies
     targets: set[str]
@@ -44,7 +43,7 @@ class Standing(NamedTuple):
 
 
 class Source(NamedTuple):
-    """The policy that a user wrote."""
+    """A reference to the API object from which a policy was computed."""
 
     type: str
     namespace: str
@@ -63,8 +62,8 @@ class RuleReference(NamedTuple):
 # --- in the graph ---
 
 
-def standing(endpoint: Endpoint) -> Generator[None, None, Standing]:
-    found = Standing({}, set(), set(), _address(endpoint))
+def membership_of(endpoint: Endpoint) -> Generator[None, None, Membership]:
+    found = Membership({}, set(), set(), _address(endpoint))
     work = Work()
     for selection in _selections(endpoint):
         if selection.addresses is not None:
@@ -72,7 +71,7 @@ def standing(endpoint: Endpoint) -> Generator[None, None, Standing]:
         if selection.applied_to is not None and selection.applied_to.policies:
             found.targets.add(selection.name)
             for policy in selection.applied_to.policies:
-                if not policy.barred_by:  # else it is in force nowhere
+                if not policy.barred_by:  # a barred policy is not enforced on any node
                     found.applied[policy.body] = None
                 if work.done():
                     yield
@@ -82,9 +81,9 @@ def standing(endpoint: Endpoint) -> Generator[None, None, Standing]:
 
 
 def referring(endpoint: Endpoint) -> Generator[None, None, Policies]:
-    """The policies with a rule that names an address group of the pod."""
+    """Return the policies that have the Pod as a peer through an address group, yielding periodically."""
     groups: set[AddressGroup] = set()
-    targets: dict[Reach, int] = {}
+    targets: dict[PolicySpan, int] = {}
     work = Work()
     for selection in _selections(endpoint):
         if selection.addresses is not None:
@@ -122,18 +121,24 @@ def source_of(policy: NetworkPolicy) -> Source:
 
 
 def numbered(policy: NetworkPolicy, direction: str) -> Iterator[tuple[int, NetworkPolicyRule]]:
-    """The rules of one direction with their positions."""
-    return enumerate([rule for rule in policy.rules if rule.direction == direction])
+    """The rules of one direction with their positions, except those for traffic from other clusters."""
+    return enumerate([rule for rule in policy.rules if rule.direction == direction and not is_remote(rule)])
+
+
+def is_remote(rule: NetworkPolicyRule) -> bool:
+    """Return whether the rule matches only traffic from other clusters."""
+    peer = peer_of(rule)
+    return bool(peer.unknownLabelIdentities or (peer.labelIdentities and not peer.addressGroups))
 
 
 def peer_of(rule: NetworkPolicyRule) -> NetworkPolicyPeer:
-    """Who is at the other end of the rule."""
+    """Return the rule's ``from`` or ``to``, according to its direction."""
     peer: NetworkPolicyPeer = rule.to if rule.direction == "Out" else getattr(rule, "from")
     return peer
 
 
 def in_block(block: IPBlock, address: bytes) -> bool:
-    """Whether a block of addresses contains one (16 bytes)."""
+    """Return whether an IP block contains the address (16 bytes)."""
     return _contains(block.cidr, address) and not any(
         _contains(each, address) for each in getattr(block, "except")
     )
@@ -147,7 +152,7 @@ def _contains(net: IPNet, address: bytes) -> bool:
 
 
 def sources(policies: Policies) -> Iterator[Source | None]:
-    """Whose these policies are, in no order; None: a step that found nothing more."""
+    """Yield a reference to each policy's API object, in no order, and None where the caller may pause."""
     work = Work()
     for body in policies:
         yield source_of(NetworkPolicy.FromString(body))
@@ -156,7 +161,9 @@ def sources(policies: Policies) -> Iterator[Source | None]:
 
 
 def references(policies: Policies, direction: str, groups: set[str]) -> Iterator[RuleReference | None]:
-    """The rules of one direction that name one of the address groups, in the same way."""
+    """Yield the rules of a direction that use any of the address groups, and None where the caller
+    may pause.
+    """
     work = Work()
     for body in policies:
         policy = NetworkPolicy.FromString(body)

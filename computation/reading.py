@@ -1,7 +1,7 @@
-"""What policies and groups of all kinds say in the same way: selectors, blocks of addresses, ports.
+"""Read the fields that all kinds of policies and groups share: selectors, IP blocks and ports.
 
-An object that says what cannot be computed with is left out whole (`MalformedObject`). Only a block of
-addresses that cannot be read is passed over alone, as upstream's controller does it.
+An invalid field raises `MalformedObject`, except that an invalid IP block is skipped with a warning, as
+upstream does.
 """
 
 from __future__ import annotations
@@ -27,8 +27,12 @@ PROTOCOLS: Final = frozenset({"TCP", "UDP", "SCTP"})
 ANY_ADDRESS: Final = (wire.ip_block(ANY_IPV4), wire.ip_block(ANY_IPV6))
 
 
+def ignore_warning(message: str) -> None:
+    """Discard a warning. This is the callback for callers that do not report warnings."""
+
+
 def kind_of(written: Written) -> str:
-    """What a user calls the object."""
+    """Return the object's kind, for messages."""
     if isinstance(written, NetworkPolicy):
         return "NetworkPolicy"
     if isinstance(written, ClusterPolicy):
@@ -44,10 +48,7 @@ def malformed(written: Written, field: str, problem: str) -> MalformedObject:
 
 
 class SelectorCache:
-    """Selectors by what they are made of: policies repeat them, and parsing one costs more than the rest.
-
-    Bounded: when it is full it starts afresh.
-    """
+    """Caches parsed selectors, which policies often repeat. The cache is cleared when it is full."""
 
     def __init__(self, limit: int = 4096) -> None:
         self._limit = limit
@@ -55,7 +56,7 @@ class SelectorCache:
         self._known: dict[bytes, Selector] = {}
 
     def get(self, selector: LabelSelector, field: str) -> Selector:
-        """Raises SelectorError."""
+        """Return the parsed selector. Raises SelectorError."""
         key = self._encode(selector)
         known = self._known.get(key)
         if known is None:
@@ -68,9 +69,9 @@ class SelectorCache:
 
 
 def encoded_block(written: Written, field: str, block: IPBlock, warn: Warn) -> bytes | None:
-    """The encoded block, or None: one that cannot be read is skipped and its neighbours stay.
+    """Return the encoded IP block, or warn and return None if it is invalid.
 
-    A broken ``except`` skips the block as well: without the exception it would allow too much.
+    An invalid ``except`` skips the whole block, which would otherwise allow too much.
     """
     try:
         cidr = parse_cidr(block.cidr)
@@ -83,7 +84,7 @@ def encoded_block(written: Written, field: str, block: IPBlock, warn: Warn) -> b
 
 
 def encoded_port(written: Written, field: str, port: NetworkPolicyPort) -> bytes:
-    """Raises MalformedObject."""
+    """Return the encoded port or port range. Raises MalformedObject."""
     protocol = port.protocol or "TCP"
     if protocol not in PROTOCOLS:
         raise malformed(written, f"{field}.protocol", f"{protocol!r} is none of TCP, UDP and SCTP")
@@ -92,7 +93,7 @@ def encoded_port(written: Written, field: str, port: NetworkPolicyPort) -> bytes
 
 
 def check_ports(written: Written, field: str, ports: Iterable[tuple[str, int | str | None]]) -> None:
-    """Raises MalformedObject."""
+    """Raise MalformedObject for a port number outside 1 to 65535."""
     for name, number in ports:
         if isinstance(number, int) and not 0 < number < 65536:
             raise malformed(written, f"{field}.{name}", f"{number} is not between 1 and 65535")

@@ -1,7 +1,7 @@
-"""Selections and scopes: where a selector looks, and what it has found there.
+"""Selections and scopes, which record where a selector applies and what it matches.
 
-A *selection* is a pod selector inside a scope; all groups with equal selectors share it. A *scope* is where a
-selection looks: one namespace, or the namespaces that a namespace selector selects.
+A *selection* is a Pod selector inside a scope; all groups with equal selectors share it. A *scope* is one
+Namespace, or the Namespaces that a namespaceSelector matches.
 """
 
 from __future__ import annotations
@@ -22,20 +22,20 @@ if TYPE_CHECKING:
 SELECTIONS_INDEX_FROM: Final = 16
 
 
-# Of all selections that are part of none, to save memory: it stays empty.
+# Shared by all selections that are in no union, to save memory. It must stay empty.
 _NO_UNIONS: Final[dict[Union, None]] = {}
 
 
 class Selection:
-    """A pod selector (None: not set, which selects every pod) inside a scope, and the groups made of it.
+    """Tracks the Pods that one Pod selector matches in a set of Namespaces (``scope``).
 
-    ``name`` is that of the groups.
+    A selector of None matches every Pod. The address group and applied-to group with these members are both
+    called ``name``.
     """
 
     __slots__ = ("addresses", "applied_to", "label_sets", "name", "pod_selector", "scope", "unions")
 
-    # Of unions (computation.unions): the uid of the group that a user defined, and whether nobody may be in
-    # it.
+    # For unions (computation.unions): the user-defined group's uid, and whether it must stay empty.
     uid = ""
     barred = False
 
@@ -49,7 +49,7 @@ class Selection:
         self.unions = _NO_UNIONS  # those that the selection is a part of
 
     def larger_than(self, number: int) -> bool:
-        """Whether there are more pods than so many. Every label set has at least one."""
+        """Return whether the selector matches more than ``number`` Pods."""
         if len(self.label_sets) > number:
             return True
         for label_set in self.label_sets:
@@ -65,10 +65,10 @@ def _pod_selector(selection: Selection) -> Selector | None:
 
 
 class Scope:
-    """Where selections look: ``namespace``, or all namespaces that ``selector`` selects.
+    """The Namespaces in which Pod selectors apply: one ``namespace``, or all that ``selector`` matches.
 
-    ``key`` tells the scopes of the latter kind apart: it is the selector's text, or None where no selector is
-    written and every namespace is meant all the same. ``owner`` knows the scope.
+    For the second kind, ``key`` is the selector's text, or None if all Namespaces are meant without a
+    selector. ``owner`` is the `Selections` object that holds the scope.
     """
 
     __slots__ = ("_index", "key", "namespace", "namespaces", "owner", "selections", "selector")
@@ -89,7 +89,7 @@ class Scope:
         self._index: SelectorIndex[Selection] | None = None
 
     def includes(self, namespace: Namespace) -> bool:
-        """Whether the namespace, with the labels it has now, belongs here."""
+        """Return whether the Namespace, with its current labels, belongs to this set of Namespaces."""
         if self.selector is None:
             return namespace is self.namespace
         if self.selector.is_everything:
@@ -109,12 +109,12 @@ class Scope:
             self._index.remove(selection)
 
     def build_index(self) -> Iterator[None]:
-        """Make the index that `candidates` would make at once, in steps."""
+        """Index the Pod selectors by the labels that they require, yielding periodically."""
         if self._index is None:
             self._index = yield from SelectorIndex.build(_pod_selector, self.selections.values())
 
     def candidates(self, labels: Mapping[str, str]) -> Collection[Selection]:
-        """Selections among which are all that select these labels."""
+        """Return the Pod selectors that may match these labels. The caller must test each one."""
         if len(self.selections) < SELECTIONS_INDEX_FROM:
             return self.selections.values()
         if self._index is None:

@@ -1,8 +1,8 @@
-"""All selections and scopes of the cluster, as policies, pods and namespaces come and go.
+"""Track which Pods each selector matches as policies, Pods and Namespaces change.
 
-Matching is done once for each pair of selection and label set, when either appears or when a namespace enters
-or leaves a scope; from then on both sides know each other. What may take long is put off until the next
-flush: see computation.links.
+A selector is tested against a label set (Pods with equal labels) only when either is created or the Namespace
+is relabeled. The match is then recorded on both sides. Long work is deferred to the next flush
+(computation.links).
 """
 
 from __future__ import annotations
@@ -27,9 +27,10 @@ def _namespace_selector(scope: Scope) -> Selector | None:
 
 
 class Selections:
-    """Every scope and selection, and the links between selections and label sets.
+    """The registry of all selectors in use for one kind of endpoint, with their current matches.
 
-    ``form`` gives the normal form of a selection: of (namespace, selector, namespace selector).
+    ``form`` turns (namespace, selector, namespace selector) into the canonical text that determines a group's
+    name.
     """
 
     def __init__(self, namespaces: Mapping[str, Namespace], form: Form) -> None:
@@ -38,13 +39,15 @@ class Selections:
         self._scope_index: SelectorIndex[Scope] = SelectorIndex(_namespace_selector)
         self.links = Links(namespaces, self._scope_index)
 
-    # --- selections come and go ---
+    # --- selections ---
 
     def get(
         self, namespace: Namespace | None, pod_selector: Selector | None, namespace_selector: Selector | None
     ) -> Selection:
-        """The selection of these selectors, made if need be. A namespace selector hides the namespace, and
-        where there is neither every namespace is meant."""
+        """Return the shared object that tracks what these selectors match, creating it if needed.
+
+        A namespace selector overrides ``namespace``; with neither, all Namespaces are selected.
+        """
         if namespace_selector is not None or namespace is None:
             key = None if namespace_selector is None else namespace_selector.text
             scope = self._scopes.get(key) or self._add_scope(key, namespace_selector or EVERYTHING)
@@ -78,8 +81,11 @@ class Selections:
         return scope
 
     def release(self, selection: Selection) -> Generator[None, None, Namespace | None]:
-        """Forget the selection if no group is made of it, in steps; the namespace that then has no other
-        selection of its own."""
+        """Stop tracking a selector if no group uses it, yielding periodically.
+
+        If it was the last selector confined to its Namespace, return that Namespace so that the caller can
+        clean it up.
+        """
         if selection.addresses is not None or selection.applied_to is not None or selection.unions:
             return None
         selection.scope.remove(selection)
@@ -108,11 +114,13 @@ class Selections:
         scope.namespace.own = None
         return scope.namespace
 
-    # --- label sets come and go ---
+    # --- label sets ---
 
     def add_label_set(self, label_set: LabelSet, most: int) -> None:
-        """Link a new label set, which has no pods yet, to the selections that match it. Where more than
-        ``most`` scopes and selections would have to be looked at, it is not added."""
+        """Register a new combination of Pod labels, and record which selectors match it.
+
+        If that means testing more than ``most`` selectors, leave it unregistered.
+        """
         self.register(label_set)
         for scope in label_set.namespace.scopes:
             candidates = scope.candidates(label_set.labels)
@@ -124,36 +132,36 @@ class Selections:
                     link(selection, label_set)
 
     def register(self, label_set: LabelSet) -> None:
-        """Let selections find a new label set from now on."""
+        """Add a combination of Pod labels to the label indexes, without matching selectors against it."""
         label_set.namespace.add_label_set(label_set)
         if self.links.label_set_index is not None:
             self.links.label_set_index.add(label_set)
 
     def remove_label_set(self, label_set: LabelSet) -> None:
-        """Forget a label set, which has no pods any more."""
+        """Remove a label set that has no Pods left."""
         for selection in list(label_set.selections):
             unlink(selection, label_set)
         label_set.namespace.remove_label_set(label_set)
         if self.links.label_set_index is not None:
             self.links.label_set_index.remove(label_set)
 
-    # --- namespaces come, go and change labels ---
+    # --- namespaces ---
 
     def add_namespace(self, namespace: Namespace) -> None:
-        """Put a new namespace, without labels or pods yet, into the scopes that include every namespace."""
+        """Add a new Namespace, whose labels are still unknown, to the selectors that match all Namespaces."""
         for scope in self._scope_index.candidates({}):
             if scope.includes(namespace):
                 scope.namespaces[namespace] = None
                 namespace.scopes[scope] = None
 
     def remove_namespace(self, namespace: Namespace) -> None:
-        """Forget a namespace without labels, pods and selections of its own."""
+        """Remove an unused Namespace from the matches of all namespace selectors."""
         for scope in namespace.scopes:
             del scope.namespaces[namespace]
         self.links.moved.pop(namespace, None)
 
     def relabel(self, namespace: Namespace, labels: Mapping[str, str] | None) -> None:
-        """Give the namespace its labels (None: the object is gone). Its pods enter and leave later."""
+        """Set the Namespace's labels (None if it was deleted). Its Pods change groups at the next flush."""
         index = self.links.namespace_index
         if index is not None:
             index.remove(namespace)
@@ -164,5 +172,7 @@ class Selections:
             self.links.moved[namespace] = None
 
     def settle(self, pending: Pending) -> Iterator[None]:
-        """Bring all links up to date, in steps; ``pending`` is told of each pod that enters or leaves."""
+        """Run the deferred selector matching, and record each Pod that enters or leaves a group in
+        ``pending``.
+        """
         return self.links.settle(pending)

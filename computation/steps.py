@@ -1,8 +1,8 @@
-"""Long work in short pieces: how the graph lets its caller pause.
+"""Split long computations into short steps, between which the caller can pause.
 
-What may take long (a group of 100,000 pods, a selector over 25,000 namespaces) is written as a generator that
-yields None after every `STEP` elementary pieces of work. The graph knows no clock: whoever runs it looks at
-one at each pause. What is short is not written so, because generators cost more than the work itself.
+Long work (a group of 100,000 Pods, a selector over 25,000 Namespaces) is a generator that yields None after
+every `STEP` units. The graph has no clock; the caller checks one at each pause. Short work uses plain
+functions, because a generator would cost more than the work.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-# Elementary pieces (a pod, a label set, a namespace, a policy) in one step: 1 to 2 ms of work.
+# Units of work (a Pod, label set, Namespace or policy) in one step, which takes 1 to 2 ms.
 STEP = 1024
 
 
 def chunks(things: Iterable[T]) -> Iterator[list[T]]:
-    """``things`` in lists of one step each."""
+    """Split the items into lists of at most `STEP`."""
     iterator = iter(things)
     while part := list(islice(iterator, STEP)):
         yield part
 
 
 def run(steps: Generator[object, None, T]) -> T:
-    """The result of something that is done in steps, for who has nothing else to do."""
+    """Run a stepwise generator to its end and return its result."""
     while True:
         try:
             next(steps)
@@ -35,7 +35,7 @@ def run(steps: Generator[object, None, T]) -> T:
 
 
 class Work:
-    """Counts pieces of work over many short loops: ``if work.done(n): yield``."""
+    """Counts units of work so that a generator yields at regular intervals: ``if work.done(n): yield``."""
 
     __slots__ = ("_count",)
 
@@ -43,7 +43,7 @@ class Work:
         self._count = 0
 
     def done(self, pieces: int = 1) -> bool:
-        """Whether a step is full; then the next one begins."""
+        """Count units of work, and return True when it is time for the caller to yield."""
         self._count += pieces
         if self._count < STEP:
             return False

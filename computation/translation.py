@@ -1,12 +1,13 @@
-"""From a Kubernetes NetworkPolicy to rules in terms of selectors, and from those to the encoded policy.
+"""Translate a Kubernetes NetworkPolicy into selectors and encoded rules.
 
-The rules of Antrea v2.7, in short: one rule for each rule of the spec, ingress first; priority -1 and action
-Allow. A listed direction of ``policyTypes`` without a rule gets one synthetic rule, with an empty peer, no
-action and priority 0, which isolates; a direction with rules is isolated by the agents. Where the rules of a
-direction that is not listed count in upstream's result, they count for nothing here: NetworkPolicySpec lets
-``policyTypes`` decide. kube-apiserver always sets it; without it the rules speak for themselves.
-An empty list of peers means any address. A named port in an egress rule without peers needs the group of
-all pods besides, because the name means another number on each pod.
+As in Antrea v2.7, each rule of the spec gives one Allow rule with priority -1, ingress first. A direction in
+``policyTypes`` without rules gets a synthetic rule that isolates: an empty peer, no action and priority 0.
+Agents isolate a direction that has rules. Unlike upstream, and as NetworkPolicySpec says, rules of a
+direction that ``policyTypes`` omits are ignored. Without ``policyTypes``, which kube-apiserver always sets,
+all count.
+
+No peers means any address. An egress rule without peers and with a named port also needs the group of all
+Pods, because each Pod resolves the name itself.
 """
 
 from __future__ import annotations
@@ -23,14 +24,14 @@ from apis.labels import EVERYTHING, Selector, SelectorError
 from computation.reading import ANY_ADDRESS, SelectorCache, Warn, encoded_block, encoded_port, malformed
 
 DIRECTIONS: Final = {"Ingress": "In", "Egress": "Out"}
-# Specs whose translations are kept, and the bytes of the longest that is.
+# Limits of the translation cache: the number of specs, and the size of one spec in bytes.
 KEPT, KEPT_SIZE = 1024, 1024
 
 _spec_key: Final = msgspec.json.Encoder().encode
 
 
 class PeerSelectors(msgspec.Struct, frozen=True):
-    """One peer that is not an ipBlock; None: not set."""
+    """The podSelector and namespaceSelector of a NetworkPolicy peer. None means unset."""
 
     pods: Selector | None
     namespaces: Selector | None
@@ -40,7 +41,7 @@ ALL_PODS: Final = PeerSelectors(None, EVERYTHING)
 
 
 class Rule(msgspec.Struct, frozen=True):
-    """One rule before its peers have names. ``action`` is None on the synthetic rule that isolates."""
+    """A rule whose peers are still selectors. ``action`` is None for the synthetic rule that isolates."""
 
     direction: str
     peers: tuple[PeerSelectors, ...]
@@ -56,16 +57,16 @@ class Translation(msgspec.Struct, frozen=True):
 
 
 class Translator:
-    """Translates policies; ``warn`` is told what upstream's controller logs and goes on from."""
+    """Translates policies, and calls ``warn`` for each invalid IP block that it skips."""
 
     def __init__(self, warn: Warn) -> None:
         self._warn = warn
         self._selectors = SelectorCache()
-        self._known: dict[bytes, Translation] = {}  # by spec: namespace after namespace has the same policies
-        self._skipped = 0  # blocks of addresses; each policy with such a one gets its own warning
+        self._known: dict[bytes, Translation] = {}  # cache by spec, which many Namespaces repeat
+        self._skipped = 0  # invalid IP blocks; their specs are not cached, so each policy warns
 
     def translate(self, policy: NetworkPolicy) -> Translation:
-        """Raises MalformedObject."""
+        """Convert the policy to selectors and encoded rules, cached by spec. Raises MalformedObject."""
         key = _spec_key(policy.spec)
         translation = self._known.get(key)
         if translation is None:
@@ -151,7 +152,7 @@ class Translator:
 
 _DENY_IN: Final = Rule("In", (), (), (), None)
 _DENY_OUT: Final = Rule("Out", (), (), (), None)
-# As long as the name of a group. Neither text nor a number nor an address has so many of these bytes.
+# Placeholder with the length of a group name. No encoded text, number or address contains this sequence.
 _HOLE: Final = b"\xff" * 36
 
 

@@ -1,8 +1,7 @@
-"""Groups that users define and name: several selections as one.
+"""Combine the matches of several selectors into the members of one Group or ClusterGroup.
 
-A *union* is a selection whose label sets are those of its *parts*, whatever these select from. What enters or
-leaves a part is noted at the union, and a flush brings the unions up to date before anything is told. From
-there on a union is like any other selection: pods are told to its groups, and the groups read its label sets.
+The selectors are the *parts* of a *union*, and may select different kinds, such as Pods and Nodes. Changes to
+a part are queued and applied early in a flush. Later stages treat a union like a single selector.
 """
 
 from __future__ import annotations
@@ -20,10 +19,10 @@ if TYPE_CHECKING:
 
 
 class Union(Selection):
-    """``key`` is the group's (namespace/name, or a name alone), and the name of what is made of it.
+    """The members of one group. ``key`` is its namespace/name, or the name of a ClusterGroup.
 
-    A group of a namespace may be applied to pods of that namespace only. ``home`` is that namespace; as long
-    as the union selects anybody elsewhere, it is ``barred``, and nobody is in it (Antrea v2.7).
+    A namespaced group can be a target only within its Namespace, ``home``. While it selects a member
+    elsewhere, it is ``barred`` and empty (Antrea v2.7).
     """
 
     __slots__ = ("_all_noted", "barred", "foreign", "home", "noted", "parts", "purpose", "uid")
@@ -48,9 +47,10 @@ _NOWHERE: Final = Scope(None, None, None)
 
 
 class Unions:
-    """All unions, and what brings them up to date. Those that have something noted are in ``noted``.
+    """Tracks the members of all Groups, ClusterGroups and Egresses in use.
 
-    A group is one union for each ``purpose``: its addresses, and what policies apply to.
+    A group has one `Union` for each ``purpose``: as a peer, and in appliedTo. Those with queued changes are
+    in ``noted``.
     """
 
     def __init__(self, pending: Pending) -> None:
@@ -59,12 +59,14 @@ class Unions:
         self.noted: dict[Union, None] = {}
 
     def make(self, purpose: str, key: str, home: str) -> Union:
-        """A new one, of no parts. A group has to be made of it."""
+        """Start tracking a group's members, with no selectors yet. The caller must use the result for a
+        group.
+        """
         union = self.living[(purpose, key)] = Union(purpose, key, home, self.noted)
         return union
 
     def end(self, union: Union) -> Generator[None, None, list[Selection]]:
-        """Nothing is made of the union any more; its parts."""
+        """Stop tracking an unused group's members, and return the selectors that it had."""
         gone = yield from self.compose(union, {})
         for some in chunks(list(union.label_sets)):
             for label_set in some:
@@ -75,7 +77,7 @@ class Unions:
         return gone
 
     def compose(self, union: Union, parts: dict[Selection, None]) -> Generator[None, None, list[Selection]]:
-        """Make the union one of these parts, in steps; those that it has no more."""
+        """Replace a group's selectors with ``parts``, yielding periodically, and return the removed ones."""
         gone = [part for part in union.parts if part not in parts]
         for part in gone:
             del part.unions[union]
@@ -95,7 +97,7 @@ class Unions:
         return gone
 
     def settle(self) -> Iterator[None]:
-        """Let everybody enter and leave whom the parts select and no longer select, in steps."""
+        """Update the members of every group whose selectors' matches have changed, yielding periodically."""
         work = Work()
         while self.noted:
             union, _ = self.noted.popitem()
@@ -130,5 +132,5 @@ class Unions:
 
     @staticmethod
     def _selects(union: Union, label_set: LabelSet) -> bool:
-        """Looks through the fewer: the parts, or the selections that the label set is in."""
+        """Return whether any of the group's selectors matches the label set."""
         return not union.parts.keys().isdisjoint(label_set.selections.keys())

@@ -9,11 +9,11 @@ from computation.groups import AddressGroup, AppliedToGroup
 from computation.policies import Policy
 from computation.scopes import Selection
 
-FEW = 8  # targets among which one is looked for as fast as in a set
+FEW = 8  # below this many targets, a tuple lookup is as fast as a set lookup
 
 
 def addresses_of(selection: Selection) -> AddressGroup:
-    """The address group of a selection, made if need be: a policy has to use it then."""
+    """Return the address group for a selector, creating it if needed. A policy must then use it."""
     if selection.addresses is None:
         selection.addresses = AddressGroup(selection, selection.name)
     return selection.addresses
@@ -31,10 +31,7 @@ def assign(
     targets: tuple[AppliedToGroup, ...],
     addresses: tuple[AddressGroup, ...],
 ) -> bool:
-    """Let the policy use these groups and no others, and note all groups whose use changes.
-
-    Returns whether there were any.
-    """
+    """Set the groups that a policy uses, mark those whose use changes, and return whether any did."""
     old_targets, old_addresses = policy.targets, policy.addresses
     if targets == old_targets and addresses == old_addresses:
         return False
@@ -63,7 +60,7 @@ def assign(
 
 
 def remove(pending: Pending, policy: Policy) -> None:
-    """The policy is gone."""
+    """Record a policy's deletion and release its groups."""
     assign(pending, policy, (), ())
     policy.removed = True
     pending.policies[policy] = None
@@ -71,7 +68,7 @@ def remove(pending: Pending, policy: Policy) -> None:
 
 
 def resume(pending: Pending, policy: Policy) -> None:
-    """A new policy: gone and back in one batch, for the readers it never went."""
+    """If a policy is deleted and added again in one batch, cancel the deletion so that watchers see none."""
     ended = pending.ended.pop(policy.uid, None)
     if ended is not None:
         policy.record, ended.record = ended.record, None

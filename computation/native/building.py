@@ -1,11 +1,13 @@
-"""From a `Draft` to the policy's groups and its encoded body, as namespaces and tiers are now.
+"""Build a policy's groups and encoded body from its `Draft` and the current Namespaces and groups.
 
-A rule with a peer in ``namespaces`` (`Near`) is multiplied: the namespaces of those to whom it applies each
-get a rule of their own, or each set of them that agrees on some labels does. Such a policy names its
-applied-to groups rule by rule, and so does one whose spec leaves them to the rules (Antrea v2.7). Rules that
-come from one rule of the spec have its priority; namespaces come in the order of their names.
+A rule with a ``namespaces`` peer is expanded into one rule for each target Namespace, or for each
+set of Namespaces with equal values for some labels. Such a policy lists its applied-to groups per rule, as
+does one with per-rule appliedTo (Antrea v2.7). Expanded rules keep the original's priority, and are sorted by
+Namespace. The work is done in steps, because there may be 25,000 Namespaces.
 
-Everything is in steps: there may be 25,000 namespaces.
+A peer with ``scope: ClusterSet`` adds up to two rules of the same priority: one for the selected label
+identities, and one that drops unknown identities. They are separate because released agents skip any rule
+that has label identities.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from apis.labels import EQUALS, Requirement, Selector
 from computation import usage
 from computation.groups import AddressGroup, AppliedToGroup
 from computation.native.groups import ADDRESSES, TARGETS, NamedGroups
+from computation.native.identities import ClusterSet
 from computation.native.rules import Block, Draft, Named, Other, Rule, Target
 from computation.populations import Populations, Selected
 from computation.steps import Work
@@ -27,24 +30,36 @@ class Built(NamedTuple):
     targets: tuple[AppliedToGroup, ...]
     addresses: tuple[AddressGroup, ...]
     rules: bytes
-    applied_to: bytes  # the policy's own list: empty where the rules have one each
+    applied_to: bytes  # policy-level appliedTo; empty if it is set per rule
+    stretched: frozenset[Selected] = frozenset()  # the selectors of label identities
+    drops_unknown: bool = False  # whether a rule drops unknown label identities
 
 
 class _Place(NamedTuple):
-    """A namespace of somebody to whom a rule applies, and who is there."""
+    """A Namespace in which a rule applies, with its labels and the rule's targets there."""
 
     namespace: str
     labels: Mapping[str, str]
     target: Selected
 
 
-def build(draft: Draft, populations: Populations, groups: NamedGroups) -> Generator[None, None, Built]:
-    """Every group that is in the result has to be used at once (computation.usage.assign)."""
-    return _Building(draft, populations, groups).run()
+def build(
+    draft: Draft, populations: Populations, groups: NamedGroups, cluster_set: ClusterSet | None = None
+) -> Generator[None, None, Built]:
+    """Resolve a parsed policy's selectors to groups and encode its rules, yielding periodically.
+
+    The caller must pass the resulting groups to computation.usage.assign at once.
+    """
+    return _Building(draft, populations, groups, cluster_set or ClusterSet()).run()
 
 
 class _Building:
-    def __init__(self, draft: Draft, populations: Populations, groups: NamedGroups) -> None:
+    def __init__(
+        self, draft: Draft, populations: Populations, groups: NamedGroups, cluster_set: ClusterSet
+    ) -> None:
+        self._cluster_set = cluster_set
+        self._stretched: set[Selected] = set()
+        self._drops_unknown = False
         self._draft = draft
         self._populations = populations
         self._named = groups
@@ -60,20 +75,29 @@ class _Building:
         places: list[_Place] = []
         if has_near:
             places = yield from self._places(draft.targets)
-            yield from self._groups([place.target for place in places])  # also of those in no rule
+            yield from self._groups([place.target for place in places])  # even if no rule uses them
         shared = () if per_rule else (yield from self._groups(draft.targets))
         for rule in draft.rules:
             targets = draft.targets or rule.targets
             if not rule.only_near:
                 applied_to = (yield from self._groups(targets)) if per_rule else ()
                 self._add(rule, (yield from self._names(rule.others)), applied_to)
+                if rule.stretched:
+                    yield from self._stretch(rule, rule.stretched, applied_to)
             if rule.near:
                 if not draft.targets:
                     places = yield from self._places(targets)
                 yield from self._multiply(rule, places)
         names = sorted(target.name for target in shared)
         applied_to_fields = b"".join(map(wire.applied_to_field, names))
-        return Built(tuple(self._targets), tuple(self._addresses), b"".join(self._encoded), applied_to_fields)
+        return Built(
+            tuple(self._targets),
+            tuple(self._addresses),
+            b"".join(self._encoded),
+            applied_to_fields,
+            frozenset(self._stretched),
+            self._drops_unknown,
+        )
 
     # --- rules ---
 
@@ -93,25 +117,51 @@ class _Building:
             )
         )
 
+    def _stretch(
+        self, rule: Rule, peers: Iterable[Selected], applied_to: tuple[AppliedToGroup, ...]
+    ) -> Iterator[None]:
+        """Add the rules for traffic from other clusters."""
+        ids: set[int] = set()
+        for peer in peers:
+            self._stretched.add(peer)
+            ids |= yield from self._cluster_set.select(peer, self._work)
+        rule = rule._replace(names=b"")
+        if ids:
+            self._add(rule, wire.label_identity_fields(sorted(ids)), applied_to)
+        # Skipping a plain Allow rule cannot allow more. Drop rather than Reject lets the client retransmit.
+        if rule.action != "Allow" or rule.layer7:
+            self._drops_unknown = True
+            self._add(rule._replace(action="Drop", layer7=()), self._cluster_set.unknown_peer, applied_to)
+
     def _multiply(self, rule: Rule, places: list[_Place]) -> Iterator[None]:
         own = [near for near in rule.near if not near.labels]
         if own:
             for place in places:
                 peers = [Selected(place.namespace, near.pods, entities=near.entities) for near in own]
                 names = yield from self._names(peers)
-                self._add(rule, names, (yield from self._groups((place.target,))))
+                applied_to = yield from self._groups((place.target,))
+                self._add(rule, names, applied_to)
+                if stretched := [peer for peer, near in zip(peers, own, strict=True) if near.stretched]:
+                    yield from self._stretch(rule, stretched, applied_to)
                 if self._work.done():
                     yield
         for near in rule.near:
             if near.labels:
                 for selector, targets in (yield from self._alike(near.labels, places)):
-                    names = yield from self._names((Selected("", near.pods, selector, near.entities),))
-                    self._add(rule, names, (yield from self._groups(targets)))
+                    peers = [Selected("", near.pods, selector, near.entities)]
+                    names = yield from self._names(peers)
+                    applied_to = yield from self._groups(targets)
+                    self._add(rule, names, applied_to)
+                    if near.stretched:
+                        yield from self._stretch(rule, peers, applied_to)
 
     def _alike(
         self, labels: tuple[str, ...], places: list[_Place]
     ) -> Generator[None, None, list[tuple[Selector, list[Selected]]]]:
-        """Who is in namespaces that agree on all labels, with the selector of such namespaces."""
+        """Group appliedTo entries for a sameLabels peer, by their Namespaces' values for ``labels``.
+
+        Each group comes with a selector for the Namespaces that have those values.
+        """
         found: dict[tuple[str, ...], list[Selected]] = {}
         for place in places:
             if all(label in place.labels for label in labels):
@@ -126,7 +176,7 @@ class _Building:
     # --- groups ---
 
     def _groups(self, targets: Iterable[Target]) -> Generator[None, None, tuple[AppliedToGroup, ...]]:
-        """What the targets come to; nothing for a group that is not there, or consists of addresses."""
+        """Return the targets' applied-to groups, skipping groups that are missing or hold only IP blocks."""
         found: dict[AppliedToGroup, None] = {}
         for target in targets:
             if isinstance(target, Named):
@@ -139,7 +189,7 @@ class _Building:
         return tuple(found)
 
     def _names(self, others: Iterable[Other]) -> Generator[None, None, bytes]:
-        """The encoded peers of a rule, with their groups."""
+        """Return a rule's encoded peers, and record the address groups that they use."""
         groups: dict[AddressGroup, None] = {}
         blocks: list[bytes] = []
         for other in others:
@@ -156,7 +206,7 @@ class _Building:
         return wire.peer([group.name for group in groups], blocks)
 
     def _places(self, targets: Iterable[Target]) -> Generator[None, None, list[_Place]]:
-        """Where those are to whom a rule applies."""
+        """Expand appliedTo entries into one entry for each Namespace that they select."""
         found: list[_Place] = []
         for target in targets:
             selected = self._named.selected(target.key, TARGETS) if isinstance(target, Named) else (target,)
@@ -168,7 +218,7 @@ class _Building:
         return found
 
     def _namespaces(self, target: Selected) -> Generator[None, None, list[tuple[str, Mapping[str, str]]]]:
-        """The namespaces of a target with their labels, by name. Nodes are in none."""
+        """Return the target's Namespaces with their labels, sorted by name. Nodes have none."""
         known = self._populations.pods.namespaces
         if target.nodes is not None:
             return []

@@ -1,8 +1,7 @@
-"""From a policy of policy.networking.k8s.io to its `Draft`: they are computed like Antrea's own.
+"""Read a policy of policy.networking.k8s.io into a `Draft`, to be computed like an Antrea-native one.
 
-Antrea v2.7 says between which tiers they stand. What cannot be read, because the object is of a newer version
-of the API, fails closed, as the API asks for: such a peer allows nobody, and a rule that denies or passes on
-denies everybody instead.
+Tier priorities follow Antrea v2.7. A peer or port from a newer API version fails closed, as the API requires:
+it matches nothing in an Allow rule, and turns a Deny or Pass rule into one that denies all traffic.
 """
 
 from __future__ import annotations
@@ -22,7 +21,8 @@ from apis.kubernetes.clusterpolicies import (
 )
 from apis.kubernetes.clusterpolicies import Rule as WrittenRule
 from apis.kubernetes.networking import IPBlock, NetworkPolicyPort
-from apis.labels import LabelSelector, Selector, SelectorError
+from apis.labels import NOTHING
+from computation.native.faults import FieldReader, closed_rule
 from computation.native.rules import Block, Draft, Other, Rule
 from computation.populations import Selected
 from computation.reading import (
@@ -30,45 +30,50 @@ from computation.reading import (
     SelectorCache,
     Warn,
     encoded_block,
-    encoded_port,
-    malformed,
 )
 
 ADMIN: Final = 220  # before most of Antrea's tiers; no Tier may have this priority
-ADMIN_V1ALPHA1: Final = 251  # behind all of Antrea's tiers but baseline
-BASELINE: Final = 254  # behind Antrea's baseline tier
+ADMIN_V1ALPHA1: Final = 251  # after all of Antrea's tiers except baseline
+BASELINE: Final = 254  # after Antrea's baseline tier
 _ONLY_PRIORITY: Final = 1  # of the BaselineAdminNetworkPolicy
 
 _ACTIONS: Final = {"Accept": "Allow", "Allow": "Allow", "Deny": "Drop", "Pass": "Pass"}
-_ANYBODY: Final = tuple(map(Block, ANY_ADDRESS))
+_ANY_PEER: Final = tuple(map(Block, ANY_ADDRESS))
 
 
 class ClusterReader:
-    """Reads policies; ``warn`` is told what is passed over."""
+    """Parses policies of policy.networking.k8s.io, and calls ``warn`` for each field that it ignores."""
 
     def __init__(self, warn: Warn) -> None:
         self._warn = warn
         self._selectors = SelectorCache()
 
     def read(self, policy: ClusterPolicy) -> Draft:
-        """Raises MalformedObject."""
+        """Parse the policy. Raises MalformedObject if it is invalid."""
+        draft = self.read_closed(policy)
+        if draft.fault is not None:
+            raise draft.fault
+        return draft
+
+    def read_closed(self, policy: ClusterPolicy) -> Draft:
+        """Parse the policy. Invalid rules allow no traffic instead of raising an error."""
         return _Reading(policy, self._selectors, self._warn).draft()
 
 
 class _Reading:
-    """One policy while it is being read."""
+    """The parser state for one policy."""
 
     def __init__(self, policy: ClusterPolicy, selectors: SelectorCache, warn: Warn) -> None:
         self._policy = policy
-        self._selectors = selectors
+        self._fields = FieldReader(policy, selectors)
+        self._selector = self._fields.selector
         self._warn = warn
 
     def draft(self) -> Draft:
         tier, priority = self._place()
-        try:
-            return Draft(tier, priority, (self._subject(),), tuple(self._rules()))
-        except SelectorError as error:
-            raise malformed(self._policy, error.field, str(error)) from None
+        subject = self._subject()
+        rules = tuple(self._rules(invalid_subject=self._fields.faults > 0))
+        return Draft(tier, priority, (subject,), rules, self._fields.first_fault)
 
     def _place(self) -> tuple[int, float]:
         spec = self._policy.spec
@@ -84,13 +89,13 @@ class _Reading:
     def _name(self) -> str:
         return f"{self._policy.noun} {self._policy.metadata.name}"
 
-    # --- who ---
+    # --- subjects and peers ---
 
     def _subject(self) -> Selected:
         found = self._pods(self._policy.spec.subject, "spec.subject")
         if found is None:
-            problem = "it selects nobody: namespaces or pods must be set"
-            raise malformed(self._policy, "spec.subject", problem)
+            self._fields.add_fault("spec.subject", "it selects nothing: set namespaces or pods")
+            return Selected(pods=NOTHING)
         return found
 
     def _pods(self, who: Subject, field: str) -> Selected | None:
@@ -102,16 +107,13 @@ class _Reading:
             return Selected(namespaces=self._selector(who.namespaces, f"{field}.namespaces"))
         return None
 
-    def _selector(self, selector: LabelSelector, field: str) -> Selector:
-        return self._selectors.get(selector, field)
-
     def _peer(self, peer: Peer, field: str) -> tuple[list[Other], bytes] | None:
-        """Whom it selects, and the encoded domain names; None: nobody knows."""
+        """Return the peer's selectors or IP blocks and its encoded domain names; None for an unknown kind."""
         pods = self._pods(peer, field)
         if pods is not None:
             return [pods], b""
         if peer.nodes is not None:
-            return [Selected(nodes=self._selector(peer.nodes, f"{field}.nodes"))], b""
+            return [Selected(nodes=self._selector(peer.nodes, f"{field}.nodes"), all_addresses=True)], b""
         if peer.networks is not None:
             blocks = [
                 encoded_block(self._policy, f"{field}.networks[{index}]", IPBlock(network), self._warn)
@@ -122,14 +124,17 @@ class _Reading:
             return [], b"".join([wire.fqdn_field(name.rstrip(".")) for name in peer.domain_names])
         return None
 
-    # --- what ---
+    # --- rules and ports ---
 
-    def _rules(self) -> Iterator[Rule]:
+    def _rules(self, invalid_subject: bool) -> Iterator[Rule]:
         spec = self._policy.spec
         for name, direction, rules in (("ingress", "In", spec.ingress), ("egress", "Out", spec.egress)):
             for index, rule in enumerate(rules or ()):
                 if rule.from_ or rule.to:
-                    yield self._rule(rule, f"spec.{name}[{index}]", direction, index)
+                    faults = self._fields.faults
+                    read = self._rule(rule, f"spec.{name}[{index}]", direction, index)
+                    invalid = invalid_subject or self._fields.faults > faults
+                    yield from closed_rule(read) if invalid else (read,)
 
     def _rule(self, rule: WrittenRule, path: str, direction: str, index: int) -> Rule:
         side, peers = ("from", rule.from_) if direction == "In" else ("to", rule.to)
@@ -142,7 +147,7 @@ class _Reading:
         if None in found or None in written:
             self._warn(f"{self._name}: {path} has a peer or a port of a kind that is not known here")
             if action != "Allow":
-                action, others, names, services = "Drop", list(_ANYBODY), b"", []
+                action, others, names, services = "Drop", list(_ANY_PEER), b"", []
             elif written and not services:
                 others, names = [], b""
         return Rule(
@@ -162,12 +167,12 @@ class _Reading:
         )
 
     def _service(self, entry: Protocol | Port, field: str) -> bytes | None:
-        """None: nobody knows."""
+        """Return the encoded port, or None for an unknown kind of port."""
         named = entry.destination_named_port if isinstance(entry, Protocol) else entry.named_port
         if named:
             return wire.service(None, named)
         port = _numbers(entry)
-        return None if port is None else encoded_port(self._policy, field, port)
+        return None if port is None else self._fields.port(port, field)
 
 
 def _traffic(rule: WrittenRule) -> Iterator[tuple[str, Protocol | Port]]:

@@ -1,11 +1,9 @@
-"""Group and ClusterGroup: what they stand for, for whoever names them.
+"""Resolve Groups and ClusterGroups to their members, for the policies that refer to them.
 
-A group selects for itself, stands for the pods of a Service, is a list of blocks of addresses, or has other
-groups as its children. Children have no children of their own: a group that has such children is *nested* too
-deep, and stands for nobody until that is mended (Antrea v2.7). A group that does not exist, yet or any more,
-stands for nobody either.
+A group has selectors, a Service reference, IP blocks or child groups. A group whose children have children is
+*nested* too deeply, and is empty until that is corrected (Antrea v2.7). A missing group is empty too.
 
-Groups of a namespace are known as namespace/name, and have children of the same namespace.
+A namespaced group has the key namespace/name, and its children are in the same Namespace.
 """
 
 from __future__ import annotations
@@ -15,19 +13,21 @@ from typing import NamedTuple, TypeVar
 
 from apis.antrea.groups import Group
 from apis.kubernetes.core import Service
-from apis.labels import EQUALS, Requirement, Selector, SelectorError
+from apis.labels import EQUALS, Requirement, Selector
 from apis.naming import group_key
+from computation.errors import MalformedObject
+from computation.native.faults import FieldReader
 from computation.populations import Populations, Selected
 from computation.reading import SelectorCache, Warn, encoded_block, malformed
 from computation.unions import Union
 
 Key = TypeVar("Key")
 
-ADDRESSES, TARGETS = "addresses", "targets"  # what a union is for
+ADDRESSES, TARGETS = "addresses", "targets"  # values of `Union.purpose`
 
 
 class Definition(NamedTuple):
-    """What a group says of itself: one of the last four."""
+    """A parsed group spec. At most one of the fields after ``uid`` is set."""
 
     uid: str
     selected: Selected | None = None
@@ -46,18 +46,26 @@ class NamedGroups:
         self._selectors = SelectorCache()
         self._groups: dict[str, Definition] = {}
         self._parents: dict[str, dict[str, None]] = {}  # also of groups that do not exist
-        self._services: dict[tuple[str, str], Selector | None] = {}  # None: it selects nobody
-        self._references: dict[tuple[str, str], dict[str, None]] = {}  # groups by the Service they stand for
-        self.changed: dict[str, None] = {}  # groups that may stand for others than at the last flush
+        self._services: dict[tuple[str, str], Selector | None] = {}  # None: no selector
+        self._references: dict[tuple[str, str], dict[str, None]] = {}  # group keys by referenced Service
+        self.changed: dict[str, None] = {}  # groups to resolve again at the next flush
 
-    # --- what changes ---
+    # --- updates ---
 
-    def upsert(self, group: Group) -> None:
-        """Raises MalformedObject."""
+    def upsert(self, group: Group, fail_closed: bool = False) -> None:
+        """Add or update a group.
+
+        Raises MalformedObject. With ``fail_closed``, an invalid selector is read literally instead.
+        """
         meta = group.metadata
         if not (meta.name and meta.uid):
             raise malformed(group, "metadata", "name and uid must be set")
-        self._define(group_key(meta.namespace, meta.name), self._read(group))
+        definition, fault = read_group(group, self._selectors, self._warn)
+        if fault is not None:
+            if not fail_closed:
+                raise fault
+            self._warn(f"{fault.summary}. Its selector is read literally")
+        self._define(group_key(meta.namespace, meta.name), definition)
 
     def delete(self, namespace: str, name: str) -> None:
         self._define(group_key(namespace, name), None)
@@ -100,15 +108,13 @@ class NamedGroups:
             self._note(group)
 
     def _note(self, key: str) -> None:
-        """The group has changed, and with it its parents, and what those are parts of: being nested depends
-        on one level more."""
+        """Mark a group and its parents as changed."""
         self.changed[key] = None
         for parent in self._parents.get(key, ()):
             self.changed[parent] = None
 
     def build(self) -> Generator[None, None, Iterable[str]]:
-        """Let every union of a group that changed select whom the group stands for now, in steps; these
-        groups."""
+        """Update the selectors of the changed groups, yielding periodically, and return the groups' keys."""
         changed, self.changed = self.changed, {}
         living = self._populations.unions.living
         for key in changed:
@@ -118,7 +124,7 @@ class NamedGroups:
                     yield from self.compose(union)
         return changed
 
-    # --- what they stand for ---
+    # --- queries ---
 
     def find(self, key: str) -> Definition | None:
         return self._groups.get(key)
@@ -127,20 +133,22 @@ class NamedGroups:
         return self._groups.items()
 
     def parents(self, key: str) -> Iterable[str]:
-        """Those that have the group as a child."""
+        """Return the keys of the groups that have this one as a child."""
         return self._parents.get(key, ())
 
     def nested(self, key: str) -> bool:
         return any(self._groups.get(child, _MISSING).children for child in self._groups[key].children)
 
     def blocks(self, key: str) -> Iterable[bytes]:
-        """The blocks of addresses of a group and its children, encoded."""
+        """Yield the encoded IP blocks of a group or its children."""
         for each in self._levels(key):
             yield from each.blocks
 
     def union(self, key: str, purpose: str) -> Generator[None, None, Union | None]:
-        """Whom the group selects, in steps; None where it is no group of somebody, but of addresses alone, or
-        (for addresses) does not stand for anybody."""
+        """Return the object that tracks a group's members for use as a peer or in appliedTo (``purpose``).
+
+        Return None if the group is missing or has only IP blocks, or if it is a peer and has no selectors.
+        """
         definition = self._groups.get(key)
         if definition is None or definition.blocks:
             return None
@@ -157,11 +165,13 @@ class NamedGroups:
         return union
 
     def compose(self, union: Union) -> Iterator[None]:
-        """Let a union select whom its group stands for now."""
+        """Make ``union``, which tracks a group's members, use the group's current selectors."""
         yield from self._populations.compose(union, self.selected(union.name, union.purpose))
 
     def selected(self, key: str, purpose: str = ADDRESSES) -> Iterator[Selected]:
-        """Children that are Nodes count for addresses, and have nothing applied to them."""
+        """Yield the selectors of a group or its children. A child that selects Nodes counts only as
+        a peer.
+        """
         for each in self._levels(key):
             selected = self.own(each)
             if selected is not None and (
@@ -170,14 +180,14 @@ class NamedGroups:
                 yield selected
 
     def own(self, definition: Definition) -> Selected | None:
-        """Whom a group selects for itself, also by a Service."""
+        """Return the group's own selectors, or those of its referenced Service."""
         if definition.service is None:
             return definition.selected
         selector = self._services.get(definition.service)
         return None if selector is None else Selected(definition.service[0], selector)
 
     def _levels(self, key: str) -> Iterator[Definition]:
-        """The group, or its children in its place; none where it is nested."""
+        """Yield the group's definition, or its children's. Yield nothing if it is nested too deeply."""
         definition = self._groups.get(key)
         if definition is None or not definition.children:
             if definition is not None:
@@ -188,44 +198,41 @@ class NamedGroups:
                     yield self._groups[child]
 
     def computed(self, key: str) -> bool | None:
-        """Whether it is known whom the group stands for; None where it is nested."""
+        """Return whether all of the group's children exist, or None if it is nested too deeply."""
         if self.nested(key):
             return None
         return all(child in self._groups for child in self._groups[key].children)
 
-    # --- reading ---
 
-    def _read(self, group: Group) -> Definition:
-        """The first of these that is set counts (Antrea v2.7): children, blocks, Service, selectors."""
-        meta, spec = group.metadata, group.spec
-        if spec.child_groups:
-            children = dict.fromkeys(group_key(meta.namespace, child) for child in spec.child_groups)
-            return Definition(meta.uid, children=tuple(children))
-        if spec.ip_blocks:
-            blocks = (
-                encoded_block(group, f"spec.ipBlocks[{index}]", block, self._warn)
-                for index, block in enumerate(spec.ip_blocks)
-            )
-            return Definition(meta.uid, blocks=tuple(block for block in blocks if block is not None))
-        service = spec.service_reference
-        if service is not None:
-            return Definition(meta.uid, service=(service.namespace or meta.namespace, service.name))
-        try:
-            pods, namespaces, entities, nodes = (
-                None if selector is None else self._selectors.get(selector, f"spec.{name}")
-                for name, selector in (
-                    ("podSelector", spec.pod_selector),
-                    ("namespaceSelector", spec.namespace_selector),
-                    ("externalEntitySelector", spec.external_entity_selector),
-                    ("nodeSelector", spec.node_selector),
-                )
-            )
-        except SelectorError as error:
-            raise malformed(group, error.field, str(error)) from None
-        if (pods, namespaces, entities, nodes) == (None, None, None, None):
-            return Definition(meta.uid)
-        home = "" if namespaces is not None or nodes is not None else meta.namespace
-        return Definition(meta.uid, Selected(home, pods, namespaces, entities, nodes))
+def read_group(
+    group: Group, selectors: SelectorCache, warn: Warn
+) -> tuple[Definition, MalformedObject | None]:
+    """Return the group's definition and its first invalid field, if any.
+
+    The first of these that is set counts (Antrea v2.7): children, IP blocks, Service, selectors. With none of
+    them a Group selects all Pods of its Namespace, and a ClusterGroup selects nothing.
+    """
+    meta, spec = group.metadata, group.spec
+    if spec.child_groups:
+        children = dict.fromkeys(group_key(meta.namespace, child) for child in spec.child_groups)
+        return Definition(meta.uid, children=tuple(children)), None
+    if spec.ip_blocks:
+        blocks = (
+            encoded_block(group, f"spec.ipBlocks[{index}]", block, warn)
+            for index, block in enumerate(spec.ip_blocks)
+        )
+        return Definition(meta.uid, blocks=tuple(block for block in blocks if block is not None)), None
+    service = spec.service_reference
+    if service is not None:
+        return Definition(meta.uid, service=(service.namespace or meta.namespace, service.name)), None
+    fields = FieldReader(group, selectors)
+    pods = fields.selector(spec.pod_selector, "spec.podSelector")
+    namespaces = fields.selector(spec.namespace_selector, "spec.namespaceSelector")
+    entities = fields.selector(spec.external_entity_selector, "spec.externalEntitySelector")
+    nodes = fields.selector(spec.node_selector, "spec.nodeSelector")
+    home = "" if namespaces is not None or nodes is not None else meta.namespace
+    selected = Selected(home, pods, namespaces, entities, nodes)
+    return Definition(meta.uid, None if selected == Selected() else selected), fields.first_fault
 
 
 def _drop(index: dict[Key, dict[str, None]], key: Key, group: str) -> None:

@@ -1,7 +1,7 @@
-"""Questions about Groups and ClusterGroups: who is in one, and in which is somebody.
+"""Query the members of a Group or ClusterGroup, and the groups of a member.
 
-They are answered from the groups' definitions, whether policies name the groups or not, by looking through
-everybody, in steps (see computation.steps). They may be asked when nothing is dirty.
+Queries scan all endpoints, yielding periodically, so they work for groups that no policy uses. Pending
+changes must have been flushed.
 """
 
 from __future__ import annotations
@@ -18,20 +18,20 @@ from computation.steps import Work
 
 
 class Members(NamedTuple):
-    """Whom a group stands for: each by name, namespace and encoded member, in this order; and its blocks."""
+    """A group's members as (name, namespace, encoded member), sorted, and its IP blocks."""
 
     members: list[tuple[str, str, bytes]]
     blocks: list[IPBlock]
 
 
 class Association(NamedTuple):
-    """A group that somebody is in."""
+    """A group that contains the queried member."""
 
     key: str
     uid: str
 
 
-class Questions:
+class GroupQueries:
     def __init__(self, populations: Populations, groups: NamedGroups) -> None:
         self._populations = populations
         self._groups = groups
@@ -40,13 +40,16 @@ class Questions:
         return self._groups.find(key) is not None and self._groups.nested(key)
 
     def computed(self, key: str) -> Iterator[tuple[str, bool | None]]:
-        """Of a group that changed and of its parents, as far as they exist: see `NamedGroups.computed`."""
+        """Yield (key, whether all child groups exist) for an existing group and for each of its parents.
+
+        The second value is None for a group that is nested too deeply.
+        """
         for each in (key, *self._groups.parents(key)):
             if self._groups.find(each) is not None:
                 yield each, self._groups.computed(each)
 
     def members(self, key: str) -> Generator[None, None, Members | None]:
-        """None: there is no such group."""
+        """Return the group's members, or None if there is no such group."""
         if self._groups.find(key) is None:
             return None
         found: dict[tuple[str, str], bytes] = {}
@@ -64,19 +67,19 @@ class Questions:
         return Members(members, [IPBlock.FromString(block) for block in self._groups.blocks(key)])
 
     def of(self, namespace: str, name: str) -> Generator[None, None, list[Association]]:
-        """The groups of a Pod or, where there is none of that name, of an ExternalEntity."""
-        endpoint = self._populations.somebody(namespace, name)
+        """Return the groups of the named Pod or, if there is no such Pod, of the ExternalEntity."""
+        endpoint = self._populations.pod_or_entity(namespace, name)
         return (yield from self._having(() if endpoint is None else (endpoint,)))
 
     def of_address(self, address: bytes) -> Generator[None, None, list[Association]]:
-        """The groups of whoever has the address (16 bytes), and those that list it."""
+        """Return the groups that contain an address (16 bytes), through a member or an IP block."""
         owners = yield from self._populations.with_address(address)
         return (yield from self._having(owners, address))
 
     def _having(
         self, endpoints: Iterable[Endpoint], address: bytes | None = None
     ) -> Generator[None, None, list[Association]]:
-        """The groups that stand for any of these, and the parents of those."""
+        """Return the groups that contain any of the endpoints or the address, and their parents."""
         endpoints = [endpoint for endpoint in endpoints if endpoint.address is not None]
         found: dict[str, Definition] = {}
         work = Work()
@@ -99,6 +102,6 @@ class Questions:
 
 
 def in_slices(members: Members, limit: int, page: int) -> Iterator[bytes]:
-    """The members of one page, counted from 1; all without a limit or a page."""
+    """Yield one page of members (the first is 1), or all members if ``limit`` or ``page`` is 0."""
     shown = members.members[(page - 1) * limit : page * limit] if limit and page else members.members
     return (member for _, _, member in shown)

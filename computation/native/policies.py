@@ -1,10 +1,8 @@
-"""Policies with tiers in the graph: what each depends on, and when it has to be built anew.
+"""Track the dependencies of tiered policies (Antrea's and those of policy.networking.k8s.io).
 
-They are Antrea's own and those of policy.networking.k8s.io.
-
-An input reads the policy and notes it as stale; so does whatever a policy depends on: its tier, the groups
-that it names, and for those with peers in ``namespaces`` the namespaces of the cluster. A flush builds the
-stale ones before it does anything else, each once.
+A policy becomes stale when it changes, or its Tier, a group that it refers to, or, for a ``namespaces`` peer,
+a Namespace. So does a change of a label identity that it selects. A flush first rebuilds each stale
+policy once.
 """
 
 from __future__ import annotations
@@ -16,16 +14,19 @@ from apis.antrea.tiers import DEFAULT_PRIORITY
 from apis.controlplane import wire
 from apis.controlplane.records import NativePolicyRecord, Source
 from apis.kubernetes.clusterpolicies import ClusterPolicy
+from apis.policy_subjects import Subject
 from computation import usage
+from computation.errors import MalformedObject
 from computation.flushing import Pending
 from computation.groups import NO_NODES, AddressGroup
 from computation.native.building import build
 from computation.native.clusterwide import ClusterReader
-from computation.native.groups import NamedGroups
+from computation.native.groups import TARGETS, NamedGroups
+from computation.native.identities import ClusterSet
 from computation.native.reading import Reader
 from computation.native.rules import Draft, Named, Target
 from computation.policies import Policy
-from computation.populations import Populations
+from computation.populations import Populations, Selected
 from computation.reading import Warn, malformed
 
 _NO_GROUPS: frozenset[str] = frozenset()
@@ -42,19 +43,19 @@ def antrea_source(namespace: str, name: str) -> Source:
     return Source("AntreaNetworkPolicy" if namespace else "AntreaClusterNetworkPolicy", namespace, name)
 
 
-class Together:
-    """The nodes of all applied-to groups of one policy: where it is in force."""
+class CombinedSpan:
+    """Caches the set of nodes that have a member of any of a policy's applied-to groups."""
 
     __slots__ = ("_span", "outdated", "policies")
 
     def __init__(self, policy: NativePolicy) -> None:
         self.policies = (policy,)
-        self.outdated = True  # then the policy's address groups are noted as changed
+        self.outdated = True  # while set, the policy's address groups are already marked dirty
         self._span = NO_NODES
 
     @property
     def span(self) -> frozenset[str]:
-        """As of the last flush of the applied-to groups."""
+        """The nodes that enforce the policy, as of the last flush of its applied-to groups."""
         if self.outdated:
             (policy,) = self.policies
             policy.barred_by = next((each.name for each in policy.targets if each.selection.barred), "")
@@ -67,15 +68,15 @@ class Together:
 class NativePolicy(Policy):
     __slots__ = ("barred_by", "draft", "groups", "reach", "source")
 
-    reach: Together
+    reach: CombinedSpan
 
     def __init__(self, source: Source, uid: str, draft: Draft) -> None:
         super().__init__(uid)
         self.source = source
         self.draft = draft
-        self.groups = _NO_GROUPS  # that it names, by key
+        self.groups = _NO_GROUPS  # keys of the groups that it refers to
         self.barred_by = ""
-        self.reach = Together(self)
+        self.reach = CombinedSpan(self)
 
     def moved(self) -> tuple[AddressGroup, ...]:
         if self.reach.outdated:
@@ -98,22 +99,35 @@ class NativePolicies:
         self._cluster_reader = ClusterReader(warn)
         self.groups = NamedGroups(populations, warn)
         self._policies: dict[Source, NativePolicy] = {}
-        self._near: dict[NativePolicy, None] = {}  # those that depend on which namespaces there are
-        self._by_group: dict[str, dict[NativePolicy, None]] = {}  # those that name a group, by its key
+        self._near: dict[NativePolicy, None] = {}  # policies with a ``namespaces`` peer
+        self._by_group: dict[str, dict[NativePolicy, None]] = {}  # policies by referenced group
+        self.cluster_set = ClusterSet()
+        self._stretched: dict[NativePolicy, frozenset[Selected]] = {}  # with their selectors of identities
+        # Policies that drop unknown identities, with the encoded known identities that begin their bodies.
+        self._known_identities: dict[NativePolicy, bytes] = {}
         self._tiers: dict[str, int] = {}
         self._stale: dict[NativePolicy, None] = {}
 
-    # --- what changes ---
+    # --- updates ---
 
-    def upsert(self, policy: AntreaPolicy | ClusterPolicy) -> None:
-        """Raises MalformedObject."""
+    def upsert(
+        self, policy: AntreaPolicy | ClusterPolicy, fail_closed: bool = False
+    ) -> MalformedObject | None:
+        """Add or update a policy.
+
+        Raises MalformedObject. With ``fail_closed``, keep an invalid policy and return its first fault.
+        """
         meta = policy.metadata
         if not (meta.name and meta.uid):
             raise malformed(policy, "metadata", "name and uid must be set")
         if isinstance(policy, ClusterPolicy):
-            draft = self._cluster_reader.read(policy)
+            draft = self._cluster_reader.read_closed(policy)
         else:
-            draft = self._reader.read(policy)
+            draft = self._reader.read_closed(policy)
+        if draft.fault is not None:
+            if not fail_closed:
+                raise draft.fault
+            self._warn(f"{draft.fault.summary}. Its invalid rules fail closed")
         source = source_of(policy)
         known = self._policies.get(source)
         if known is not None and known.uid != meta.uid:
@@ -130,6 +144,7 @@ class NativePolicies:
         else:
             self._near.pop(known, None)
         self._stale[known] = None
+        return draft.fault
 
     def delete(self, source: Source) -> None:
         known = self._policies.pop(source, None)
@@ -137,7 +152,7 @@ class NativePolicies:
             self._remove(known)
 
     def _name_groups(self, policy: NativePolicy, groups: frozenset[str]) -> None:
-        """From now on the policy names these."""
+        """Record which groups the policy refers to."""
         if groups == policy.groups:
             return
         for key in policy.groups - groups:
@@ -152,10 +167,12 @@ class NativePolicies:
         self._name_groups(policy, frozenset())
         self._stale.pop(policy, None)
         self._near.pop(policy, None)
+        self._stretched.pop(policy, None)
+        self._known_identities.pop(policy, None)
         usage.remove(self._pending, policy)
 
     def set_tier(self, name: str, priority: int | None) -> None:
-        """None: there is no such tier any more."""
+        """Set a Tier's priority, or delete the Tier if it is None."""
         if self._tiers.get(name) == priority:
             return
         if priority is None:
@@ -169,7 +186,7 @@ class NativePolicies:
     def relabelled(
         self, namespace: str, before: Mapping[str, str] | None, after: Mapping[str, str] | None
     ) -> None:
-        """A namespace has other labels, or (None) it was not there or is no more."""
+        """Mark the policies that a change of a Namespace's labels affects. None means no Namespace object."""
         for policy in self._near:
             if policy not in self._stale and any(
                 _looks_at(target, namespace, labels)
@@ -181,26 +198,68 @@ class NativePolicies:
             ):
                 self._stale[policy] = None
 
-    # --- what follows ---
+    # --- results ---
+
+    def subjects(self) -> Iterator[Subject]:
+        """Yield selectors for the Pods that tiered policies apply to, skipping staged policies."""
+        for policy in list(self._policies.values()):
+            if policy.staged:
+                continue
+            for target in policy.draft.targets or [
+                each for rule in policy.draft.rules for each in rule.targets
+            ]:
+                selected = (
+                    list(self.groups.selected(target.key, TARGETS)) if isinstance(target, Named) else [target]
+                )
+                for each in selected:
+                    if each.nodes is None and each.entities is None and not each.service:
+                        # A namespaced policy never applies elsewhere, whatever its Group selects.
+                        namespace = policy.source.namespace or each.namespace
+                        yield Subject(namespace, str(each.namespaces or ""), str(each.pods or ""))
 
     @property
     def stale(self) -> bool:
-        """Whether `build` has something to do."""
-        return bool(self._stale or self.groups.changed)
+        """Whether any policy or group needs to be rebuilt."""
+        return bool(self._stale or self.groups.changed or self.cluster_set.changed)
 
     def build(self) -> Iterator[None]:
-        """Bring the stale policies up to date, and the groups that they name, in steps."""
+        """Rebuild the changed groups and the outdated policies, yielding periodically."""
         for key in (yield from self.groups.build()):
             self._stale.update(self._by_group.get(key, {}))
             yield
+        if self.cluster_set.changed:
+            yield from self._apply_cluster_set()
         stale, self._stale = self._stale, {}
         for policy in stale:
-            built = yield from build(policy.draft, self._populations, self.groups)
+            built = yield from build(policy.draft, self._populations, self.groups, self.cluster_set)
             if usage.assign(self._pending, policy, built.targets, built.addresses):
                 policy.reach.outdated = True
             self._encode(policy, built.rules, built.applied_to)
+            self._stretched.pop(policy, None)
+            self._known_identities.pop(policy, None)
+            if built.stretched:
+                self._stretched[policy] = built.stretched
+            if built.drops_unknown:
+                self._set_known_identities(policy)
             self._pending.policies[policy] = None
             yield
+
+    def _apply_cluster_set(self) -> Iterator[None]:
+        """Mark the policies that select a changed identity, and update the known identities of the others."""
+        changes = self.cluster_set.take_changes()
+        for policy, selectors in self._stretched.items():
+            if (yield from changes.affect(selectors)):
+                self._stale[policy] = None
+            elif policy in self._known_identities:
+                self._set_known_identities(policy)
+                self._pending.policies[policy] = None
+            yield
+
+    def _set_known_identities(self, policy: NativePolicy) -> None:
+        old, new = self._known_identities.get(policy, b""), self.cluster_set.known_identities()
+        self._known_identities[policy] = new
+        policy.body = new + policy.body[len(old) :]
+        policy.source_at += len(new) - len(old)
 
     def _encode(self, policy: NativePolicy, rules: bytes, applied_to: bytes) -> None:
         kind, namespace, name = policy.source
@@ -217,7 +276,7 @@ class NativePolicies:
 
 
 def _looks_at(target: Target, namespace: str, labels: Mapping[str, str]) -> bool:
-    """Whether a namespace, with these labels, may be one of the target's."""
+    """Return whether the target may select a Namespace with this name and these labels."""
     if isinstance(target, Named):
         return True
     if target.namespace:

@@ -1,9 +1,8 @@
-"""From a ClusterNetworkPolicy or NetworkPolicy of Antrea to its `Draft`.
+"""Read an Antrea ClusterNetworkPolicy or NetworkPolicy into a `Draft`.
 
-The rules of Antrea v2.7, in short: rules keep their order by their priority, which counts from 0 in each
-direction. No peers at all mean any address; an egress rule with a named port then needs the group of all pods
-besides, because the name means another number on each pod. Selectors of a policy with a namespace look there,
-those of the cluster's policies everywhere.
+As in Antrea v2.7, a rule's priority is its position in its direction, from 0. No peers means any address. An
+egress rule with a named port then also needs the group of all Pods, because each Pod resolves the name
+itself. Selectors default to the policy's Namespace, or to all Namespaces in a cluster-scoped policy.
 """
 
 from __future__ import annotations
@@ -14,95 +13,94 @@ from apis.antrea.policies import AntreaPolicy, AppliedTo, Peer
 from apis.antrea.policies import Rule as WrittenRule
 from apis.antrea.tiers import tier_name
 from apis.controlplane import wire
-from apis.labels import EQUALS, LabelSelector, Requirement, Selector, SelectorError
+from apis.labels import EQUALS, NOTHING, Requirement, Selector
+from apis.multicluster.names import derived_name
 from apis.naming import SERVICE_ACCOUNT_LABEL, group_key
-from computation.native.rules import ALL_PODS, Block, Draft, Named, Near, Other, Rule, Target
+from computation.native.faults import FieldReader, closed_rule
+from computation.native.rules import ALL_PODS, Block, Draft, Named, NamespacesPeer, Other, Rule, Target
 from computation.populations import Selected
 from computation.reading import (
     ANY_ADDRESS,
     SelectorCache,
     Warn,
-    check_ports,
     encoded_block,
-    encoded_port,
-    malformed,
 )
 
 ACTIONS: Final = frozenset({"Allow", "Drop", "Reject", "Pass"})
-_ANYBODY: Final = tuple(map(Block, ANY_ADDRESS))
+_ANY_PEER: Final = tuple(map(Block, ANY_ADDRESS))
 
 
 class Reader:
-    """Reads policies; ``warn`` is told what is passed over."""
+    """Parses Antrea-native policies, and calls ``warn`` for each field that it ignores."""
 
     def __init__(self, warn: Warn) -> None:
         self._warn = warn
         self._selectors = SelectorCache()
 
     def read(self, policy: AntreaPolicy) -> Draft:
-        """Raises MalformedObject."""
+        """Parse the policy. Raises MalformedObject if it is invalid."""
+        draft = self.read_closed(policy)
+        if draft.fault is not None:
+            raise draft.fault
+        return draft
+
+    def read_closed(self, policy: AntreaPolicy) -> Draft:
+        """Parse the policy. Invalid rules allow no traffic instead of raising an error."""
         return _Reading(policy, self._selectors, self._warn).draft()
 
 
 class _Reading:
-    """One policy while it is being read."""
+    """The parser state for one policy."""
 
     def __init__(self, policy: AntreaPolicy, selectors: SelectorCache, warn: Warn) -> None:
         self._policy = policy
         self._home = policy.metadata.namespace
-        self._selectors = selectors
+        self._fields = FieldReader(policy, selectors)
+        self._selector = self._fields.selector
         self._warn = warn
 
     def draft(self) -> Draft:
         spec = self._policy.spec
-        try:
-            return Draft(
-                tier_name(spec.tier),
-                spec.priority,
-                self._targets(spec.applied_to, "spec.appliedTo"),
-                tuple(
-                    self._rule(rule, f"spec.{name}[{index}]", direction, index)
-                    for name, direction, rules in (
-                        ("ingress", "In", spec.ingress),
-                        ("egress", "Out", spec.egress),
-                    )
-                    for index, rule in enumerate(rules or ())
-                ),
-            )
-        except SelectorError as error:
-            raise malformed(self._policy, error.field, str(error)) from None
+        targets = self._targets(spec.applied_to, "spec.appliedTo")
+        invalid_targets = self._fields.faults > 0
+        rules: list[Rule] = []
+        for name, direction, section in (("ingress", "In", spec.ingress), ("egress", "Out", spec.egress)):
+            for index, written in enumerate(section or ()):
+                faults = self._fields.faults
+                rule = self._rule(written, f"spec.{name}[{index}]", direction, index)
+                rules += closed_rule(rule) if invalid_targets or self._fields.faults > faults else (rule,)
+        return Draft(tier_name(spec.tier), spec.priority, targets, tuple(rules), self._fields.first_fault)
 
     def _rule(self, rule: WrittenRule, path: str, direction: str, index: int) -> Rule:
         action = rule.action or "Allow"
         if action not in ACTIONS:
-            raise malformed(self._policy, f"{path}.action", f"{action!r} is none of {', '.join(ACTIONS)}")
+            self._fields.add_fault(f"{path}.action", f"{action!r} is none of {', '.join(sorted(ACTIONS))}")
         others: list[Other] = []
-        near: list[Near] = []
+        near: list[NamespacesPeer] = []
+        stretched: list[Selected] = []
         peers = (rule.from_ if direction == "In" else rule.to) or ()
         names = b""
         if rule.to_services is not None:
-            for number, service in enumerate(rule.to_services):
-                if service.scope in ("", "Cluster"):
-                    names += wire.to_service_field(service.namespace or self._home, service.name)
-                    continue
-                self._warn(  # the Service of that name in this cluster is another one
-                    f"{path}.toServices[{number}] of policy {self._policy.metadata.name} matches nothing: "
-                    f"its scope is {service.scope}, and other clusters are not known here"
-                )
+            for service in rule.to_services:
+                name = derived_name(service.name) if service.scope == "ClusterSet" else service.name
+                names += wire.to_service_field(service.namespace or self._home, name)
         elif not peers:
-            others += _ANYBODY
+            others += _ANY_PEER
             if direction == "Out" and any(isinstance(port.port, str) for port in rule.ports or ()):
                 others.append(ALL_PODS)
         else:
             side = "from" if direction == "In" else "to"
             for number, peer in enumerate(peers):
                 field = f"{path}.{side}[{number}]"
-                if peer.fqdn:
+                stretches = direction == "In" and peer.selects_other_clusters
+                if peer.fqdn and peer.ip_block is None:
                     names += wire.fqdn_field(peer.fqdn)
                 elif peer.namespaces is not None:
-                    near.append(self._near(peer, field))
+                    near.append(self._near(peer, field)._replace(stretched=stretches))
                 else:
                     others += self._other(peer, field)
+                    if stretches and isinstance(selected := others[-1], Selected):
+                        stretched.append(selected)
         return Rule(
             direction,
             index,
@@ -117,12 +115,10 @@ class _Reading:
             rule.name,
             tuple(self._layer7(rule, path)),
             rule.log_label,
+            tuple(stretched),
         )
 
-    # --- who ---
-
-    def _selector(self, selector: LabelSelector | None, field: str) -> Selector | None:
-        return None if selector is None else self._selectors.get(selector, field)
+    # --- subjects and peers ---
 
     def _targets(self, targets: tuple[AppliedTo, ...] | None, path: str) -> tuple[Target, ...]:
         return tuple(self._target(target, f"{path}[{index}]") for index, target in enumerate(targets or ()))
@@ -133,22 +129,17 @@ class _Reading:
         return self._who(target, field)
 
     def _other(self, peer: Peer, field: str) -> list[Other]:
-        if peer.scope not in ("", "Cluster"):
-            self._warn(
-                f"{field}.scope of policy {self._policy.metadata.name}: {peer.scope} is read as Cluster, "
-                "because other clusters are not known here"
-            )
         if peer.ip_block is not None:
             block = encoded_block(self._policy, f"{field}.ipBlock", peer.ip_block, self._warn)
             return [] if block is None else [Block(block)]
         return [self._who(peer, field)]
 
     def _who(self, entry: AppliedTo | Peer, field: str) -> Target:
-        """The first of these that is set counts (Antrea v2.7): group, ServiceAccount, Nodes, the others."""
+        """Return what an entry selects. Precedence (Antrea v2.7): group, ServiceAccount, Nodes, selectors."""
         if entry.group:
             return Named(group_key(self._home, entry.group))
         account = entry.service_account
-        if account is not None:  # by the label that every pod is given for it
+        if account is not None:  # every Pod has a synthetic label for its ServiceAccount
             label = Requirement(SERVICE_ACCOUNT_LABEL, EQUALS, (account.name,))
             return Selected(account.namespace, Selector((label,)))
         nodes = self._selector(entry.node_selector, f"{field}.nodeSelector")
@@ -156,36 +147,35 @@ class _Reading:
             return Selected(nodes=nodes)
         pods, entities = self._members(entry, field)
         namespaces = self._selector(entry.namespace_selector, f"{field}.namespaceSelector")
-        if pods is None and namespaces is None and entities is None:
-            raise malformed(self._policy, field, "it selects nobody: one of its fields must be set")
+        # In a namespaced policy an empty entry selects all Pods of the Namespace.
+        if pods is None and namespaces is None and entities is None and not self._home:
+            self._fields.add_fault(field, "an empty entry selects nothing; use podSelector: {} for all Pods")
+            pods = NOTHING
         return Selected("" if namespaces is not None else self._home, pods, namespaces, entities)
 
     def _members(self, entry: AppliedTo | Peer, field: str) -> tuple[Selector | None, Selector | None]:
         pods = self._selector(entry.pod_selector, f"{field}.podSelector")
         entities = self._selector(entry.external_entity_selector, f"{field}.externalEntitySelector")
         if pods is not None and entities is not None:
-            raise malformed(
-                self._policy, field, "it selects Pods and ExternalEntities: make two entries of it"
-            )
+            self._fields.add_fault(field, "it selects Pods and ExternalEntities: make two entries of it")
+            pods = None  # as in upstream
         return pods, entities
 
-    def _near(self, peer: Peer, field: str) -> Near:
+    def _near(self, peer: Peer, field: str) -> NamespacesPeer:
         assert peer.namespaces is not None
         labels = peer.namespaces.same_labels or ()
         if peer.namespaces.match != "Self" and not labels:
             problem = "it must have match: Self or sameLabels with at least one label"
-            raise malformed(self._policy, f"{field}.namespaces", problem)
-        return Near(labels, *self._members(peer, field))
+            self._fields.add_fault(f"{field}.namespaces", problem)
+        return NamespacesPeer(labels, *self._members(peer, field))
 
-    # --- what ---
+    # --- ports and protocols ---
 
     def _services(self, rule: WrittenRule, path: str) -> list[bytes]:
         services = []
         for index, port in enumerate(rule.ports or ()):
-            field = f"{path}.ports[{index}]"
             sources = port.source_port, port.source_end_port
-            check_ports(self._policy, field, zip(("sourcePort", "sourceEndPort"), sources, strict=True))
-            services.append(encoded_port(self._policy, field, port) + wire.source_ports(*sources))
+            services.append(self._fields.port(port, f"{path}.ports[{index}]", sources))
         for protocol in rule.protocols or ():
             icmp, igmp = protocol.icmp, protocol.igmp
             if icmp is not None:
@@ -203,6 +193,6 @@ class _Reading:
             elif protocol.tls is not None:
                 protocols.append(wire.tls_protocol(protocol.tls.sni))
             else:
-                field = f"{path}.l7Protocols[{index}]"
-                raise malformed(self._policy, field, "it must have http or tls")
+                self._fields.add_fault(f"{path}.l7Protocols[{index}]", "it must have http or tls")
+                protocols.append(b"")  # it is still a layer 7 rule
         return protocols

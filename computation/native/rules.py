@@ -1,8 +1,7 @@
-"""Policies with tiers in terms of selectors: what is left of a spec once it has been read.
+"""The parsed form of tiered policies.
 
-What these say depends on more than the policy itself: on tiers, groups and namespaces. So a policy is read
-once, when it changes, and built from this form as often as something that it depends on changes (see
-computation.native.building).
+A policy is parsed once when it changes, and built from this form whenever a Tier, group or Namespace that it
+depends on changes (see computation.native.building).
 """
 
 from __future__ import annotations
@@ -10,28 +9,31 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from apis.labels import EVERYTHING, Selector
+from computation.errors import MalformedObject
 from computation.populations import Selected
 
 
 class Named(NamedTuple):
-    """Whoever a Group or ClusterGroup stands for, by its key (see computation.native.groups)."""
+    """A reference to a Group or ClusterGroup by its key (see computation.native.groups)."""
 
     key: str
 
 
 class Block(NamedTuple):
-    """A range of addresses, encoded."""
+    """An encoded IP block."""
 
     encoded: bytes
 
 
-class Near(NamedTuple):
-    """Whoever the selector selects in the namespaces of those to whom the policy applies: in the same
-    namespace, or with ``labels`` in all that have equal values for them."""
+class NamespacesPeer(NamedTuple):
+    """A ``namespaces`` peer. It selects in the target's own Namespace or, with ``labels``, in all Namespaces
+    that have the same values for those labels.
+    """
 
     labels: tuple[str, ...]
     pods: Selector | None
     entities: Selector | None
+    stretched: bool = False  # it also selects Pods of other clusters
 
 
 Target = Selected | Named
@@ -40,16 +42,19 @@ ALL_PODS: Final = Selected(namespaces=EVERYTHING)
 
 
 class Rule(NamedTuple):
-    """One rule of the spec. ``others`` and ``names`` (encoded fqdns and toServices) are who is at the other
-    end, and ``near`` those for whom the rule is multiplied; with ``only_near`` nothing else is left of it.
-    ``targets`` is empty where the spec has them."""
+    """One parsed rule. ``targets`` is empty if appliedTo is set for the whole policy.
+
+    Its peers are ``others``, ``names`` (encoded fqdns and toServices) and ``near`` (``namespaces`` peers).
+    ``only_near`` means that it has only the last kind. ``stretched`` repeats those of ``others`` that also
+    select Pods of other clusters.
+    """
 
     direction: str
     priority: int
     targets: tuple[Target, ...]
     others: tuple[Other, ...]
     names: bytes
-    near: tuple[Near, ...]
+    near: tuple[NamespacesPeer, ...]
     only_near: bool
     services: tuple[bytes, ...]
     action: str
@@ -57,15 +62,17 @@ class Rule(NamedTuple):
     name: str
     layer7: tuple[bytes, ...]
     log_label: str
+    stretched: tuple[Selected, ...] = ()
 
 
 class Draft(NamedTuple):
-    """A policy that has been read. ``tier`` is the name of a Tier, or a priority for which there is none."""
+    """A parsed policy. ``tier`` is a Tier's name, or the priority of a tier that has no Tier object."""
 
     tier: str | int
     priority: float
     targets: tuple[Target, ...]
     rules: tuple[Rule, ...]
+    fault: MalformedObject | None = None  # the first invalid field; see computation.native.faults
 
     @property
     def has_near(self) -> bool:
@@ -73,7 +80,7 @@ class Draft(NamedTuple):
 
     @property
     def groups(self) -> frozenset[str]:
-        """The keys of the groups that are named anywhere."""
+        """The keys of all groups that the policy refers to."""
         targets = (self.targets, *[rule.targets for rule in self.rules])
         named = (*targets, *[rule.others for rule in self.rules])
         return frozenset(each.key for some in named for each in some if isinstance(each, Named))

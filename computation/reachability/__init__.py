@@ -1,9 +1,8 @@
-"""Whether policies let a connection pass, and why: one engine for one connection and for all of a cluster.
+"""Decide whether policies allow a connection, and why, for one connection or a whole cluster.
 
     encoded policies ─▶ rules ─┐
-    endpoints ─▶ ends ─────────┴▶ deciding ─┬▶ explaining: one connection, with everything that was asked
+    endpoints ─▶ ends ─────────┴▶ deciding ─┬▶ explaining: one connection, with every rule evaluated
                                             └▶ comparing: what a change opens and closes
 
-The engine asks about sets: of a rule it learns at once which of all others it fits (`ends.Match`). A question
-about one connection is one about a set of one.
+The engine matches each rule against a set of peers at once (`ends.Match`). One connection is a set of one.
 """

@@ -1,7 +1,6 @@
-"""What the rules of one direction say about connections with many others at once.
+"""Evaluate one direction's rules against many peers at once.
 
-Each end is asked about by itself: the rules of the source about what goes out, those of the destination about
-what comes in. A connection passes where both let it.
+The source's rules decide egress and the destination's decide ingress. A connection needs both to allow it.
 """
 
 from __future__ import annotations
@@ -9,34 +8,33 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from computation.reachability.ends import NOBODY, End, Ends, Match, Traffic, numbered
+from computation.reachability.ends import NO_MATCH, End, Ends, Match, Traffic, numbered
 from computation.reachability.rules import EGRESS, Rule, Rules
 
-Asked = Callable[[Rule, Match, Match], None]
-"""Told of each rule that was asked: whom its peers fit, and whom the rule as a whole fits."""
+RuleObserver = Callable[[Rule, Match, Match], None]
+"""A callback for each evaluated rule, with its matches by peer alone and by both peer and port."""
 
 
-def _untold(rule: Rule, peers: Match, whole: Match) -> None:
-    """For callers that only want the answer."""
+def _ignore_rule(rule: Rule, peers: Match, whole: Match) -> None:
+    """A no-op observer, for callers that need only the verdict."""
 
 
 class Outcome(NamedTuple):
-    """With whom connections may pass and may be stopped. Who is in both sets: that is not known."""
+    """Bit sets of the possibly allowed and possibly denied peers. A peer in both has an unknown verdict."""
 
     passes: int
     stops: int
 
 
 def decide(
-    rules: Rules, traffic: Traffic, subject: End, others: Ends, whom: int, asked: Asked = _untold
+    rules: Rules, traffic: Traffic, subject: End, others: Ends, whom: int, asked: RuleObserver = _ignore_rule
 ) -> Outcome:
-    """About connections between the subject, to which the rules apply, and ``whom`` of the others.
-
-    Rules are asked until everybody is decided.
+    """Return which peers the rules of ``subject`` allow and deny. ``whom`` is a bit set of the peers to
+    check.
     """
     passes, stops, onward = _in_order(rules.first, traffic, subject, others, whom, asked)
     if onward and rules.kubernetes:
-        found, open_ = NOBODY, onward
+        found, open_ = NO_MATCH, onward
         for rule in rules.kubernetes:
             match = fits(rule, traffic, subject, others, asked)
             found |= match
@@ -51,9 +49,9 @@ def decide(
 
 
 def _in_order(
-    rules: Iterable[Rule], traffic: Traffic, subject: End, others: Ends, whom: int, asked: Asked
+    rules: Iterable[Rule], traffic: Traffic, subject: End, others: Ends, whom: int, asked: RuleObserver
 ) -> tuple[int, int, int]:
-    """For whom the first rule that fits may allow, may deny, and may leave it to the next stage."""
+    """Return the peers that the first matching rule may allow, may deny, and may pass to the next stage."""
     passes = stops = onward = 0
     for rule in rules:
         if not whom:
@@ -70,11 +68,12 @@ def _in_order(
     return passes, stops, onward | whom
 
 
-def fits(rule: Rule, traffic: Traffic, subject: End, others: Ends, asked: Asked = _untold) -> Match:
-    """With whom connections of the subject are the rule's affair.
+def fits(
+    rule: Rule, traffic: Traffic, subject: End, others: Ends, asked: RuleObserver = _ignore_rule
+) -> Match:
+    """Return the peers whose connections with the subject match the rule.
 
-    A port's name means what the destination calls so. On egress only pods that the rule selects have names
-    for ports: an address has none.
+    The destination resolves a named port. On egress that works only for selected Pods, not for IP blocks.
     """
     selected = others.selected(rule)
     located = others.located(rule)
@@ -82,7 +81,7 @@ def fits(rule: Rule, traffic: Traffic, subject: End, others: Ends, asked: Asked 
     if not rule.ports:
         asked(rule, peers, peers)
         return peers
-    by_number = by_name = NOBODY
+    by_number = by_name = NO_MATCH
     for port in rule.ports:
         if not isinstance(port.port, str):
             by_number |= others.all(numbered(port, traffic))

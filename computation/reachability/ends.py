@@ -1,8 +1,7 @@
-"""Who is at the ends of connections, and which of many a rule fits.
+"""The endpoints of connections, and which of them a rule matches.
 
-Sets of ends are numbers: the n-th bit stands for the n-th end. Whether a rule fits is often not known: an
-address may be open, a port not said, a domain name may stand for any address. So each answer is two sets:
-whom the rule fits for sure, and whom it may fit (`Match`).
+A set of endpoints is an integer with one bit for each. A match may be uncertain, because an address or port
+is not given or a domain name may resolve to any address. So a `Match` has a certain and a possible set.
 """
 
 from __future__ import annotations
@@ -14,11 +13,13 @@ from apis.addresses import is_ipv4
 from apis.wildcards import Wildcard
 from computation.reachability.rules import Block, Net, Port, Rule
 
-CLIENT_PORTS: Final = (1024, 65535)  # from where connections come, unless programs choose otherwise
+CLIENT_PORTS: Final = (1024, 65535)  # the usual range of client source ports
 
 
 class Match(NamedTuple):
-    """Whom something fits for sure, and whom it may fit: these among them."""
+    """The endpoints that certainly match a rule and those that may, as bit sets. ``possible`` includes
+    ``sure``.
+    """
 
     sure: int
     possible: int
@@ -30,11 +31,11 @@ class Match(NamedTuple):
         return Match(self.sure | other.sure, self.possible | other.possible)
 
 
-NOBODY: Final = Match(0, 0)
+NO_MATCH: Final = Match(0, 0)
 
 
 class Address(NamedTuple):
-    """The number 0 stands for an address of this family that is not known."""
+    """An IP address as a number. 0 stands for an unknown address of the family."""
 
     version: int
     number: int
@@ -54,40 +55,43 @@ class NamedPort(NamedTuple):
 
 
 class End(NamedTuple):
-    """``targets`` and ``groups`` are the names of the applied-to groups and of the address groups that it is
-    in. Packets have one of the ``addresses``; which one is not known. ``name`` is the domain name that a
-    client asks for, ``service`` the Service (namespace, name) by which it comes."""
+    """The source or destination of a connection.
+
+    ``targets`` and ``groups`` name its applied-to groups and address groups. Packets use any one of its
+    ``addresses``. ``name`` and ``service`` are the domain name and the Service that the client connects to.
+    """
 
     targets: frozenset[str] = frozenset()
     groups: frozenset[str] = frozenset()
     addresses: tuple[Address, ...] = UNKNOWN
     ports: tuple[NamedPort, ...] = ()
-    inside: bool = False  # one of the cluster's
+    inside: bool = False  # whether it is in the cluster
     name: str = ""
     service: tuple[str, str] | None = None
+    identity: int | None = 0  # the label identity of a source in another cluster; None if it is not given
 
 
 class Traffic(NamedTuple):
-    """``protocol`` and ``port`` are those of the destination; None: not said."""
+    """A protocol and destination port. None means unspecified."""
 
     protocol: str | None = None
     port: int | None = None
 
 
 class Ends:
-    """Many ends of connections. What rules ask about again and again is kept."""
+    """A list of endpoints to match rules against, with caches for repeated matches."""
 
     def __init__(self, ends: Sequence[End]) -> None:
         self.ends = ends
-        self.everybody: int = (1 << len(ends)) - 1
+        self.all_bits: int = (1 << len(ends)) - 1
         self._groups: dict[str, int] = {}
-        self._numbers: dict[tuple[str, str], dict[int, int]] = {}  # by name and protocol: who means what
+        self._numbers: dict[tuple[str, str], dict[int, int]] = {}  # bit sets by port name, protocol, number
         self._blocks: dict[Block, Match] = {}
         self._names: dict[str, Match] = {}
         for bit, end in self._bits():
             for group in end.groups:
                 self._groups[group] = self._groups.get(group, 0) | bit
-            for name, protocol, number in reversed(end.ports):  # of two of one name the first counts
+            for name, protocol, number in reversed(end.ports):  # for duplicate names, the first wins
                 numbers = self._numbers.setdefault((name, protocol), {})
                 for other in numbers:
                     numbers[other] &= ~bit
@@ -97,21 +101,21 @@ class Ends:
         return ((1 << place, end) for place, end in enumerate(self.ends))
 
     def all(self, match: bool | None) -> Match:
-        """Everybody where something fits, nobody where it does not; None: it may fit."""
-        return Match(self.everybody if match else 0, self.everybody if match is not False else 0)
+        """Return a match in which every endpoint matches (True), does not (False) or may match (None)."""
+        return Match(self.all_bits if match else 0, self.all_bits if match is not False else 0)
 
-    # --- the other end of a rule ---
+    # --- matching a rule's peers ---
 
     def selected(self, rule: Rule) -> int:
-        """Whom the selectors of the rule select."""
+        """Return the endpoints that are in the rule's address groups."""
         found = 0
         for group in rule.groups:
             found |= self._groups.get(group, 0)
         return found
 
     def located(self, rule: Rule) -> Match:
-        """Whom the rule fits by address, domain name or Service."""
-        found = NOBODY
+        """Return the endpoints that the rule matches by IP block, domain name, Service or label identity."""
+        found = NO_MATCH
         for block in rule.blocks:
             known = self._blocks.get(block)
             if known is None:
@@ -125,6 +129,10 @@ class Ends:
                 pattern = Wildcard(name)
                 known = self._names[name] = self._gather(_has_name(pattern, name, end) for end in self.ends)
             found |= known
+        if rule.identities:
+            found |= self._gather(
+                None if end.identity is None else end.identity in rule.identities for end in self.ends
+            )
         if rule.services:
             found |= self._gather(end.service in rule.services for end in self.ends)
         return found
@@ -139,7 +147,7 @@ class Ends:
         return Match(sure, possible)
 
     def named(self, port: Port, traffic: Traffic) -> Match:
-        """Who calls the port of this traffic by the name that a rule has for it."""
+        """Return the endpoints that resolve the rule's named port to the traffic's port."""
         found = 0
         for (name, protocol), numbers in self._numbers.items():
             if name == port.port and port.protocol in ("", protocol) and traffic.protocol in (None, protocol):
@@ -150,11 +158,11 @@ class Ends:
         return Match(found if known else 0, found) & self.all(from_sources(port))
 
 
-# --- one of them ---
+# --- matching one endpoint ---
 
 
 def _in_block(block: Block, addresses: Sequence[Address]) -> bool | None:
-    """Whether packets come from, or go to, an address of the block."""
+    """Return whether the endpoint's address is in the IP block, or None if that is uncertain."""
     answers = {_of_block(block, address) for address in addresses}
     return answers.pop() if len(answers) == 1 else None if answers else False
 
@@ -181,15 +189,17 @@ def _in_net(net: Net, address: Address) -> bool | None:
 
 
 def _has_name(pattern: Wildcard, text: str, end: End) -> bool | None:
-    """Agents learn from the answers of DNS which addresses a name has, so any address outside may have it.
-    Pods have the names of their Services, which end as the cluster's domain does."""
+    """Return whether the endpoint matches an FQDN pattern, or None if that depends on DNS.
+
+    Any external address may have the name. A Pod can have only a Service's name in the cluster's domain.
+    """
     if end.name:
         return pattern.selects(end.name)
     return None if not end.inside or text.endswith((".local", ".svc", "*")) else False
 
 
 def from_sources(port: Port) -> bool | None:
-    """Whether a connection comes from one of the source ports that a rule demands."""
+    """Return whether a client's source port is in the rule's range, or None if it may be."""
     if port.source_ports is None:
         return True
     first, last = port.source_ports
@@ -199,7 +209,7 @@ def from_sources(port: Port) -> bool | None:
 
 
 def numbered(port: Port, traffic: Traffic) -> bool | None:
-    """Whether an entry without a name fits the traffic."""
+    """Return whether a numeric port entry matches the traffic, or None if that is unknown."""
     if traffic.protocol is None:
         return None
     if port.protocol != traffic.protocol:

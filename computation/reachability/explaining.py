@@ -1,4 +1,4 @@
-"""One connection: whether it passes in each direction, which rules were asked, and which one decided."""
+"""Explain one connection: each direction's verdict, the rules evaluated, and the deciding rule."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from apis.controlplane.v1beta2_pb2 import AddressGroup as AddressGroupMessage
 from apis.controlplane.v1beta2_pb2 import GroupMember
 from computation.pods import Endpoint
-from computation.querying import DECODING, Policies, Standing, standing
+from computation.querying import DECODING, Membership, Policies, membership_of
 from computation.reachability.deciding import decide
 from computation.reachability.ends import Address, End, Ends, Match, NamedPort, Traffic
 from computation.reachability.rules import EGRESS, INGRESS, Rule, Rules, read
@@ -16,30 +16,32 @@ from computation.steps import Work
 
 FITS: Final = "Fits"
 MAY_FIT: Final = "MayFit"
-OTHER_PEER: Final = "OtherPeer"  # the rule is about others
-OTHER_TRAFFIC: Final = "OtherTraffic"  # it is about other ports or protocols
+OTHER_PEER: Final = "OtherPeer"  # the rule's peers do not match
+OTHER_TRAFFIC: Final = "OtherTraffic"  # the rule's ports or protocols do not match
 
 
-class Look(NamedTuple):
-    """A rule that was asked, and its answer."""
+class EvaluatedRule(NamedTuple):
+    """An evaluated rule and whether it matched."""
 
     rule: Rule
     answer: str
 
 
 class Direction(NamedTuple):
-    """``allowed`` is None where it is not known. ``decisive`` is the rule that decides. Where there is none,
-    no rule fits, and ``isolating`` has a rule of each policy of Kubernetes that then stops the connection."""
+    """Explains a connection's egress or ingress verdict. ``allowed`` is None if the verdict is unknown.
+
+    If no rule is ``decisive``, ``isolating`` has one rule of each Kubernetes policy that isolates the Pod.
+    """
 
     allowed: bool | None
-    looks: tuple[Look, ...]
+    looks: tuple[EvaluatedRule, ...]
     decisive: Rule | None
     isolating: tuple[Rule, ...]
     depends_on: str = "something that is not known: see the rules that may fit"  # where ``allowed`` is None
 
 
 class Side(NamedTuple):
-    """An end with what applies to it."""
+    """An endpoint with the policies that apply to it."""
 
     end: End
     policies: Policies
@@ -49,12 +51,12 @@ OUTSIDE: Final[Policies] = {}
 
 
 def side(endpoint: Endpoint) -> Generator[None, None, Side]:
-    """An endpoint of the graph; a question to it (see computation.querying)."""
-    found = yield from standing(endpoint)
+    """Query the graph for an endpoint's groups and policies, yielding periodically."""
+    found = yield from membership_of(endpoint)
     return Side(end_of(endpoint, found), found.applied)
 
 
-def end_of(endpoint: Endpoint, found: Standing) -> End:
+def end_of(endpoint: Endpoint, found: Membership) -> End:
     if endpoint.address is None:
         return End(inside=True)
     member: GroupMember = AddressGroupMessage.FromString(endpoint.address).groupMembers[0]
@@ -68,7 +70,7 @@ def end_of(endpoint: Endpoint, found: Standing) -> End:
 
 
 def rules_of(side: Side, direction: str, staged: bool = False) -> Generator[None, None, Rules]:
-    """In steps."""
+    """Decode the endpoint's rules for one direction, yielding periodically."""
     found: list[Rule] = []
     work = Work()
     for body in side.policies:
@@ -81,8 +83,10 @@ def rules_of(side: Side, direction: str, staged: bool = False) -> Generator[None
 def explain(
     source: Side, destination: Side, traffic: Traffic, staged: bool = False
 ) -> Generator[None, None, tuple[Direction, Direction]]:
-    """What the source's policies say about it, and what the destination's; in steps. ``staged``: as if staged
-    policies were enforced."""
+    """Explain egress at the source and ingress at the destination, yielding periodically.
+
+    With ``staged``, treat staged policies as enforced.
+    """
     outward = yield from rules_of(source, EGRESS, staged)
     inward = yield from rules_of(destination, INGRESS, staged)
     return (
@@ -92,18 +96,20 @@ def explain(
 
 
 def direction(rules: Rules, traffic: Traffic, subject: End, other: End) -> Direction:
-    """What the rules that apply to the subject say about its connection with another."""
-    looks: list[Look] = []
+    """Explain the verdict of the subject's rules on its connection with one peer."""
+    looks: list[EvaluatedRule] = []
 
     def asked(rule: Rule, peers: Match, whole: Match) -> None:
+        if rule.identities and not peers.possible:  # the rule for local peers reports the mismatch
+            return
         answer = FITS if whole.sure else MAY_FIT if whole.possible else OTHER_TRAFFIC
-        looks.append(Look(rule, answer if peers.possible else OTHER_PEER))
+        looks.append(EvaluatedRule(rule, answer if peers.possible else OTHER_PEER))
 
     outcome = decide(rules, traffic, subject, Ends((other,)), 1, asked)
     allowed = None if outcome.passes and outcome.stops else bool(outcome.passes)
-    # Asking ends with the rule that decides, so it is the last.
+    # Evaluation stops at the deciding rule, so that rule is the last.
     last = looks[-1] if looks else None
-    # Behind the last stage nobody is left to decide: a rule that passes on there lets through.
+    # A Pass rule in the last stage allows the connection, because no stage follows.
     decides = last is not None and (last.rule.action != "Pass" or last.rule in rules.baseline)
     if last is not None and last.answer == FITS and decides:
         return Direction(allowed, tuple(looks), last.rule, ())

@@ -1,4 +1,4 @@
-"""Who reaches whom, between sets of pods: Namespaces, or single pods."""
+"""Compute a reachability matrix between sets of Pods, such as Namespaces or single Pods."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ from computation.reachability.ends import Traffic
 
 
 class Cell(NamedTuple):
-    """On which ports a connection from one set to another may pass, and on which one may be stopped. Both are
-    empty where there is no pair of different pods."""
+    """The possibly allowed and possibly denied ports from one set of Pods to another. Both are empty if the
+    sets contain no pair of different Pods.
+    """
 
     passes: set[Traffic]
     stops: set[Traffic]
@@ -23,7 +24,7 @@ def matrix(
     destinations: Sequence[Sequence[Key]],
     ports: Mapping[Key, tuple[Traffic, ...]],
 ) -> list[list[Cell]]:
-    """A row for each source. ``ports``: all these pods, and where connections to each are looked at."""
+    """Return one row for each source. ``ports`` gives the ports to check for every Pod."""
     rows = [[Cell(set(), set()) for _ in destinations] for _ in sources]
     for version in (4, 6):
         if not any(state.end(key, version) for key in ports):

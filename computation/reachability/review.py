@@ -1,4 +1,4 @@
-"""An explanation as the status of a ConnectionReview has it."""
+"""Convert an explanation to the status of a ConnectionReview."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def verdict(egress: Object, ingress: Object) -> str:
 
 
 def described(found: Direction, who: str) -> Object:
-    """What the policies of ``who`` say."""
+    """Return the status fields for one direction. ``who`` names the endpoint in messages."""
     answer: Object = {"verdict": words.VERDICTS[found.allowed], "reason": words.reason(found, who)}
     if found.looks:
         answer["rules"] = [{**_rule(look.rule), "answer": look.answer} for look in found.looks]
@@ -36,7 +36,8 @@ def _reference(policy: Source) -> Object:
 
 
 def _rule(rule: Rule) -> Object:
-    found: Object = {"policy": _reference(rule.policy), "rule": words.rule(rule)}
+    name = words.rule(rule) if rule.action else "(isolation)"  # the policy has no rule in this direction
+    found: Object = {"policy": _reference(rule.policy), "rule": name}
     if rule.tier is not None:
         found |= {"tierPriority": rule.tier, "priority": rule.priority}
     if rule.staged:

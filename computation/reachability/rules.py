@@ -1,7 +1,7 @@
-"""The rules that apply to somebody, in the order in which they are asked (Antrea v2.7).
+"""The rules that apply to an endpoint, in evaluation order (Antrea v2.7).
 
-Each direction has three stages: Antrea's own policies by tier, priority and rule; those of Kubernetes, which
-have no order and add up; and Antrea's own of the baseline tiers.
+Each direction has three stages: Antrea-native policies by tier, priority and rule; Kubernetes policies, which
+are unordered and additive; and the baseline tiers.
 """
 
 from __future__ import annotations
@@ -11,8 +11,9 @@ from typing import Final, NamedTuple
 
 from apis.addresses import is_ipv4
 from apis.controlplane.v1beta2_pb2 import IPNet, NetworkPolicy, NetworkPolicyRule, Service
+from apis.multicluster.identities import UNKNOWN_ID
 from computation.evaluation import BASELINE
-from computation.querying import Source, numbered, peer_of, source_of
+from computation.querying import Source, is_remote, numbered, peer_of, source_of
 
 INGRESS: Final = "In"
 EGRESS: Final = "Out"
@@ -43,12 +44,13 @@ class Port(NamedTuple):
     port: int | str | None = None
     end_port: int | None = None
     source_ports: tuple[int, int] | None = None
-    narrowed: bool = False  # to some messages of ICMP or IGMP
+    narrowed: bool = False  # whether it matches only some ICMP or IGMP messages
 
 
 class Rule(NamedTuple):
-    """``position`` counts the rules of the direction as the user wrote them. ``action`` is None where the
-    rule lets nothing through and only isolates. ``tier`` is None for policies of Kubernetes."""
+    """A decoded rule. ``position`` is its index in its direction, as written. ``action`` is None if the rule
+    only isolates. ``tier`` is None for Kubernetes policies.
+    """
 
     policy: Source
     direction: str
@@ -63,18 +65,20 @@ class Rule(NamedTuple):
     names: tuple[str, ...] = ()  # domain names, possibly with wildcards
     services: tuple[tuple[str, str], ...] = ()  # namespace, name
     ports: tuple[Port, ...] = ()  # empty: any traffic
-    layer7: bool = False  # whether it also asks something of HTTP or TLS
+    layer7: bool = False  # whether it also matches on HTTP or TLS
     staged: bool = False
+    identities: frozenset[int] = frozenset()  # of sources in other clusters; UNKNOWN_ID for all unknown ones
 
     @property
     def place(self) -> tuple[int, float, int, str]:
-        """Of two rules of Antrea's own policies, the lesser one is asked first."""
+        """The sort key of a tiered rule. A lower key is evaluated first."""
         return self.tier or 0, self.priority, self.position, self.policy.uid
 
 
 class Rules(NamedTuple):
-    """Those of one direction that apply to somebody. Kubernetes' come in the order of their policies' names,
-    so that an explanation does not depend on history."""
+    """An endpoint's rules for one direction. Kubernetes rules are sorted by policy name, for stable
+    output.
+    """
 
     first: tuple[Rule, ...]
     kubernetes: tuple[Rule, ...]
@@ -82,7 +86,7 @@ class Rules(NamedTuple):
 
     @classmethod
     def of(cls, rules: Iterable[Rule], direction: str, targets: frozenset[str]) -> Rules:
-        """``targets``: the applied-to groups that somebody is in."""
+        """Select and sort the rules of a direction for an endpoint in the applied-to groups ``targets``."""
         stages: tuple[list[Rule], list[Rule], list[Rule]] = ([], [], [])
         for rule in rules:
             if rule.direction == direction and not targets.isdisjoint(rule.targets):
@@ -98,13 +102,18 @@ def _place(rule: Rule) -> tuple[int, float, int, str]:
     return rule.place
 
 
-def read(encoded: bytes, staged: bool = False) -> Iterator[Rule]:
-    """The rules of a policy as it is served, without its metadata. A staged one has none, unless ``staged``
-    asks for them."""
+def read(encoded: bytes, staged: bool = False, remote: bool = False) -> Iterator[Rule]:
+    """Decode the rules of an encoded policy. A staged policy yields none unless ``staged`` is set.
+
+    ``remote`` includes the rules for traffic from other clusters.
+    """
     policy = NetworkPolicy.FromString(encoded)
     if staged:
         policy.rules.extend(policy.stagedRules)
     source = source_of(policy)
+    for rule in filter(is_remote, policy.rules) if remote else ():
+        identities = frozenset(peer_of(rule).labelIdentities or (UNKNOWN_ID,))
+        yield _rule(policy, source, INGRESS, 0, rule)._replace(blocks=(), identities=identities)
     for direction in (INGRESS, EGRESS):
         for position, rule in numbered(policy, direction):
             yield _rule(policy, source, direction, position, rule)

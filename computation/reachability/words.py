@@ -1,7 +1,8 @@
-"""How policies, rules and decisions are named: as agents' logs and traces name them."""
+"""Format policies, rules and verdicts with the same names as audit logs and Traceflows."""
 
 from __future__ import annotations
 
+from apis.multicluster.identities import UNKNOWN_ID
 from computation.querying import Source
 from computation.reachability.explaining import Direction
 from computation.reachability.rules import INGRESS, Rule
@@ -16,12 +17,12 @@ def policy(source: Source) -> str:
 
 
 def rule(asked: Rule) -> str:
-    """Its name, or its place in the policy."""
+    """Return the rule's name, or its position in the policy."""
     return asked.name or f"{'ingress' if asked.direction == INGRESS else 'egress'}[{asked.position}]"
 
 
 def reason(found: Direction, who: str) -> str:
-    """Why the policies of ``who`` decide so, as the end of a sentence."""
+    """Return a clause that gives the reason for the verdict. ``who`` names the endpoint."""
     if found.allowed is None:
         return f"it depends on {found.depends_on}"
     if found.decisive is not None and found.decisive.layer7:
@@ -29,6 +30,9 @@ def reason(found: Direction, who: str) -> str:
         if not found.allowed:
             return f"{named} rejects it: only TCP can be the HTTP or TLS that it allows"
         return f"{named} has the last word: the connection opens, and carries only the HTTP or TLS it allows"
+    if found.decisive is not None and UNKNOWN_ID in found.decisive.identities:
+        named = f"the rule {rule(found.decisive)} of {policy(found.decisive.policy)}"
+        return f"{named} drops it, because the source's label identity is unknown in this cluster"
     if found.decisive is not None:
         word = "allows" if found.allowed else "rejects" if found.decisive.action == "Reject" else "drops"
         return f"the rule {rule(found.decisive)} of {policy(found.decisive.policy)} {word} it"

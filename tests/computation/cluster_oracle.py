@@ -43,7 +43,7 @@ def ports(rule: Manifest) -> list[dict[str, Any]]:
             found.append({"port": port})
         else:
             numbers = _numbers(port.get("port"), port if kind == "portRange" else None)
-            found.append({"protocol": port["protocol"], **numbers})
+            found.append({"protocol": port["protocol"] or "TCP", **numbers})
     return found
 
 
@@ -57,7 +57,7 @@ def pods(entry: Manifest) -> Selection | None:
     """The pods of a subject or a peer; None where it is about others."""
     if "pods" in entry:
         found = entry["pods"]
-        return Selection("", found["podSelector"], found["namespaceSelector"])
+        return Selection("", found["podSelector"], found.get("namespaceSelector", {}))
     return Selection("", None, entry["namespaces"]) if "namespaces" in entry else None
 
 
@@ -90,7 +90,10 @@ def compiled(policy: Manifest) -> Compiled:
 def _rule(made: Compiled, rule: Manifest, direction: str, side: str, index: int) -> dict[str, Any]:
     peer, groups = _peer(rule[side])
     verdict, services = action(rule["action"]), ports(rule)
-    if any(not entry for entry in rule[side]) and verdict != "Allow":  # a kind of peer that nobody knows
+    empty_port = {"port": ""} in services
+    if services == [{"port": ""}]:
+        peer, groups, services = {}, [], []
+    if (empty_port or not all(rule[side])) and verdict != "Allow":  # unknown kinds fail closed
         verdict, peer, groups, services = "Drop", {"ipBlocks": meanings.ANY_ADDRESS}, [], []
     made.peers += groups
     document: dict[str, Any] = {"direction": direction, "from": {}, "to": {}}
@@ -114,7 +117,7 @@ def _peer(entries: Iterable[Manifest]) -> tuple[dict[str, Any], list[Chosen]]:
         if selection is not None:
             groups.append(chosen(selection))
         elif "nodes" in entry:
-            groups.append(chosen(Selection("", nodes=entry["nodes"])))
+            groups.append(chosen(Selection("", namespaces={}, nodes=entry["nodes"])))  # all addresses
         blocks += [meanings.block_document({"cidr": cidr}) for cidr in entry.get("networks", ())]
         names += [name.rstrip(".") for name in entry.get("domainNames", ())]
     found = {"addressGroups": distinct(group.name for group in groups), "ipBlocks": blocks, "fqdns": names}

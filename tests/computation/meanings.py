@@ -128,6 +128,7 @@ def external_node(entity: Manifest) -> str:
 def node_ips(node: Manifest) -> list[str]:
     """For tests whose Nodes have internal addresses and pod CIDRs that can be read."""
     own = [each["address"] for each in node["status"]["addresses"] if each["type"] == "InternalIP"]
+    own = list({":" in address: address for address in reversed(own)}.values())  # the first of each family
     if not own:
         return []
     cidrs = (node.get("spec") or {}).get("podCIDRs") or []

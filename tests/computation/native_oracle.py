@@ -77,8 +77,8 @@ class Groups:
     def selections(self, key: str, targets: bool) -> list[Selection]:
         found = []
         for namespace, spec in self.specs(key):
-            if spec.get("serviceReference"):
-                reference = spec["serviceReference"]
+            if spec.get("serviceReference") is not None:
+                reference = {"namespace": namespace, "name": "", **without_empty(spec["serviceReference"])}
                 service = self.services.get((reference["namespace"], reference["name"]))
                 selector = (service or {"spec": {}})["spec"].get("selector")
                 if selector:
@@ -88,7 +88,9 @@ class Groups:
                     found.append(Selection("", nodes=spec["nodeSelector"]))
             elif not spec.get("ipBlocks"):
                 names = ("podSelector", "namespaceSelector", "externalEntitySelector")
-                found.append(Selection(namespace, *map(spec.get, names)))
+                selection = Selection(namespace, *map(spec.get, names))
+                if selection != Selection(""):  # an empty ClusterGroup selects nothing
+                    found.append(selection)
         return found
 
     def chosen(self, key: str, targets: bool) -> Chosen | None:
@@ -233,10 +235,15 @@ class Compiler:
     # --- documents ---
 
     def peer(self, rule: Manifest, direction: str, peers: list[Manifest]) -> dict[str, Any]:
-        if rule.get("toServices"):
-            services = [{"name": each["name"], "namespace": each.get("namespace") or self.home}
-                        for each in rule["toServices"] if each.get("scope") != "ClusterSet"]  # fmt: skip
-            return {"toServices": services} if services else {}
+        if rule.get("toServices") is not None:
+            services = [
+                {
+                    "name": ("antrea-mc-" if each.get("scope") == "ClusterSet" else "") + each["name"],
+                    "namespace": each.get("namespace") or self.home,
+                }
+                for each in rule["toServices"]
+            ]
+            return {"toServices": list(map(without_empty, services))} if services else {}
         if not peers:
             named = direction == "Out" and meanings.has_named_port(rule)
             groups = self.groups([chosen(Selection("", None, {}))]) if named else {}
@@ -277,10 +284,18 @@ class Compiler:
         document.update(action=rule["action"], enableLogging=rule.get("enableLogging", False))
         if targets:
             document["appliedToGroups"] = [target.name for target in targets]
-        for name in ("name", "l7Protocols", "logLabel"):
+        for name in ("name", "logLabel"):
             if rule.get(name):
                 document[name] = rule[name]
+        if rule.get("l7Protocols"):
+            document["l7Protocols"] = [
+                {kind: without_empty(each[kind]) for kind in each} for each in rule["l7Protocols"]
+            ]
         return document
+
+
+def without_empty(fields: Manifest) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value != ""}
 
 
 def once(groups: Iterable[Chosen]) -> list[Chosen]:

@@ -410,6 +410,13 @@ class Oracle:
                 if matches(part.nodes, node["metadata"].get("labels") or {}):
                     address = Member("", name, tuple(node_ips(node)), kind="node")
                     yield Presence("", address, Member("", name, kind="node"), name)
+                    listed = [
+                        each["address"] for each in node["status"]["addresses"] if each["type"].endswith("IP")
+                    ]
+                    if part.namespaces is not None and set(listed) - set(address.ips):
+                        yield Presence(
+                            "", address._replace(ips=tuple(sorted({*address.ips, *listed}))), None, name
+                        )
         elif part.entities is not None:
             for key, entity in self.entities.items():
                 if self._in_namespace(key, part.home, part.namespaces) and matches(

@@ -9,7 +9,7 @@ import pytest
 from apis.antrea.codec import EGRESSES
 from apis.record import Media
 from computation.errors import MalformedObject
-from computation.querying import standing
+from computation.querying import membership_of
 from tests.computation.harness import upsert
 from tests.computation.manifests import Manifest, namespace, namespaces, pod, pods, policy
 from tests.computation.oracle import Member
@@ -118,7 +118,7 @@ def test_an_egress_is_no_policy_of_its_pods() -> None:
     world.remove(policy())
     endpoint = world.graph.pod("nsA", "a")
     assert endpoint is not None
-    steps = standing(endpoint)
+    steps = membership_of(endpoint)
     with pytest.raises(StopIteration) as end:
         while True:
             next(steps)

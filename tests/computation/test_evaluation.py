@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from computation import steps
 from computation.evaluation import ISOLATION, Verdict, evaluate
 from computation.graph import Graph
-from computation.querying import Standing, references, referring, sources, standing
+from computation.querying import Membership, membership_of, references, referring, sources
 from tests.computation import strategies
 from tests.computation.harness import upsert
 from tests.computation.manifests import (
@@ -48,10 +48,10 @@ def computed(*manifests: Manifest) -> Graph:
     return graph
 
 
-def where(graph: Graph, key: Key) -> Standing:
+def where(graph: Graph, key: Key) -> Membership:
     endpoint = graph.pod(*key)
     assert endpoint is not None
-    return finished(standing(endpoint))
+    return finished(membership_of(endpoint))
 
 
 def decides(graph: Graph, source: Key, destination: Key) -> Verdict | None:
@@ -209,7 +209,7 @@ def test_what_concerns_a_pod() -> None:
     graph = computed(*CLUSTER, FROM_CLIENT, FROM_X, TO_WEB, DENY_OUT)
     endpoint = graph.pod(*CLIENT)
     assert endpoint is not None
-    place, others = finished(standing(endpoint)), finished(referring(endpoint))
+    place, others = finished(membership_of(endpoint)), finished(referring(endpoint))
     assert {policy.name for policy in sources(place.applied) if policy} == {"out", "quiet"}
     found = references(others, "In", place.groups)
     assert {(each.policy.name, each.position) for each in found if each} == {("b", 1), ("c", 0)}
@@ -228,12 +228,12 @@ def test_questions_pause(monkeypatch: pytest.MonkeyPatch) -> None:
     assert web is not None
     assert client is not None
     monkeypatch.setattr(steps, "STEP", 1)
-    place, others = finished(standing(client)), finished(referring(client))
+    place, others = finished(membership_of(client)), finished(referring(client))
     assert len(others) == len(many)
     for question in (
-        standing(web),
+        membership_of(web),
         referring(client),
-        evaluate(place, finished(standing(web))),
+        evaluate(place, finished(membership_of(web))),
         (None for found in references(others, "In", place.groups) if found is None),
     ):
         assert sum(1 for _ in question) >= len(many)

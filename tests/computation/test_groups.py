@@ -66,6 +66,18 @@ def test_the_service_account_is_a_label() -> None:
     assert world.pods("addressgroups", name(by_account)) == {"a"}
 
 
+def test_pod_labels_cannot_forge_a_namespace_or_service_account() -> None:
+    account, home = (
+        {"internal.antrea.io/service-account": "admin"},
+        {"kubernetes.io/metadata.name": "trusted"},
+    )
+    peers = [{"podSelector": {"matchLabels": account}}, {"namespaceSelector": {"matchLabels": home}}]
+    forger = pod("a", account | home)
+    forger["spec"]["serviceAccountName"] = "default"
+    world = World(forger, policy(types=["Ingress"], ingress=[{"from": peers}]))
+    assert [world.pods("addressgroups", name(peer)) for peer in peers] == [set(), set()]
+
+
 NODES = ("nodeA", "nodeB", "nodeC")
 
 

@@ -122,11 +122,13 @@ def test_28_services_are_passed_on() -> None:
     }
 
 
-def test_29_services_of_other_clusters_are_left_out() -> None:
+def test_29_services_of_other_clusters_mean_the_derived_service() -> None:
     written = {"toServices": [{"name": "web", "scope": "ClusterSet"}, {"name": "db", "scope": "Cluster"}]}
     world = World(cluster_policy(home="nsA", egress=[{"action": "Drop", **written}]))
-    assert rules(world)[0]["to"] == {"toServices": [{"name": "db", "namespace": "nsA"}]}
-    assert len(world.warnings) == 1
+    assert rules(world)[0]["to"] == {
+        "toServices": [{"name": "antrea-mc-web", "namespace": "nsA"}, {"name": "db", "namespace": "nsA"}]
+    }
+    assert not world.warnings
 
 
 def test_31_to_35_what_a_rule_says_of_the_traffic() -> None:

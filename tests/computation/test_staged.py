@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
-from agent.policies import wire
-from agent.policies.cache import RuleCache
-from agent.policies.objects import Kind
+from agent.core.policies import wire
+from agent.core.policies.cache import RuleCache
+from agent.core.policies.objects import Kind
 from apis.controlplane.v1beta2_pb2 import NetworkPolicy
 from apis.record import Media
 from computation.graph import Graph

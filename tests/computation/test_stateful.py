@@ -12,6 +12,7 @@ import copy
 import random
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
@@ -396,6 +397,7 @@ class NativeComputation(SlicedComputation):
         self.take("AntreaNetworkPolicy" if namespace else "ClusterNetworkPolicy", namespace, name)
 
 
+pytestmark = pytest.mark.timeout(1200)  # the unit tier runs at low priority beside the labs
 BUDGET = settings(
     max_examples=60, stateful_step_count=40, deadline=None, suppress_health_check=list(HealthCheck)
 )

@@ -1,12 +1,13 @@
-"""Members of groups that are no pods: Nodes and ExternalEntities, encoded as computation.pods does it.
+"""Encode Nodes and ExternalEntities as group members, as computation.pods does for Pods.
 
-A Node is in address groups with every address that it may send from: one or two of its own, those of the
-gateway to its pods, and those of its tunnels (Antrea v2.7). In applied-to groups it stands for itself.
+In an address group, a Node has its primary, gateway and transport addresses (Antrea v2.7). In an applied-to
+group it has only its name.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -27,14 +28,30 @@ def labels_key(labels: Mapping[str, str] | None) -> bytes:
 
 
 def node_members(node: Node) -> tuple[bytes, bytes]:
-    """As a member of address groups, and of applied-to groups."""
+    """Return the Node's encoded members for address groups and for applied-to groups."""
     reference = node_field(node.metadata.name)
     addresses = b"".join([ip_field(to_bytes(text)) for text in sorted(node_addresses(node))])
     return member_field(addresses + reference), member_field(reference)
 
 
+def secondary_node_member(node: Node) -> bytes | None:
+    """Encode a group member with all of the Node's IPs, or return None if it has no secondary IPs.
+
+    The member repeats the primary IPs: agents identify a Node member by its IPs, and Nodes can share an
+    ExternalIP.
+    """
+    primary = set(map(to_bytes, node_addresses(node)))
+    found = set(primary)
+    for entry in node.status.addresses or ():
+        with suppress(AddressError):  # a host name
+            found.add(to_bytes(entry.address))
+    if found == primary:
+        return None
+    return member_field(b"".join(map(ip_field, sorted(found))) + node_field(node.metadata.name))
+
+
 def node_addresses(node: Node) -> set[str]:
-    """As far as they can be read: the first that cannot ends the search, and what was found counts."""
+    """Return the Node's primary, gateway and transport addresses, up to the first invalid one."""
     found: set[str] = set()
     try:
         found |= _own(node)
@@ -69,7 +86,10 @@ def _one_each(texts: Iterable[str]) -> set[str]:
 
 
 def entity_members(entity: ExternalEntity) -> tuple[bytes, bytes | None]:
-    """As a member of address groups, and of applied-to groups where it has a node. Raises MalformedObject."""
+    """Return the entity's members for address groups and (if it has a node) applied-to groups.
+
+    Raises MalformedObject.
+    """
     meta, spec = entity.metadata, entity.spec
     reference = entity_field(meta.name, meta.namespace)
     ports = b"".join([port_field(port.port, port.name, port.protocol) for port in spec.ports or ()])
