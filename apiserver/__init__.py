@@ -1,4 +1,4 @@
-"""The machinery of an API server, which knows nothing of policy: register resources, get Kubernetes' API.
+"""A generic API server library: it serves registered resources through the Kubernetes API.
 
 How to serve something
 ======================
@@ -29,7 +29,7 @@ How to serve something
 apiserver.documents)::
 
     from apiserver.documents.endpoint import DocumentEndpoint
-    from apiserver.documents.kind import Kind   # override what is particular: default, validate, fields …
+    from apiserver.documents.kind import Kind   # override as needed: default, validate, fields …
     from apiserver.documents.registry import Registry
     from apiserver.resources import Subresource
 
@@ -44,20 +44,20 @@ apiserver.documents)::
     registry.add_kind(namespaces := Namespaces())
     finalize = Subresource("finalize", "Namespace", ("update",))
     endpoint = DocumentEndpoint(namespaces, registry, extra=(finalize,))
-    endpoint.subresources["finalize"] = handler  # async (context, namespace, name, body) -> answer
+    endpoint.subresources["finalize"] = handler  # async (context, namespace, name, body) -> response
     server.register(endpoint)
 
 Programs in the same process write through the registry: ``registry.create(kind, obj)``, ``.update(kind,
-namespace, name, change)``, ``.delete(…)``, ``.get(…)``, ``.items(resource)``; ``registry.observe`` tells them
-of every change, ``registry.admit`` adds rules that need other objects, ``registry.restore`` loads saved
+namespace, name, change)``, ``.delete(…)``, ``.get(…)``, ``.items(resource)``; ``registry.observe`` reports
+every change, ``registry.admit`` adds rules that need other objects, ``registry.restore`` loads saved
 state.
 
-**Answers that are computed** (TokenReview, statistics)::
+**Computed responses** (TokenReview, statistics)::
 
     from apiserver.endpoints import FunctionEndpoint, Functions
     server.register(FunctionEndpoint(info, Functions(create=review)))   # async (context, namespace, object)
 
-**Paths that are no resources**: ``server.path("/metrics", handler)``, ``prefix=True`` for everything below;
+**Non-resource paths**: ``server.path("/metrics", handler)``, ``prefix=True`` for everything below;
 the handler is async (context) -> aiohttp response and may stream. ``server.health.add(name, check)``.
 
 **At run time** ``server.register`` and ``server.unregister(group, version, plural)`` may be called at any
@@ -65,29 +65,31 @@ time. ``server.fallback`` (async (context) -> response or None) sees requests fo
 registered here, and ``server.discovery.external`` names those groups: together they are what aggregation
 needs.
 
-**Who may**: ``authenticators`` and ``authorizer`` (apiserver.auth) are protocols; apiserver.authentication
+**Access**: ``authenticators`` and ``authorizer`` (apiserver.auth) are protocols; apiserver.authentication
 has bearer tokens, request headers and client certificates, with reviewers given by the caller.
 
-**Our agents' stream**: ``server.path("/agentwatch", AgentWatch(server.stores, infos, markers).serve)``
+**The agent stream**: ``server.path("/agentwatch", AgentWatch(server.stores, infos, markers).serve)``
 (apiserver.agentwatch), and ``server.stores.mark(node, namespace, name, uid)``.
 
-The inside, in the order of a request
-=====================================
+Modules, in request order
+=========================
 
 ::
 
-    connections           listener: TLS and HTTP/1.1, how many connections there may be
-    filters               server: acting as somebody else, how many requests at once
-    parsing               options, the form of the answer, bodies: their limits and schemas
-    endpoints, documents  who answers; the rules for what clients write
-    stores, storage       what is there, its versions, and which of it is meant
-    watch                 what has changed, and the streams that tell it
+    connections           listener: TLS and HTTP/1.1, connection limits
+    filters               server: impersonation, limits on requests in flight
+    parsing               options, content negotiation, body limits and schemas
+    endpoints, documents  request handlers; the rules for writes
+    stores, storage       stored objects, resource versions, selectors
+    watch                 change events and watch streams
     responses             objects, lists, tables and failures as bytes
 
-    discovery, openapi    what the server says that it has
-    webhooks              admission, conversion: fair shares for reviews, long work in a process of its own
-    caching               authentication, authorization: what others have answered
-    diagnostics           what every process serves about itself
+    discovery, openapi    descriptions of the served resources
+    webhooks              admission, conversion: fair shares for reviews, a subprocess for long work
+    caching               authentication, authorization: cached review results
+    diagnostics           log level, metrics, support bundles
 
-Failures are errors.StatusError on every level. import-linter holds which room may import which.
+Failures are errors.StatusError on every level. import-linter enforces the layering.
 """
+
+import compat  # noqa: F401  # keeps the names of released versions importable

@@ -1,6 +1,4 @@
-"""Admission webhooks: kube-apiserver asks whether a write may happen, and what to change in it.
-
-The HTTP side, which knows no kind (admission.k8s.io; what Antrea v2.7 answers to good and bad requests)::
+"""Serve admission webhooks (admission.k8s.io) for any kind, with the same responses as Antrea v2.7::
 
     admission = Admission(server)
     admission.path("/validate/egress", check_egress)
@@ -8,10 +6,9 @@ The HTTP side, which knows no kind (admission.k8s.io; what Antrea v2.7 answers t
     by_kind.add(GroupVersionKind("crd.antrea.io", "v1beta1", "Tier"), check_tier)
     admission.path("/validate/tier", by_kind)
 
-A handler is called with an AdmissionRequest and gives a Verdict, or an awaitable of one. What a handler
-raises as GoJSONError (an object that does not decode) becomes a refusal with that text. Large reviews, and
-those full of small values, are handled in a thread, so that the event loop is never held for long: handlers
-must not touch anything that other threads may not read.
+A handler takes an AdmissionRequest and returns a Verdict, or an awaitable of one. A GoJSONError (an
+undecodable object) becomes a denial with the error's text. Reviews with many bytes or values run in a thread
+to avoid blocking the event loop, so handlers must be thread-safe.
 """
 
 from __future__ import annotations
@@ -32,7 +29,7 @@ from apiserver.errors import StatusError, unavailable
 from apiserver.parsing.bodylimits import read_bytes
 from apiserver.request import Context
 from apiserver.server import ApiServer
-from apiserver.webhooks.limits import ARRIVAL, Stay
+from apiserver.webhooks.limits import ARRIVAL, Reservation
 from apiserver.webhooks.valuecount import dense
 
 _log = logging.getLogger(__name__)
@@ -40,11 +37,10 @@ _log = logging.getLogger(__name__)
 # A review carries the new and the old object, each up to the 3 MiB that kube-apiserver takes.
 MAX_REVIEW: Final = 8 * 1024 * 1024
 LARGE: Final = 64 * 1024  # bytes; a larger review is handled in a thread
-MANY: Final = 1_000  # values; so is one that has more: rules take some microseconds for each
+MANY: Final = 1_000  # JSON values; a review with more also runs in a thread (microseconds per value)
 # JSON objects in a large review: three times as many as Kubernetes can store. Each costs the rules time.
 MAX_OBJECTS: Final = 200_000
-# Values in a review of a stranger (apiserver.webhooks.limits), who has none to send: decoding as many takes
-# 10 ms.
+# Most JSON values in a review from an unknown address (apiserver.webhooks.limits): 10 ms of decoding.
 MAX_OF_STRANGERS: Final = 10_000
 NO_REQUEST: Final = "invalid AdmissionReview: nil request"
 
@@ -62,7 +58,7 @@ class GroupVersionResource(msgspec.Struct, frozen=True):
 
 
 class AdmissionRequest(msgspec.Struct, frozen=True):
-    """What is asked. ``object`` and ``old`` are JSON text, None where there is none (delete, create)."""
+    """A write to review. ``object`` and ``old`` are JSON text, or None on delete and create respectively."""
 
     uid: str
     kind: GroupVersionKind
@@ -78,10 +74,9 @@ class AdmissionRequest(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The answer. ``patch`` is a list of JSON Patch operations, None for no patch at all.
+    """The result of a review. ``patch`` is a list of JSON Patch operations, or None.
 
-    A refusal without a code is the user's mistake (kube-apiserver makes it a 400); 503 says that the answer
-    could not be found out at the moment.
+    A denial without a code is a user error (kube-apiserver returns 400); 503 means a temporary failure.
     """
 
     allowed: bool
@@ -92,7 +87,7 @@ class Verdict:
 
 
 ALLOWED: Final = Verdict(True)
-NOT_MINE: Final = Verdict(False)  # a kind that nobody here knows; kube-apiserver words the refusal
+NOT_MINE: Final = Verdict(False)  # for unknown kinds; kube-apiserver supplies the message
 
 Handler = Callable[[AdmissionRequest], Verdict | Awaitable[Verdict]]
 
@@ -102,7 +97,7 @@ def refused(message: str, code: int = 0) -> Verdict:
 
 
 class ByKind:
-    """A handler that goes by the kind in the request, whatever the path says."""
+    """A handler that dispatches on the request's kind, regardless of the path."""
 
     def __init__(self) -> None:
         self._handlers: dict[GroupVersionKind, Handler] = {}
@@ -116,21 +111,22 @@ class ByKind:
 
 
 class Admission:
-    """Puts handlers on paths of a server."""
+    """Registers admission handlers on a server. ``max_values`` limits reviews from unknown addresses."""
 
-    def __init__(self, server: ApiServer) -> None:
+    def __init__(self, server: ApiServer, max_values: int = MAX_OF_STRANGERS) -> None:
+        self._max_values = max_values
         self._server = server
 
     def path(self, path: str, handler: Handler) -> None:
         async def serve(ctx: Context) -> web.StreamResponse:
             async with self._server.holding.room(ctx.http, MAX_REVIEW) as stay:
-                return await _answer(ctx, stay, handler)
+                return await _answer(ctx, stay, handler, self._max_values)
 
-        # Open to all: reviews have bounds of their own, so that strangers use up nobody's requests in flight.
+        # This path is unauthenticated, so it has its own limits and does not count as a request in flight.
         self._server.path(path, serve, long_running=True)
 
 
-async def _answer(ctx: Context, stay: Stay, handler: Handler) -> web.Response:
+async def _answer(ctx: Context, stay: Reservation, handler: Handler, max_values: int) -> web.Response:
     body = await read_bytes(ctx.http, MAX_REVIEW, ARRIVAL)
     if not body:
         return _text(400, "empty request body")
@@ -138,17 +134,17 @@ async def _answer(ctx: Context, stay: Stay, handler: Handler) -> web.Response:
         return _text(415, "invalid Content-Type, expected `application/json`")
     verdict: Verdict | Awaitable[Verdict] | bytes
     if len(body) <= LARGE and not dense(body, MANY):
-        uid, verdict = _judge(body, handler)
+        uid, verdict = _review(body, handler)
     else:
-        uid, verdict = await stay.in_thread(_judge_large, body, handler, stay.known)
+        uid, verdict = await stay.in_thread(_review_large, body, handler, stay.known, max_values)
     if inspect.isawaitable(verdict):
         verdict = await _settle(verdict)
     answer = verdict if isinstance(verdict, bytes) else _encode(uid, verdict)
     return web.Response(body=answer, content_type="application/json")
 
 
-def _judge(body: bytes, handler: Handler) -> tuple[str, Verdict | Awaitable[Verdict]]:
-    """The request's uid and the handler's answer; never raises."""
+def _review(body: bytes, handler: Handler) -> tuple[str, Verdict | Awaitable[Verdict]]:
+    """Decode the review, and return its UID and the handler's verdict. Never raises."""
     uid = ""
     try:
         review = unmarshal(body, AdmissionReview)
@@ -160,20 +156,22 @@ def _judge(body: bytes, handler: Handler) -> tuple[str, Verdict | Awaitable[Verd
         return uid, _failed(error)
 
 
-def _judge_large(body: bytes, handler: Handler, known: bool) -> tuple[str, bytes | Awaitable[Verdict]]:
-    """The same; a verdict that is there comes encoded, because its patch may be long. Raises 503."""
-    if not known and dense(body, MAX_OF_STRANGERS):
-        raise unavailable(_STRANGE)
+def _review_large(
+    body: bytes, handler: Handler, known: bool, max_values: int
+) -> tuple[str, bytes | Awaitable[Verdict]]:
+    """Handle a large AdmissionReview and, if its verdict is ready, also encode the possibly long response.
+
+    Raises StatusError (503).
+    """
+    if not known and dense(body, max_values):
+        raise unavailable(
+            f"the review has more than {max_values} JSON values, and its address is not known as "
+            "kube-apiserver's yet; try again in a minute"
+        )
     if body.count(b"{") > MAX_OBJECTS:
         handler = _too_many
-    uid, verdict = _judge(body, handler)
+    uid, verdict = _review(body, handler)
     return uid, verdict if inspect.isawaitable(verdict) else _encode(uid, verdict)
-
-
-_STRANGE: Final = (
-    f"the review has more than {MAX_OF_STRANGERS} JSON values, and its address is not known as "
-    "kube-apiserver's yet; try again in a minute"
-)
 
 
 def _too_many(_request: AdmissionRequest) -> Verdict:
@@ -192,15 +190,15 @@ def _failed(error: Exception) -> Verdict:
         return refused(str(error))
     if isinstance(error, StatusError):
         return refused(error.message, error.code)
-    _log.error("A review could not be judged", exc_info=error)
-    return refused(f"the object could not be checked, which is a fault here: {error!r}", 500)
+    _log.error("Failed to process an admission review", exc_info=error)
+    return refused(f"the object could not be checked because of an internal error: {error!r}", 500)
 
 
 def _text(code: int, sentence: str) -> web.Response:
     return web.Response(text=sentence + "\n", status=code)
 
 
-# --- the wire ---
+# --- wire format ---
 
 
 class _Kind(GoStruct):
@@ -231,7 +229,7 @@ class _Request(GoStruct):
 
 
 class AdmissionReview(GoStruct):
-    """The envelope, of admission.k8s.io/v1 or v1beta1: their requests are alike."""
+    """An AdmissionReview of admission.k8s.io/v1 or v1beta1, whose requests have the same fields."""
 
     package: ClassVar[str] = "v1"
     request: Annotated[_Request | None, Named("v1.AdmissionRequest")] = None
@@ -270,7 +268,7 @@ def _encode(uid: str, verdict: Verdict) -> bytes:
         if verdict.code:
             response["status"]["code"] = verdict.code
     if verdict.patch is not None:
-        # Nothing to change is the patch ``null``, as Antrea sends it.
+        # An empty patch is encoded as ``null``, as in Antrea.
         response["patch"] = base64.b64encode(msgspec.json.encode(list(verdict.patch) or None)).decode()
         response["patchType"] = "JSONPatch"
     if verdict.warnings:

@@ -1,21 +1,23 @@
-"""The multiplexed watch of one node: several resources in one stream, in causal order.
+"""Serve a node's multiplexed watch: several resources in one stream, in causal order.
 
-``GET PATH?nodeName=N&resourceVersion=R``, framed as any watch (protobuf or JSON lines). Objects are told
-apart by their kind. Without a version: the node's full state, resource by resource in the order in which
-they were given (groups before the policies that need them), then one BOOKMARK. With a version of this
-process that is still in the history: every change after it. With any other: 410, and the client starts over.
+``GET PATH?nodeName=N&resourceVersion=R`` is framed like any watch (protobuf or JSON lines); the kind
+identifies each object's resource. Without a version, the server sends the node's full state in the configured
+order (groups before the policies that use them), then a BOOKMARK. With a version still in this process's
+history, it sends every later change. Any other version gets 410, and the client starts over.
 
-Later BOOKMARKs (about one a minute) tell a version to resume from. ``MARKER`` events carry a Pod as
-PartialObjectMetadata (namespace, name, uid): everything that follows from this Pod has been sent. Those of
-Pods that are known already come before the first BOOKMARK, or at once on a resumed stream.
+Later BOOKMARKs (about one a minute) carry a version to resume from. A ``MARKER`` event carries a Pod as
+PartialObjectMetadata (namespace, name, uid) and means that all changes caused by that Pod have been sent.
+Markers of already known Pods precede the first BOOKMARK, or come immediately on a resumed stream.
 
-With ``beats=1`` a BOOKMARK comes every 0.2 s: whoever could go to another replica learns from silence that
-this one hangs. With a thousand nodes that costs something: an agent with one controller does not ask for it.
+``beats=1`` requests a heartbeat BOOKMARK every 0.2 s, so that an agent can detect a hung replica and fail
+over. This is costly with a thousand nodes, so an agent with only one controller does not request it.
+``beatFactor=N`` multiplies the period by N. An older controller ignores it, which is harmless.
 """
 
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
@@ -36,14 +38,14 @@ from apiserver.watch.stream import WatchStream
 from apiserver.watch.watcher import Marker, Watcher
 
 KnownPods = Callable[[str], Iterable[tuple[str, str, str]]]
-"""For a node: (namespace, name, uid) of its Pods whose consequences have all been published."""
+"""Returns (namespace, name, uid) of each Pod on a node whose changes have all been published."""
 
 
 BEAT = 0.2  # seconds
 
 
 class AgentWatch:
-    """Serves the stream. ``infos`` in the order of the initial state."""
+    """Serves the multiplexed watch. The initial state is sent in the order of ``infos``."""
 
     def __init__(
         self,
@@ -56,7 +58,7 @@ class AgentWatch:
         self._infos = {info.store: info for info in infos}
         self._known_pods = known_pods or (lambda _node: ())
         self._watch_limit = watch_limit
-        self._listening: Counter[str] = Counter()  # nodes with watches that want beats
+        self._listening: Counter[tuple[str, int]] = Counter()  # watches with heartbeats, by node and factor
         for info in infos:
             stores.add(info.store)
 
@@ -65,12 +67,12 @@ class AgentWatch:
             raise errors.method_not_allowed()
         node = ctx.query.get("nodeName", "")
         if not node:
-            raise errors.bad_request(
-                "the parameter nodeName is missing: it names the node whose state is wanted"
-            )
+            raise errors.bad_request("the parameter nodeName is missing: set it to the node to watch")
+        await ctx.server.node_access.check_acts_for(ctx.user, node)
         version = parse_version(ctx.query.get("resourceVersion", ""))
         if version is None:
             raise errors.expired("The resourceVersion for the provided watch is not of this server.")
+        listener = node, _beat_factor(ctx.query.get("beatFactor", "1"))
         form = negotiate(ctx.http.headers.get("Accept", ""), served=(JSON, PROTOBUF), watch=True, table=False)
         media = Media.PROTOBUF if form.media == PROTOBUF else Media.JSON
         encoder = BodyEncoder(media, self._infos, node, self._stores.frames)
@@ -86,7 +88,7 @@ class AgentWatch:
         first: list[bytes] = []
         pods = [Marker(*pod) for pod in self._known_pods(node)]
         if version:
-            # What has been missed is queued already; the markers go behind it.
+            # Missed events are already queued; the markers follow them.
             for pod in pods:
                 watcher.offer_marker(pod)
         else:
@@ -95,17 +97,27 @@ class AgentWatch:
         stream = WatchStream(ctx, self._stores, watcher, encoder)
         if ctx.query.get("beats") != "1":
             return await stream.run(snapshot, first, watch_seconds(ctx.query))
-        self._listening[node] += 1
+        self._listening[listener] += 1
         try:
             return await stream.run(snapshot, first, watch_seconds(ctx.query))
         finally:
-            self._listening[node] -= 1
-            if not self._listening[node]:
-                del self._listening[node]
+            self._listening[listener] -= 1
+            if not self._listening[listener]:
+                del self._listening[listener]
 
     async def beat(self) -> None:
-        """Never returns; cancel it."""
-        while True:
-            await asyncio.sleep(BEAT)
-            for node in self._listening:
-                self._stores.remind(node)
+        """Send heartbeats until cancelled."""
+        loop = asyncio.get_running_loop()
+        due = loop.time()
+        for tick in itertools.count():
+            due = max(due + BEAT, loop.time())  # the lag of a busy event loop must not add up over the ticks
+            await asyncio.sleep(due - loop.time())
+            for node, factor in self._listening:
+                if (tick + hash(node)) % factor == 0:  # the hash spreads the nodes over the ticks
+                    self._stores.remind(node)
+
+
+def _beat_factor(text: str) -> int:
+    if not (text.isdecimal() and len(text) <= 4 and int(text) > 0):
+        raise errors.bad_request("the parameter beatFactor must be a whole number from 1 to 9999")
+    return int(text)

@@ -1,7 +1,7 @@
-"""Who asks, and may they: the protocols by which a server is told, and the simplest implementations.
+"""Authentication and authorization protocols, and their simplest implementations.
 
-Authenticators are asked in order; each returns a user, None for "not mine", or raises Unauthorized for
-credentials that it knows to be bad. The authorizer sees every request that no always-allowed path covers.
+Authenticators run in order. Each returns a user, returns None for credentials it does not recognize, or
+raises Unauthorized for invalid ones. The authorizer checks every request except on always-allowed paths.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class User(msgspec.Struct, frozen=True):
     extra: Mapping[str, Sequence[str]] = msgspec.field(default_factory=dict)
 
     def authenticated(self) -> User:
-        """With the group of all authenticated users, which every authenticator adds in the end."""
+        """Return the user with the group system:authenticated added, unless it is unauthenticated."""
         if "system:authenticated" in self.groups or "system:unauthenticated" in self.groups:
             return self
         return User(self.name, (*self.groups, "system:authenticated"), self.uid, self.extra)
@@ -39,8 +39,7 @@ class Authenticator(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class RequestInfo:
-    """The request in the terms of authorization. Not a resource: only ``verb`` (method) and ``path``
-    count."""
+    """A request's authorization attributes. Non-resource requests use only ``verb`` and ``path``."""
 
     path: str
     verb: str
@@ -72,7 +71,7 @@ class AllowAll:
 
 
 class AllowMasters:
-    """Allows the group system:masters everything and asks ``then`` about the others."""
+    """Allows all requests of the group system:masters and delegates the rest to ``then``."""
 
     def __init__(self, then: Authorizer) -> None:
         self._then = then
@@ -81,3 +80,23 @@ class AllowMasters:
         if MASTERS in user.groups:
             return Decision(True)
         return await self._then.authorize(user, info)
+
+
+class NodeAccess(Protocol):
+    """Checks whether a user may access a given node's data. Both methods raise StatusError to deny it."""
+
+    async def check_read(self, user: User, info: RequestInfo, node: str) -> None:
+        """Check a read of a node-scoped resource. ``node`` is empty if the request selects no node."""
+
+    async def check_acts_for(self, user: User, node: str) -> None:
+        """Check a request that only the node's agent makes, such as a status report."""
+
+
+class AnyNode:
+    """Allows every user to access every node's data, for servers that have no agents as clients."""
+
+    async def check_read(self, user: User, info: RequestInfo, node: str) -> None:
+        pass
+
+    async def check_acts_for(self, user: User, node: str) -> None:
+        pass

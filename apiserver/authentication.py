@@ -1,7 +1,4 @@
-"""Authenticators by bearer token. What a token is worth is for a reviewer to say, a function of the caller's.
-
-Those by client certificate are in apiserver.clientcertificates.
-"""
+"""Bearer token authenticators. For client certificates, see apiserver.clientcertificates."""
 
 from __future__ import annotations
 
@@ -22,17 +19,22 @@ from apiserver.caching.ttlcache import TTLCache
 from apiserver.errors import StatusError, unauthorized, unavailable
 
 TokenReviewer = Callable[[str], Awaitable[User | None]]
-"""The user of a token, None if it is not valid; raises when it cannot be found out at the moment."""
+"""Returns the token's user, or None if it is invalid. Raises on a temporary failure."""
 
 _MAX_TOKEN = 64 * 1024
-_MAX_GOOD, _MAX_BAD = 4096, 1024
+_MAX_GOOD, _MAX_BAD = 16_384, 1024  # each agent has its own token, and two while it is rotated
 _BAD_SECONDS = 2.0
-_MAX_REVIEWS = 64  # at once; more wait, and strangers with made-up tokens are no burden on the cluster
+_MAX_REVIEWS = 64  # concurrent; more wait, so that a flood of fake tokens cannot overload the cluster
 
 
 def bearer_token(request: web.BaseRequest) -> str:
-    """The token of the Authorization header, or nothing."""
-    scheme, _, token = request.headers.get("Authorization", "").partition(" ")
+    """Return the token in the Authorization header, or ""."""
+    return parse_bearer(request.headers.get("Authorization", ""))
+
+
+def parse_bearer(authorization: str) -> str:
+    """Return the token in the value of an Authorization header, or "" if it has none."""
+    scheme, _, token = authorization.partition(" ")
     token = token.strip()
     return token if scheme.lower() == "bearer" and 0 < len(token) <= _MAX_TOKEN else ""
 
@@ -42,7 +44,7 @@ class _Claims(msgspec.Struct):
 
 
 def _end(token: str) -> float:
-    """When a token ends by its own word (RFC 7519, exp): seconds since the epoch. It is a good token's."""
+    """Return the expiry (RFC 7519, exp) of an already validated token, as Unix time."""
     try:
         claims = token.split(".")[1]
         return msgspec.json.decode(urlsafe_b64decode(claims + "=" * (-len(claims) % 4)), type=_Claims).exp
@@ -51,7 +53,7 @@ def _end(token: str) -> float:
 
 
 class _Good(msgspec.Struct, frozen=True):
-    """The user of a token, until the token is over: no outage makes it live longer."""
+    """A valid token's user and expiry. An outage does not extend the expiry."""
 
     user: User
     end: float
@@ -62,11 +64,11 @@ class _Good(msgspec.Struct, frozen=True):
 
 
 class BearerTokens:
-    """Asks a reviewer about tokens and remembers the answers: good ones for ``cache_seconds``, bad ones
-    shorter and apart, so that a flood of them pushes nobody out.
+    """Authenticates tokens with a reviewer, and caches valid ones for ``cache_seconds``.
 
-    While the reviewer cannot be asked, a token that was good stays so for ``outage_seconds``: agents must get
-    back to their controller without the Kubernetes API, and without it no token is revoked either.
+    Invalid tokens have a separate, shorter cache, so a flood of them evicts no valid one. While the reviewer
+    is unavailable, a cached token stays valid for ``outage_seconds``: agents must be able to reconnect
+    without the Kubernetes API, and no token can be revoked without it.
     """
 
     def __init__(
@@ -77,17 +79,21 @@ class BearerTokens:
         bad_seconds: float | None = None,
         outage_seconds: float = 3600.0,
     ) -> None:
+        self.extra_seconds: Callable[[User], float] = lambda user: 0.0  # added to ``cache_seconds``
         self._review = review
         self._timeout = timeout
         self._good: TTLCache[bytes, _Good] = TTLCache(_MAX_GOOD, cache_seconds, outage_seconds)
         self._bad: TTLCache[bytes, bool] = TTLCache(
             _MAX_BAD, min(_BAD_SECONDS, cache_seconds) if bad_seconds is None else bad_seconds
         )
-        self._asking: SingleFlight[bytes, User | None] = SingleFlight()
+        self._reviews: SingleFlight[bytes, User | None] = SingleFlight()
         self._slots = SlowStart(_MAX_REVIEWS)
 
     async def authenticate(self, request: web.BaseRequest) -> User | None:
-        token = bearer_token(request)
+        return await self.user_of(bearer_token(request))
+
+    async def user_of(self, token: str) -> User | None:
+        """Return the token's user, or None if it is invalid. Raises StatusError if the review fails."""
         if not token:
             return None
         digest = hashlib.sha256(token.encode("utf-8", "surrogatepass")).digest()
@@ -101,7 +107,7 @@ class BearerTokens:
             before = None
         patience = None if before is None else PATIENCE
         try:
-            return await self._asking.answer(digest, lambda: self._ask(digest, token), patience)
+            return await self._reviews.answer(digest, lambda: self._ask(digest, token), patience)
         except (StatusError, TimeoutError):
             if before is None:
                 raise
@@ -116,11 +122,10 @@ class BearerTokens:
         except TimeoutError:
             raise unavailable("The token could not be reviewed in time; try again.") from None
         except Exception as error:
-            # Whoever cannot be reviewed is not let in; that it may be our fault is in the log of the
-            # reviewer.
+            # Fail closed. The reviewer logs the cause.
             raise unauthorized() from error
         if user is not None:
-            self._good.put(digest, _Good(user, _end(token)))
+            self._good.put(digest, _Good(user, _end(token)), self.extra_seconds(user))
         else:
             self._good.forget(digest)
             self._bad.put(digest, True)

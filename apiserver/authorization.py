@@ -1,32 +1,32 @@
-"""Authorizers that ask somebody else, and remember."""
+"""Delegated authorization, with cached decisions."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from apiserver.auth import ANONYMOUS, Decision, User
+from apiserver.auth import ANONYMOUS, Decision, RequestInfo, User
 from apiserver.caching.singleflight import PATIENCE, SingleFlight
 from apiserver.caching.slowstart import SlowStart
 from apiserver.caching.ttlcache import TTLCache
 from apiserver.errors import StatusError, internal, unavailable
-from apiserver.request import RequestInfo
 
 AccessReviewer = Callable[[User, RequestInfo], Awaitable[Decision]]
-"""Decides; raises when it cannot be found out at the moment."""
+"""Returns the authorization decision. Raises on a temporary failure."""
 
-_MAX_CACHED = 8192
-# At once; more wait: strangers with a path for each request are no burden on the cluster, and on nobody else.
+_MAX_CACHED = 8192  # denials
+_MAX_ALLOWED = 32_768
+# Concurrent reviews; more wait, so that anonymous requests for many paths cannot starve other clients.
 _MAX_REVIEWS = 64
 _MAX_ANONYMOUS = 16
-_MAX_KEY = 10_000  # characters; longer questions are asked each time, as kube-apiserver does it
+_MAX_KEY = 10_000  # characters; longer keys are not cached, as in kube-apiserver
 
 
 class ReviewedAccess:
-    """Asks a reviewer (a SubjectAccessReview) and keeps its decisions for a while, allowing and denying ones
-    apart: whoever is refused a thousand things pushes out nobody's permission.
+    """Authorizes requests with a SubjectAccessReview and caches the decisions.
 
-    While the reviewer cannot be asked, what was allowed stays so for ``outage_seconds`` (see BearerTokens).
+    Denials are cached separately, so a flood of them evicts no permission. While the reviewer is unavailable,
+    a cached permission stays valid for ``outage_seconds`` (see BearerTokens).
     """
 
     def __init__(
@@ -40,12 +40,12 @@ class ReviewedAccess:
         self._review = review
         self._timeout = timeout
         self._allowed: TTLCache[tuple[Any, ...], Decision] = TTLCache(
-            _MAX_CACHED, cache_seconds, outage_seconds
+            _MAX_ALLOWED, cache_seconds, outage_seconds
         )
         self._denied: TTLCache[tuple[Any, ...], Decision] = TTLCache(
             _MAX_CACHED, cache_seconds if deny_seconds is None else deny_seconds
         )
-        self._asking: SingleFlight[tuple[Any, ...], Decision] = SingleFlight()
+        self._reviews: SingleFlight[tuple[Any, ...], Decision] = SingleFlight()
         self._slots = SlowStart(_MAX_REVIEWS)
         self._anonymous_slots = SlowStart(_MAX_ANONYMOUS)
 
@@ -59,7 +59,7 @@ class ReviewedAccess:
         before = self._allowed.stale(key)
         patience = None if before is None else PATIENCE
         try:
-            return await self._asking.answer(key, lambda: self._ask_for(key, user, info), patience)
+            return await self._reviews.answer(key, lambda: self._ask_for(key, user, info), patience)
         except (StatusError, TimeoutError):
             if before is None:
                 raise
@@ -88,7 +88,7 @@ class ReviewedAccess:
 
 
 def _key(user: User, info: RequestInfo) -> tuple[Any, ...] | None:
-    """What a decision depends on; None for what is too long to be remembered."""
+    """Return the cache key of a decision, or None if it is too long to cache."""
     what: tuple[str, ...] = (info.verb, info.path)
     if info.is_resource:
         what = (

@@ -18,6 +18,8 @@ from runtime import memoryfile
 if TYPE_CHECKING:
     from cryptography import x509
 
+    from runtime.tls import KeyType
+
 RENEW_BEFORE = timedelta(days=90)
 
 
@@ -29,9 +31,19 @@ class KeyPair(msgspec.Struct, frozen=True):
 
     @property
     def leaf(self) -> x509.Certificate:
-        from cryptography import x509  # 5 MB that who only serves does not need
+        from cryptography import x509  # imported lazily to save 5 MB
 
         return x509.load_pem_x509_certificates(self.certificate)[0]
+
+    @property
+    def key_type(self) -> KeyType | None:
+        """ "RSA" or "ECDSA", or None for another type such as Ed25519."""
+        from cryptography.hazmat.primitives.asymmetric import ec, rsa
+
+        key = self.leaf.public_key()
+        if isinstance(key, rsa.RSAPublicKey):
+            return "RSA"
+        return "ECDSA" if isinstance(key, ec.EllipticCurvePublicKey) else None
 
     def needs_renewal(self, now: datetime | None = None) -> bool:
         """Whether less than 90 days are left. A certificate that cannot be read needs renewal too."""
@@ -57,39 +69,73 @@ def write_private(path: Path, data: bytes) -> None:
 
 
 class ServingTLS:
-    """A server's TLS context. ``reload`` changes the certificate for connections that come later; those that
-    are open keep theirs.
+    """A server's TLS context. ``reload`` changes the certificate for new connections only.
 
-    ``ask_clients``: clients are asked for a certificate, and any is taken (apiserver.connections.openssl).
-    Where that cannot be had, the handshake accepts certificates of ``trust_clients`` only, and ``takes_any``
-    is False.
+    ``ask_clients`` requests a client certificate and accepts any (apiserver.connections.openssl). Where that
+    is unsupported, ``takes_any`` is False and the handshake accepts only the CAs passed to ``trust_clients``.
     """
 
     def __init__(self, pair: KeyPair, client_authorities: bytes = b"", *, ask_clients: bool = False) -> None:
-        self.context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-        self.context.minimum_version = ssl.TLSVersion.TLSv1_2
-        self.context.set_alpn_protocols(["http/1.1"])
-        # A resumed session would come without the intermediates of the client's chain.
-        self.context.num_tickets = 0
-        self.context.options |= ssl.OP_NO_TICKET
+        self.context = self._active = _server_context()
+        self._client_authorities = b""
         self.pair = pair
-        self.reload(pair)
+        self.add(pair)
         self.takes_any = (ask_clients or bool(client_authorities)) and accept_any(self.context)
         self.trust_clients(client_authorities)
 
+    def add(self, pair: KeyPair) -> None:
+        """Serve this certificate for its type of key; one with another type of key is still served too."""
+        _load(self._active, pair)
+
     def reload(self, pair: KeyPair) -> None:
-        """Takes another certificate. Raises ssl.SSLError or OSError when the pair does not fit together; then
-        the old one stays in use."""
-        with memoryfile.holding(pair.certificate) as certificate, memoryfile.holding(pair.key) as key:
-            # A context that refuses a key has taken the certificate by then, and serves nobody any more.
-            ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key)
-            self.context.load_cert_chain(certificate, key)
+        """Switch certificates. A mismatched pair raises ssl.SSLError or OSError and keeps the old one."""
+        # Try a new context first: one that rejects the key has already lost its old certificate.
+        fresh = _server_context()
+        _load(fresh, pair)
+        if pair.key_type == self.pair.key_type:
+            self.add(pair)
+        else:
+            self._switch_to(fresh)
         self.pair = pair
 
+    def _switch_to(self, context: ssl.SSLContext) -> None:
+        """Move new handshakes to ``context``: OpenSSL cannot drop the certificate of another key type."""
+        context.set_ciphers(":".join(cipher["name"] for cipher in self.context.get_ciphers()))
+        if self.takes_any:
+            accept_any(context)
+        self._active = context
+        self.trust_clients(self._client_authorities)
+
+        def select(connection: ssl.SSLObject | ssl.SSLSocket, _name: str | None, _original: object) -> None:
+            connection.context = context
+
+        self.context.sni_callback = select  # also called for clients that send no server name
+
     def trust_clients(self, authorities: bytes) -> None:
-        """Accepts client certificates of these CAs (PEM) in the handshake, where not all are taken anyway.
-        Which CA makes whom what is for the authenticators to say."""
+        """Accept client certificates of these CAs (PEM) in the handshake, unless all are accepted already.
+
+        The authenticators decide which identity a certificate proves.
+        """
         if not self.takes_any and authorities.strip():
+            self._client_authorities = authorities
             with contextlib.suppress(ssl.SSLError):
-                self.context.load_verify_locations(cadata=authorities.decode())
+                self._active.load_verify_locations(cadata=authorities.decode())
             self.context.verify_mode = ssl.CERT_OPTIONAL
+
+
+def _server_context() -> ssl.SSLContext:
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.set_alpn_protocols(["http/1.1"])
+    # A resumed session would come without the intermediates of the client's chain.
+    context.num_tickets = 0
+    context.options |= ssl.OP_NO_TICKET
+    return context
+
+
+def _load(context: ssl.SSLContext, pair: KeyPair) -> None:
+    with (
+        memoryfile.temporary_path(pair.certificate) as certificate,
+        memoryfile.temporary_path(pair.key) as key,
+    ):
+        context.load_cert_chain(certificate, key)

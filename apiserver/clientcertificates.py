@@ -1,9 +1,8 @@
-"""Authenticators by client certificate: users of a client CA, and the front proxy with its headers.
+"""Client certificate authenticators: users of a client CA, and the front proxy with its headers.
 
-The TLS handshake accepts any certificate (apiserver.connections.openssl); here each authenticator verifies it
-against the authorities that count for it, and for nothing else: chain, dates, and that it is meant for
-clients (RFC 5280; Kubernetes, "X509 client certificates" and "Configure the Aggregation Layer"). A
-certificate that does not pass is no credential; the request goes on with its other ones.
+The TLS handshake accepts any certificate (apiserver.connections.openssl). Each authenticator verifies the
+chain, dates and client usage against its own CAs only (RFC 5280; Kubernetes, "X509 client certificates" and
+"Configure the Aggregation Layer"). An invalid certificate is ignored, and other credentials are tried.
 """
 
 from __future__ import annotations
@@ -23,7 +22,6 @@ from apiserver.auth import User
 from apiserver.caching.ttlcache import TTLCache
 from apiserver.connections.limits import source
 from apiserver.errors import unavailable
-from runtime import imports
 
 if TYPE_CHECKING:
     from OpenSSL import crypto
@@ -31,14 +29,14 @@ if TYPE_CHECKING:
 Extension = TypeVar("Extension", bound=x509.ExtensionType)
 
 VERDICT_SECONDS = 10.0
-PROXY_SECONDS = 3600.0  # kube-apiserver looks after its APIServices twice a minute
+PROXY_SECONDS = 3600.0  # kube-apiserver probes its APIServices twice a minute
 _MAX_PROXIES = 256
 _MAX_VERDICTS = 1024
 _MAX_INTERMEDIATES = 8
 _CLIENT_USAGES = {ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE}
 
 Chain = tuple[bytes, ...]
-"""What a client has sent: its certificate and intermediates, DER."""
+"""A client's certificate and intermediates, in DER."""
 
 
 _SMALLEST_RSA = 1024
@@ -46,10 +44,11 @@ _BROKEN_HASHES = (hashes.MD5, hashes.SHA1)
 
 
 def _check_like_kubernetes(leaf: x509.Certificate, signers: Sequence[x509.Certificate]) -> None:
-    """What Kubernetes demands besides a valid chain: no broken signature, authorities that are some, and no
-    usage that excludes clients anywhere. ``signers`` are those above the leaf; the last one is trusted.
+    """Apply Kubernetes' extra checks: no weak signatures, signers are CAs, and client usage is allowed.
 
-    Raises ValueError. Versions, key identifiers and alternative names do not matter."""
+    ``signers`` is the chain above the leaf, ending with the trusted CA. Versions, key identifiers and
+    alternative names are ignored. Raises ValueError.
+    """
     for signed in (leaf, *signers[:-1]):
         if isinstance(signed.signature_hash_algorithm, _BROKEN_HASHES):
             raise ValueError(f"it is signed with {signed.signature_hash_algorithm.name}, which is broken")
@@ -74,8 +73,7 @@ def _extension(certificate: x509.Certificate, kind: type[Extension]) -> Extensio
 
 
 def _store(authorities: Sequence[x509.Certificate]) -> crypto.X509Store:
-    # Here, because most agents know no client CA, and do without 50 ms at their start.
-    imports.postpone("OpenSSL")  # its TLS is not needed
+    # Imported lazily: most agents have no client CA, and start 50 ms faster without it.
     from OpenSSL import crypto
 
     store = crypto.X509Store()
@@ -96,7 +94,7 @@ class AuthorityPool:
         self.replace(pem)
 
     def replace(self, pem: bytes) -> None:
-        """Other authorities from now on. A bundle that cannot be read is an empty one, with a ``problem``."""
+        """Replace the CAs. An unreadable bundle counts as empty and sets ``problem``."""
         self.pem = pem
         self.problem = ""
         self._verdicts.clear()
@@ -108,7 +106,7 @@ class AuthorityPool:
                 self.problem = f"the bundle of authorities cannot be read: {error}"
 
     def verified(self, chain: Chain) -> x509.Certificate | None:
-        """The client's certificate if one of the authorities vouches for it now, as a client's."""
+        """Return the leaf if it is a currently valid client certificate of one of the CAs, else None."""
         if not chain or self._store is None:
             return None
         key = tuple(hashlib.sha256(part).digest() for part in chain)
@@ -147,7 +145,7 @@ def peer_chain(request: web.BaseRequest) -> Chain:
 
 
 def _intermediates(ssl_object: object, leaf: bytes) -> list[bytes]:
-    """Public since Python 3.13, an internal of the ssl module before."""
+    """Return the intermediate certificates that the client sent. Uses ssl internals before Python 3.13."""
     source = (
         ssl_object if hasattr(ssl_object, "get_unverified_chain") else getattr(ssl_object, "_sslobj", None)
     )
@@ -169,7 +167,7 @@ def common_name(certificate: x509.Certificate) -> str:
 
 
 class ClientCertificates:
-    """The common name is the user, the organizations are the groups."""
+    """Authenticates by client certificate: the common name is the user, the organizations are groups."""
 
     def __init__(self, authorities: AuthorityPool) -> None:
         self._authorities = authorities
@@ -184,11 +182,10 @@ class ClientCertificates:
 
 
 class RequestHeaders:
-    """The headers of a front proxy that shows a certificate of the right authority and one of the right
-    names. From anybody else they mean nothing.
+    """Authenticates by request headers, but only from a front proxy with a trusted certificate.
 
-    ``allowed_names`` empty: any name that the authority has signed. ``known`` False: the authorities are
-    still to be learned, and whoever may be a proxy is asked to come again.
+    Empty ``allowed_names`` accepts any name signed by the CA. While ``known`` is False the CAs are not loaded
+    yet, and possible proxies get 503.
     """
 
     def __init__(
@@ -211,7 +208,7 @@ class RequestHeaders:
         self._seen: TTLCache[str, bool] = TTLCache(_MAX_PROXIES, PROXY_SECONDS)
 
     def seen(self, address: str) -> bool:
-        """Whether a front proxy has come from the address (apiserver.connections.limits.source) of late."""
+        """Whether a front proxy recently connected from the address (apiserver.connections.limits.source)."""
         return self._seen.get(address) is not None
 
     async def authenticate(self, request: web.BaseRequest) -> User | None:

@@ -1,12 +1,12 @@
-"""Conversion webhooks: kube-apiserver has objects of a custom resource turned from one version into another.
+"""Serve conversion webhooks, which convert custom resources between API versions.
 
     Conversion(server).path("/convert/ippool", convert_pool)
 
-A converter gets the object as data and the version wanted, and returns the new object; the machinery sets its
-apiVersion. A ConversionError, from any object, makes the whole review fail with that text.
+A converter takes the object and the target version and returns the new object; its apiVersion is set
+automatically. A ConversionError for any object fails the whole review with that message.
 
-The path is open to everybody. What a long review costs is therefore kept from the event loop: up to a
-mebibyte is converted in a thread, more, or one full of small values, in a process of its own.
+The path is unauthenticated, so large reviews run off the event loop: in a thread up to 1 MiB, and in a
+subprocess if they are larger or have very many values.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from apiserver.parsing.bodylimits import read_bytes
 from apiserver.request import JSON, YAML, Context
 from apiserver.server import ApiServer
 from apiserver.webhooks.conversionreview import Converter, Unreadable, convert_review
-from apiserver.webhooks.limits import ARRIVAL, Stay
+from apiserver.webhooks.limits import ARRIVAL, Reservation
 from apiserver.webhooks.valuecount import dense
-from apiserver.webhooks.workerprocess import TooCostly, apart
+from apiserver.webhooks.workerprocess import TooCostly, run_in_subprocess
 from runtime import yamlwriting
 
-# A list is converted in one review; kube-apiserver's pages are bounded by it, not by us.
+# A list is converted in one review, and kube-apiserver chooses the page size.
 MAX_REVIEW: Final = 32 * 1024 * 1024
 LARGE: Final = 64 * 1024  # bytes; a larger review is handled in a thread
 HUGE: Final = 1024 * 1024  # and a still larger one in a process
@@ -41,13 +41,13 @@ _ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&
 
 
 class Conversion:
-    """Puts converters on paths of a server."""
+    """Registers converters on a server."""
 
     def __init__(self, server: ApiServer) -> None:
         self._server = server
 
     def path(self, path: str, converter: Converter) -> None:
-        pickle.dumps(converter)  # one that cannot go into another process is told now
+        pickle.dumps(converter)  # fail early if it cannot be sent to a subprocess
 
         async def serve(ctx: Context) -> web.StreamResponse:
             async with self._server.holding.room(ctx.http, MAX_REVIEW) as stay:
@@ -57,7 +57,7 @@ class Conversion:
         self._server.path(path, serve, long_running=True)
 
 
-async def _answer(ctx: Context, stay: Stay, converter: Converter) -> web.StreamResponse:
+async def _answer(ctx: Context, stay: Reservation, converter: Converter) -> web.StreamResponse:
     body = await read_bytes(ctx.http, MAX_REVIEW, ARRIVAL)
     content_type = ctx.http.headers.get("Content-Type", "")
     if content_type not in (JSON, YAML):
@@ -78,8 +78,8 @@ async def _answer(ctx: Context, stay: Stay, converter: Converter) -> web.StreamR
     return web.Response(body=review, content_type=JSON)
 
 
-async def _converted(stay: Stay, body: bytes, converter: Converter, *, is_yaml: bool) -> bytes:
-    """Raises Unreadable."""
+async def _converted(stay: Reservation, body: bytes, converter: Converter, *, is_yaml: bool) -> bytes:
+    """Convert a review inline, in a thread or in a subprocess, depending on its size. Raises Unreadable."""
     work = functools.partial(convert_review, converter=converter, is_yaml=is_yaml)
     if len(body) <= LARGE and not is_yaml and not dense(body, MANY):
         return work(body)
@@ -87,7 +87,7 @@ async def _converted(stay: Stay, body: bytes, converter: Converter, *, is_yaml: 
         return await stay.in_thread(work, body)
     try:
         async with stay.turn():
-            return await apart(work, body)
+            return await run_in_subprocess(work, body)
     except TooCostly:
         raise Unreadable("converting it takes more time or memory than objects of its size can") from None
     except ValueError as error:
@@ -95,7 +95,7 @@ async def _converted(stay: Stay, body: bytes, converter: Converter, *, is_yaml: 
 
 
 def _accepted(accept: str) -> str | None:
-    """JSON or YAML, whichever the header names first; JSON without a preference."""
+    """Choose JSON or YAML, whichever the Accept header names first. The default is JSON."""
     for clause in accept.split(","):
         media = clause.split(";", 1)[0].strip().lower()
         if media in ("", "*/*", "application/*", JSON):

@@ -1,8 +1,8 @@
-"""Who may use an aggregated API: the cluster's own users and rules, asked through the Kubernetes API.
+"""Delegate an aggregated API's authentication and authorization to the Kubernetes API.
 
-Four ways to be somebody: a bearer token (agents come with their service account's), the headers of the
-cluster's front proxy (kube-apiserver, for everything that comes through aggregation), a client certificate of
-the cluster's CA, or the loopback token in a file that only this machine's administrator can read.
+Accepted credentials are a bearer token (agents use their ServiceAccount's), front proxy headers (from
+kube-apiserver's aggregation layer), a client certificate of the cluster's CA, and the loopback token, stored
+in a file that only the machine's administrator can read.
 """
 
 from __future__ import annotations
@@ -14,13 +14,12 @@ from pathlib import Path
 
 import msgspec
 
-from apiserver.auth import AllowMasters, Authenticator, Authorizer, Decision, User
+from apiserver.auth import AllowMasters, Authenticator, Authorizer, Decision, RequestInfo, User
 from apiserver.authentication import LOOPBACK, BearerTokens, StaticTokens
 from apiserver.authorization import ReviewedAccess, access_review_spec
 from apiserver.certificates import write_private
 from apiserver.clientcertificates import AuthorityPool, ClientCertificates, RequestHeaders
 from apiserver.errors import unavailable
-from apiserver.request import RequestInfo
 from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector
 from client.resources import CONFIG_MAPS
@@ -33,15 +32,14 @@ from runtime.errors import ConfigurationError
 logger = log.get(__name__)
 
 LOOPBACK_TOKEN = "apiserver/loopback-client-token"  # below the run directory; antctl in the Pod reads it
-FILE_SECONDS = 60.0  # between two looks at clientCAFile
+FILE_SECONDS = 60.0  # polling interval for clientCAFile
 CONFIG_NAMESPACE, CONFIG_MAP = "kube-system", "extension-apiserver-authentication"
 
 
 class Access:
-    """The authenticators and the authorizer of the server, and what must be kept up to date for them.
+    """Holds the server's authenticators and authorizer, and keeps their configuration up to date.
 
-    ``trust`` is called with the CAs (PEM) whose client certificates the TLS handshake shall accept, where it
-    does not accept all.
+    ``trust`` receives the client CAs (PEM), for a TLS handshake that cannot accept arbitrary certificates.
     """
 
     def __init__(
@@ -63,23 +61,24 @@ class Access:
                 raise ConfigurationError(f"The clientCAFile {client_ca_file}: {self._clients.problem}.")
             trust(self._clients.pem)
         self._headers = RequestHeaders(self._proxies, known=False)
-        # Through aggregation everything comes with the proxy's certificate: its headers go first.
+        # Aggregated requests all carry the proxy's certificate, so its headers are checked first.
         self._token = secrets.token_urlsafe(32)
         self._token_file = Path(run_dir) / LOOPBACK_TOKEN
+        self.tokens = BearerTokens(self._review_token)
         self.authenticators: list[Authenticator] = [
             self._headers,
             ClientCertificates(self._clients),
             StaticTokens({self._token: LOOPBACK}),
-            BearerTokens(self._review_token),
+            self.tokens,
         ]
         self.authorizer: Authorizer = AllowMasters(ReviewedAccess(self._review_access))
 
     def is_proxy(self, address: str) -> bool:
-        """Whether a kube-apiserver has shown itself from this address."""
+        """Whether a kube-apiserver has authenticated from this address."""
         return self._headers.seen(address)
 
     def write_token(self) -> None:
-        """For antctl in the Pod. Once the port is held: a second copy must not spoil the first one's."""
+        """Write the loopback token for antctl. Bind the port first, or a second process may overwrite it."""
         write_private(self._token_file, self._token.encode())
 
     async def _review_token(self, token: str) -> User | None:
@@ -101,7 +100,7 @@ class Access:
         return Decision(allowed, reason)
 
     async def run(self) -> None:
-        """Follow the cluster's word on front proxies and client CAs. Never returns; cancel it."""
+        """Watch the front proxy configuration and the client CAs until cancelled."""
         path = CONFIG_MAPS.path(namespace=CONFIG_NAMESPACE)
         reflector = Reflector(self._client, path, self, field_selector=f"metadata.name={CONFIG_MAP}")
         async with asyncio.TaskGroup() as group:
@@ -110,7 +109,7 @@ class Access:
                 group.create_task(self._follow_file(Path(self._client_ca_file)))
 
     async def _follow_file(self, path: Path) -> None:
-        """Whoever renews the clients' CA replaces the file."""
+        """Poll clientCAFile and reload it when it changes."""
         complaint = ""
         while True:
             await asyncio.sleep(FILE_SECONDS)
@@ -124,12 +123,14 @@ class Access:
             if not problem:
                 self._clients.replace(pem)
                 self._trust(pem)
-                logger.info("The clientCAFile %s has been read again", path)
+                logger.info("Reloaded clientCAFile %s", path)
             elif problem != complaint:
-                logger.warning("The clientCAFile %s is no use, what it said stands: %s", path, problem)
+                logger.warning(
+                    "Failed to reload clientCAFile %s, keeping the previous CAs: %s", path, problem
+                )
             complaint = problem
 
-    # What the reflector tells. A ConfigMap that is deleted leaves what it said in force.
+    # Reflector callbacks. If the ConfigMap is deleted, its last settings remain in effect.
 
     async def list_started(self) -> None:
         pass
@@ -141,12 +142,12 @@ class Access:
     async def list_finished(self) -> None:
         if not self._headers.known:
             logger.warning(
-                "There is no ConfigMap %s/%s: nobody is believed to be a front proxy, %s",
+                "There is no ConfigMap %s/%s: no front proxy is trusted, %s",
                 CONFIG_NAMESPACE,
                 CONFIG_MAP,
-                "clientCAFile says who is a client"
+                "and client CAs come from clientCAFile"
                 if self._client_ca_file
-                else "nor a client by certificate",
+                else "nor any client certificate",
             )
             self._headers.known = True
 
@@ -163,8 +164,8 @@ class Access:
 
     def _apply(self, data: dict[str, str]) -> None:
         headers = self._headers
-        # All lists first: with one that cannot be read, what was said before stands. Without names to hold
-        # on to, anybody whom the proxies' CA has signed could speak for others.
+        # Parse all lists first, so that an error keeps the previous settings. Without the allowed names, any
+        # certificate signed by the proxy CA could impersonate users.
         allowed_names = _names(data, "requestheader-allowed-names")
         user_headers = _names(data, "requestheader-username-headers")
         group_headers = _names(data, "requestheader-group-headers")
@@ -195,7 +196,7 @@ class _ConfigMap(msgspec.Struct):
 
 
 def _names(data: dict[str, str], key: str) -> tuple[str, ...]:
-    """A list of strings, kept in the ConfigMap as JSON text. Raises MsgspecError."""
+    """Decode a ConfigMap value that is a JSON list of strings. Raises MsgspecError."""
     try:
         return msgspec.json.decode(data.get(key) or "[]", type=tuple[str, ...])
     except msgspec.MsgspecError as error:

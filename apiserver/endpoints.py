@@ -1,8 +1,8 @@
-"""What answers the requests for a resource.
+"""Endpoints, which handle the requests for one resource.
 
-- ``StoreEndpoint``: reads what somebody publishes into a store (get, list, watch);
-- ``FunctionEndpoint``: functions of the program compute each answer (create-only kinds, live information);
-- ``DocumentEndpoint`` (apiserver.documents.endpoint): clients write JSON objects, by the rules of a Kind.
+- ``StoreEndpoint`` serves the objects published to a store (get, list, watch).
+- ``FunctionEndpoint`` computes each response (create-only kinds, live information).
+- ``DocumentEndpoint`` (apiserver.documents.endpoint) lets clients write JSON objects of a Kind.
 
 Any endpoint can have subresources: functions of (context, namespace, name, body).
 """
@@ -18,7 +18,6 @@ from aiohttp import web
 
 from apis.record import Media
 from apiserver import errors
-from apiserver.pace import paced
 from apiserver.parsing.body import read_object
 from apiserver.parsing.deleteoptions import read_delete_options
 from apiserver.parsing.negotiation import negotiate
@@ -27,16 +26,18 @@ from apiserver.request import JSON, PROTOBUF, YAML, Context
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render, sliced
 from apiserver.responses.datalist import DataList
+from apiserver.storage.objects import Stored
 from apiserver.storage.selection import Selection
-from apiserver.stores import Key, Stored, Stores
+from apiserver.stores import Key, Stores
 from apiserver.watch.events import encoder_for
 from apiserver.watch.stream import WatchStream
 from apiserver.watch.watcher import Watcher
+from runtime.pace import paced
 
 Items = list[tuple[Key, Stored]]
 Answer = Object | web.StreamResponse
 SubresourceHandler = Callable[[Context, str, str, Object | None], Awaitable[Answer]]
-"""(context, namespace, name, body): ``body`` is the decoded object of a create or update, else None."""
+"""Handles a subresource request, given (context, namespace, name, decoded body or None)."""
 
 
 _KEPT_LISTS = 4
@@ -44,7 +45,7 @@ _KUBECTL_CHUNK = 500  # the default of --chunk-size
 
 
 class Endpoint:
-    """The base: dispatches verbs to methods, and subresources to their handlers."""
+    """The base class of endpoints. Dispatches verbs to methods, and subresources to their handlers."""
 
     def __init__(self, info: ResourceInfo) -> None:
         self.info = info
@@ -56,7 +57,7 @@ class Endpoint:
         return (JSON, YAML)
 
     async def serve(self, ctx: Context) -> web.StreamResponse:
-        """Answers a request for the resource itself (no subresource)."""
+        """Serves a request for the resource itself (no subresource)."""
         request = ctx.info
         verb = request.verb
         if verb == "get" and not request.name:
@@ -89,7 +90,7 @@ class Endpoint:
         return await method(ctx)
 
     async def serve_subresource(self, ctx: Context) -> web.StreamResponse:
-        """Answers a request for a registered subresource with a handler."""
+        """Serves a request for a registered subresource with a handler."""
         sub = self.info.subresource(ctx.info.subresource)
         handler = self.subresources.get(ctx.info.subresource)
         if sub is None or handler is None:
@@ -121,14 +122,14 @@ def _finish(ctx: Context, info: ResourceInfo, answer: Answer, code: int) -> web.
 
 
 class StoreEndpoint(Endpoint):
-    """Reads from a store."""
+    """Serves get, list and watch from a store."""
 
     def __init__(self, info: ResourceInfo, stores: Stores, watch_limit: int = 65536) -> None:
         super().__init__(info)
         self.stores = stores
         self._watch_limit = watch_limit
         self._lists: dict[tuple[int, Selection], Items] = {}
-        self._answers = sliced.Answers(info, stores.makers, stores.frames)
+        self._answers = sliced.StoreRenderer(info, stores.makers, stores.frames)
         stores.add(info.store)
 
     def _key(self, ctx: Context) -> Key:
@@ -140,14 +141,20 @@ class StoreEndpoint(Endpoint):
             raise errors.not_found(self.info, ctx.info.name)
         return stored
 
+    async def _check_node(self, ctx: Context, node: str) -> None:
+        if self.info.node_scoped:
+            await ctx.server.node_access.check_read(ctx.user, ctx.info, node)
+
     async def get(self, ctx: Context) -> web.StreamResponse:
+        await self._check_node(ctx, "")
         return await self._answers.one(ctx, self.find(ctx))
 
     async def list(self, ctx: Context) -> web.StreamResponse:
         options = read_options(self.info, ctx.query, ctx.info.namespace, watch=False)
+        await self._check_node(ctx, options.selection.node)
         version, items = await self._state(options)
         token, remaining = "", None
-        if options.position is not None or (options.limit and not _wants_all(ctx, options)):
+        if options.position is not None or (options.limit and not _is_plain_kubectl_get(ctx, options)):
             whole = items
             items, token, remaining = _page(items, version, options)
             self._remember(version, options.selection, whole if token else None)
@@ -155,7 +162,7 @@ class StoreEndpoint(Endpoint):
         return await self._answers.many(ctx, chosen, version, token, remaining, options.selection.node)
 
     async def _state(self, options: ListOptions) -> tuple[int, Items]:
-        """The version and the selected objects of that moment, in order."""
+        """Return the list's resource version and the sorted, selected objects at that version."""
         stores, name = self.stores, self.info.store
         await stores.whole()
         current = stores.version
@@ -181,7 +188,7 @@ class StoreEndpoint(Endpoint):
         return current, await _chosen(stores.sorted_parts(name), selection)
 
     def _remember(self, version: int, selection: Selection, items: Items | None) -> None:
-        """Keeps a list that is being read in pages, so that each page does not make it anew."""
+        """Cache a paginated list, so that it is not rebuilt for each page."""
         self._lists.pop((version, selection), None)
         if items is not None:
             self._lists[(version, selection)] = items
@@ -191,6 +198,7 @@ class StoreEndpoint(Endpoint):
     async def watch(self, ctx: Context) -> web.StreamResponse:
         options = read_options(self.info, ctx.query, ctx.info.namespace, ctx.info.name, watch=True)
         selection = options.selection
+        await self._check_node(ctx, selection.node)
         encoder = encoder_for(ctx.form, self.info, selection.node, ctx.query, self.stores.frames)
         since = options.version or None
         if options.send_initial_events:
@@ -218,7 +226,7 @@ class StoreEndpoint(Endpoint):
 
 
 def aborter(request: web.BaseRequest) -> Callable[[], None]:
-    """Ends the connection of a client that does not read; one that keeps up gets an orderly end instead."""
+    """Return a callback that aborts the connection if the client has not read all sent data."""
 
     def abort() -> None:
         transport = request.transport
@@ -239,9 +247,12 @@ async def _chosen(parts: Iterable[Items], selection: Selection) -> Items:
     return chosen
 
 
-def _wants_all(ctx: Context, options: ListOptions) -> bool:
-    """Whether this is a plain ``kubectl get``. It collects all chunks before it prints, and after the tenth
-    it asks for five a second only. ListOptions.limit lets a server answer with everything and no token."""
+def _is_plain_kubectl_get(ctx: Context, options: ListOptions) -> bool:
+    """Whether this is a plain ``kubectl get``, which is served without pagination.
+
+    kubectl fetches all pages before printing, and only five a second after the tenth. ListOptions.limit
+    allows a server to return everything.
+    """
     return (
         options.limit == _KUBECTL_CHUNK
         and ctx.form.transform == "Table"
@@ -250,7 +261,7 @@ def _wants_all(ctx: Context, options: ListOptions) -> bool:
 
 
 def _page(items: Items, version: int, options: ListOptions) -> tuple[Items, str, int | None]:
-    """The part of a sorted list that is due, the token for the rest, and how much that is."""
+    """Return the requested page of a sorted list, the continue token, and the number of remaining items."""
     start = 0
     if options.position is not None:
         start = bisect_right(items, (options.position.namespace, options.position.name), key=_by_key)
@@ -265,16 +276,18 @@ def _page(items: Items, version: int, options: ListOptions) -> tuple[Items, str,
 
 
 Getter = Callable[[Context, str, str], Awaitable[Answer]]
-"""(context, namespace, name)"""
+"""Returns one object, given (context, namespace, name)."""
 Lister = Callable[[Context, str], Awaitable[Iterable[Object]]]
-"""(context, namespace): objects with kind and apiVersion. Others run while they are taken."""
+"""Lists objects with kind and apiVersion, given (context, namespace). Other tasks run during the
+iteration.
+"""
 Creator = Callable[[Context, str, Object], Awaitable[Answer]]
-"""(context, namespace, object)"""
+"""Handles a create request, given (context, namespace, object)."""
 
 
 @dataclass
 class Functions:
-    """What a FunctionEndpoint calls; a verb without a function is not allowed."""
+    """The handler for each verb of a FunctionEndpoint. A verb without a handler is not allowed."""
 
     get: Getter | None = None
     list: Lister | None = None
@@ -286,7 +299,7 @@ class Functions:
 
 
 class FunctionEndpoint(Endpoint):
-    """Answers are computed: TokenReview and its like, statistics, live information."""
+    """Serves computed responses, such as TokenReviews, statistics and live information."""
 
     def __init__(self, info: ResourceInfo, functions: Functions) -> None:
         super().__init__(info)

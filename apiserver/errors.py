@@ -1,7 +1,7 @@
-"""Failures as Kubernetes says them: a Status with reason, code and details.
+"""API errors as Kubernetes Status objects, with reason, code and details.
 
-Handlers raise :class:`StatusError`; the server turns it into the answer. The wording is that of Kubernetes
-(apimachinery's api/errors), because kubectl, client-go and people read it.
+Handlers raise :class:`StatusError`, and the server renders it. Messages match apimachinery's api/errors,
+because kubectl, client-go and users rely on them.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from apiserver.resources import ResourceInfo
 
 
 class StatusError(Exception):
-    """An error that is answered as a Status."""
+    """An error returned to the client as a Status."""
 
     def __init__(
         self,
@@ -62,7 +62,7 @@ class FieldError(msgspec.Struct, frozen=True):
 
 
 def shown(value: Any) -> str:
-    """A value as it stands in a message: strings quoted, numbers and booleans bare, the rest as JSON."""
+    """Format a value for a message: strings quoted, numbers and booleans bare, the rest as JSON."""
     if isinstance(value, float) and value.is_integer():
         return str(int(value))
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
@@ -113,7 +113,7 @@ def not_found(info: ResourceInfo, name: str) -> StatusError:
 
 
 def resource_not_found(name: str, details: dict[str, Any]) -> StatusError:
-    """NotFound for something that is not this server's own resource; ``name`` is the qualified resource."""
+    """Return a NotFound error for a resource of another server. ``name`` is the qualified resource."""
     return StatusError(404, "NotFound", f'{name} "{details.get("name", "")}" not found', details)
 
 
@@ -141,8 +141,8 @@ def modified_conflict(info: ResourceInfo, name: str) -> StatusError:
 
 
 def invalid(kind: str, group: str, name: str, errors: Sequence[FieldError]) -> StatusError:
-    """422 with one cause per failed field."""
-    texts = list(dict.fromkeys(str(error) for error in errors))  # equal ones once
+    """Return a 422 error with one cause per invalid field."""
+    texts = list(dict.fromkeys(str(error) for error in errors))  # without duplicates
     text = texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
     qualified = f"{kind}.{group}" if group else kind
     details: dict[str, Any] = {}
@@ -166,7 +166,7 @@ def unauthorized() -> StatusError:
 
 
 def forbidden(resource: str, group: str, name: str, why: str) -> StatusError:
-    """403. ``why`` is the sentence after the colon."""
+    """Return a 403 error. ``why`` is the text after the colon."""
     qualified = f"{resource}.{group}" if group else resource
     message = f'{qualified} "{name}" is forbidden: {why}' if name else f"{qualified} is forbidden: {why}"
     details: dict[str, Any] = {}

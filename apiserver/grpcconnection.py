@@ -1,14 +1,17 @@
-"""The server's end of a gRPC connection, for methods that answer with one message. HTTP/2 is h2's.
+"""The server side of a gRPC connection, built on h2, for methods with a single response message.
 
-grpcio's server costs an agent 13 MB, and 100 µs for each message that it hands to Python; upstream's agents
-send each flow record as a message. Here a call gets all messages that have arrived at once. Calls of one
-connection take turns, and the peer is not read from while one works. Messages cannot be compressed.
+grpcio's server costs an agent 13 MB, plus 100 µs per message, and upstream's agents send one message per flow
+record. Here a call receives all buffered messages as a batch. A connection runs one handler at a time.
+Meanwhile only PINGs are answered, to satisfy client keepalives, and flow control holds back messages.
+Compression is unsupported.
 """
 
 from __future__ import annotations
 
 import asyncio
 import struct
+import sys
+from collections import deque
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -20,27 +23,30 @@ from h2.connection import H2Connection
 from h2.exceptions import ProtocolError, StreamClosedError
 from h2.settings import SettingCodes, Settings
 
-from apiserver.pace import Pace
+from runtime.pace import Pace
 
 MAX_MESSAGE = 4 << 20
-MAX_CALLS = 8  # of one connection at a time
-STALL_SECONDS = 30.0  # for the preface, for more of a frame or message, and for taking an answer
+MAX_CALLS = 8  # concurrent, per connection
+STALL_SECONDS = 30.0  # timeout for the preface, a partial frame or message, and sending a response
 RESOURCE_EXHAUSTED, UNIMPLEMENTED, INTERNAL = 8, 12, 13
 
 _PREFACE = 24  # bytes
-_WINDOW = 1 << 18  # that a peer may send ahead
-_MAX_FRAME = 1 << 16  # that is taken
-_MAX_HEADERS = 1 << 14  # and other frames than DATA: h2 reads them in one step, at up to 2 µs a byte
+_WINDOW = 1 << 18  # flow control window
+_MAX_FRAME = 1 << 16  # largest accepted frame
+_MAX_HEADERS = 1 << 14  # for all non-DATA frames: h2 parses them in one step, at up to 2 µs a byte
 _DATA, _CONTINUATION = 0, 9  # types of frames
-_SENT_FRAME = 1 << 14  # what every peer takes
+_SENT_FRAME = 1 << 14  # the frame size that every peer accepts
 _FRAME = struct.Struct("!IBI")  # length << 8 | type, flags, stream
 _PREFIX = struct.Struct("!BI")  # of a message: compressed, length
+_PING = _FRAME.pack(8 << 8 | 6, 0, 0)  # the header of a valid PING request
+_SLOW_SECONDS = 0.05  # after which a handler no longer delays PINGs
+_READ_AHEAD = 4 * _WINDOW  # bytes: more than a peer that obeys flow control sends during one handler
 _CUT = "the call has ended in the middle of a message"
 _HEADERS = ((":status", "200"), ("content-type", "application/grpc"))
 
 
 class StatusError(Exception):
-    """Ends a call. The text is plain ASCII."""
+    """Fails a gRPC call with a status code and a plain ASCII message."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)
@@ -51,7 +57,7 @@ class Call(Protocol):
     async def take(self, messages: list[bytes]) -> None: ...
 
     async def answer(self) -> bytes:
-        """The client has sent all."""
+        """Return the response, after the client has sent its last message."""
 
 
 class Unary:
@@ -78,24 +84,74 @@ class _Stream:
     received: bytearray = field(default_factory=bytearray)
 
 
+class _Inbox:
+    """Frames that have been read from the peer and not processed yet."""
+
+    def __init__(self) -> None:
+        self.partial = bytearray()  # the beginning of the next frame
+        self.pings: deque[bytes] = deque()
+        self._others: deque[bytes] = deque()  # older than the unsorted frames
+        self._unsorted: deque[bytes] = deque()
+        self._size = 0  # memory of ``_others``
+        self._error: ProtocolError | None = None
+
+    @property
+    def full(self) -> bool:
+        return self._size > _READ_AHEAD or self._error is not None
+
+    def feed(self, data: bytes) -> None:
+        self.partial += data
+        try:
+            self._unsorted.extend(frames(self.partial))
+        except ProtocolError as error:
+            self._error = error
+
+    def separate_pings(self) -> None:
+        """Move PINGs ahead of the other frames."""
+        while self._unsorted:
+            frame = self._unsorted.popleft()
+            if frame.startswith(_PING):
+                self.pings.append(frame)
+            else:
+                self._others.append(frame)
+                self._size += sys.getsizeof(frame)
+
+    def pop(self) -> bytes | None:
+        """Return the next frame. Raises ProtocolError once the frames before an invalid one are taken."""
+        if self.pings:
+            return self.pings.popleft()
+        if self._others:
+            self._size -= sys.getsizeof(self._others[0])
+            return self._others.popleft()
+        if self._unsorted:
+            return self._unsorted.popleft()
+        if self._error is not None:
+            raise self._error
+        return None
+
+
 class GRPCConnection:
     def __init__(
         self,
         methods: Mapping[str, Callable[[], Call]],
         refused: Callable[[StatusError], None],
     ) -> None:
-        """``methods``: by their paths, "/package.Service/Method". ``refused`` hears of calls that fail."""
+        """Set up a connection that serves ``methods``, keyed by "/package.Service/Method".
+
+        ``refused`` is called for each failed call.
+        """
         self._methods = methods
         self._refused = refused
         self._http = H2Connection(H2Configuration(client_side=False, header_encoding="latin-1"))
         self._http.max_inbound_frame_size = _MAX_FRAME
+        self._inbox = _Inbox()
         self._streams: dict[int, _Stream] = {}
-        self._unsent: dict[int, bytes] = {}  # of answers that wait for the peer's window
+        self._unsent: dict[int, bytes] = {}  # response data waiting for flow control
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Until the peer leaves. Raises OSError, also where that does not speak HTTP/2."""
+        """Serve until the peer disconnects. Raises OSError, also if the peer does not speak HTTP/2."""
         sizes = {SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW, SettingCodes.MAX_FRAME_SIZE: _MAX_FRAME}
-        # Among the first settings: where the limit comes later, grpcio fails the calls that wait for a turn.
+        # Send the stream limit in the first SETTINGS: if it comes later, grpcio fails its queued calls.
         self._http.local_settings = Settings(False, {**sizes, SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS})
         self._http.initiate_connection()
         # `_handle` enforces it: h2 would end the connection of a client that has yet to read it.
@@ -111,23 +167,20 @@ class GRPCConnection:
             raise ConnectionError(f"this is not gRPC: {error}") from None
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        received, block = bytearray(), 0
+        inbox, block = self._inbox, 0
         while True:
-            if (data := self._http.data_to_send()) and not writer.is_closing():
-                writer.write(data)
-                async with asyncio.timeout(STALL_SECONDS):
-                    await writer.drain()
-            begun = received or any(stream.received for stream in self._streams.values())
+            await self._flush(writer)
+            begun = inbox.partial or any(stream.received for stream in self._streams.values())
             async with asyncio.timeout(STALL_SECONDS if begun or self._unsent else None):
                 more = await reader.read(1 << 16)
             if not more:
                 if begun:
                     self._refused(StatusError(INTERNAL, _CUT))
                 return
-            received += more
+            inbox.feed(more)
             pace = Pace()
             # One by one: h2 forgets a stream at its reset, and gives no events where a later frame is wrong.
-            for frame in frames(received):
+            while frame := inbox.pop():
                 block = len(frame) - _FRAME.size + (block if frame[3] == _CONTINUATION else 0)
                 if block > _MAX_HEADERS and frame[3] != _DATA:
                     raise ProtocolError(f"headers or settings have more than {_MAX_HEADERS} bytes")
@@ -137,11 +190,49 @@ class GRPCConnection:
                             self._refused(StatusError(INTERNAL, _CUT))
                         return
                     with suppress(StreamClosedError):
-                        await self._handle(event)
+                        await self._handle_with_keepalive(event, reader, writer)
                 for number in list(self._unsent):
                     self._send(number)
                 if pace.due():
-                    await pace.rest()
+                    await pace.yield_to_loop()
+
+    async def _flush(self, writer: asyncio.StreamWriter) -> None:
+        if (data := self._http.data_to_send()) and not writer.is_closing():
+            writer.write(data)
+            async with asyncio.timeout(STALL_SECONDS):
+                await writer.drain()
+
+    async def _handle_with_keepalive(
+        self, event: events.Event, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        """Handle the event. A task that answers PINGs starts only if the handler turns out to be slow."""
+        tasks: list[asyncio.Task[None]] = []
+        loop = asyncio.get_running_loop()
+        timer = loop.call_later(
+            _SLOW_SECONDS, lambda: tasks.append(loop.create_task(self._answer_pings(reader, writer)))
+        )
+        try:
+            await self._handle(event)
+        finally:
+            timer.cancel()
+            if tasks:
+                tasks[0].cancel()
+                await asyncio.wait(tasks)
+
+    async def _answer_pings(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Read ahead and answer PINGs. All other frames wait in the inbox."""
+        inbox, pace = self._inbox, Pace()
+        with suppress(OSError):  # ``_serve`` notices a broken connection after the handler
+            while True:
+                inbox.separate_pings()
+                while inbox.pings:
+                    self._http.receive_data(inbox.pings.popleft())
+                    if pace.due():
+                        await pace.yield_to_loop()
+                await self._flush(writer)
+                if inbox.full or not (more := await reader.read(1 << 16)):
+                    return
+                inbox.feed(more)
 
     async def _handle(self, event: events.Event) -> None:
         number = getattr(event, "stream_id", 0)
@@ -191,8 +282,10 @@ class GRPCConnection:
 
 
 def frames(received: bytearray) -> Iterator[bytes]:
-    """Takes the whole ones out. Neighbouring DATA frames of a stream that have no flags become one: h2 takes
-    20 µs for a frame, however short. Raises ProtocolError."""
+    """Remove and yield the complete frames. Raises ProtocolError.
+
+    Adjacent flagless DATA frames of one stream are merged, because h2 takes 20 µs per frame.
+    """
     data, at, end, unpack = bytes(received), 0, len(received), _FRAME.unpack_from
     while at + 9 <= end:
         head, flags, stream = unpack(data, at)
@@ -214,7 +307,7 @@ def frames(received: bytearray) -> Iterator[bytes]:
 
 
 def _messages(received: bytearray) -> list[bytes]:
-    """Takes the whole ones out. Raises StatusError where the first cannot be accepted."""
+    """Remove and return the complete messages. Raises StatusError if the first is unacceptable."""
     if len(received) < _PREFIX.size:
         return []
     compressed, length = _PREFIX.unpack_from(received)

@@ -1,4 +1,4 @@
-"""/healthz, /livez and /readyz: named checks, one by one or all together, as kube-apiserver's answer."""
+"""Serve /healthz, /livez and /readyz, and their individual checks, in kube-apiserver's format."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from apiserver.request import Context
 from apiserver.responses.render import HEADERS
 
 Check = Callable[[], str | Awaitable[str | None] | None]
-"""Returns None when all is well, else what is wrong; a Remark where it is well enough."""
+"""Returns None if healthy, a HealthNote if healthy with a note, or else an error message."""
 
 
-class Remark(str):
-    """Something worth saying in ``?verbose`` that is no failure."""
+class HealthNote(str):
+    """A note from a passing check, shown with ``?verbose``."""
 
 
 _ENDPOINTS = ("healthz", "livez", "readyz")
@@ -26,14 +26,13 @@ def _ping() -> None:
 
 
 class HealthChecks:
-    """Checks in the order in which they are listed."""
+    """Named health checks, run in registration order."""
 
     def __init__(self) -> None:
         self._checks: dict[str, dict[str, Check]] = {name: {"ping": _ping} for name in _ENDPOINTS}
 
     def add(self, name: str, check: Check, *, live: bool = True, ready: bool = True) -> None:
-        """``live`` also puts it under /healthz. A readiness check alone keeps traffic away, but nobody
-        restarts."""
+        """Register a check for /livez and /healthz (``live``), and for /readyz (``ready``)."""
         if live:
             self._checks["healthz"][name] = check
             self._checks["livez"][name] = check
@@ -46,7 +45,7 @@ class HealthChecks:
         ]
 
     async def serve(self, ctx: Context) -> web.Response | None:
-        """The answer, or None when the path is no health path."""
+        """Return the response, or None if this is not a health path."""
         endpoint, _, single = ctx.info.path.strip("/").partition("/")
         checks = self._checks.get(endpoint)
         if checks is None or (single and single not in checks):
@@ -60,7 +59,7 @@ class HealthChecks:
                 lines.append(f"[+]{name} excluded: ok")
                 continue
             problem = await _run(check)
-            if problem is None or isinstance(problem, Remark):
+            if problem is None or isinstance(problem, HealthNote):
                 lines.append(f"[+]{name} ok" + (f": {problem}" if problem else ""))
             else:
                 failed.append(name)

@@ -1,7 +1,7 @@
-"""A certificate authority of one's own, and the certificates that it signs.
+"""Create a private CA and issue certificates from it.
 
-Recipe of Antrea's controller: the leaf lasts a year from an hour ago, and the bundle that clients verify
-against is leaf and CA. Keys are ECDSA P-256: an RSA key of 2048 bits takes half a second.
+As in Antrea's controller, the leaf is valid for a year starting an hour ago, and clients verify against a
+bundle of leaf and CA. Keys are ECDSA P-256 unless the caller asks for RSA, which takes half a second.
 """
 
 from __future__ import annotations
@@ -18,11 +18,12 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from apiserver.certificates import KeyPair
+from runtime.tls import KeyType
 
 LIFETIME = timedelta(days=365)
 
 
-def _key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+def _key_pem(key: ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey) -> bytes:
     return key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
@@ -45,13 +46,13 @@ def _name(common_name: str, organizations: Sequence[str] = ()) -> x509.Name:
     return x509.Name([*attributes, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 
 
-def _usage(*, authority: bool) -> x509.KeyUsage:
+def _usage(*, authority: bool, key_encipherment: bool = False) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=True,
         key_cert_sign=authority,
         crl_sign=authority,
         content_commitment=False,
-        key_encipherment=False,
+        key_encipherment=key_encipherment,
         data_encipherment=False,
         key_agreement=False,
         encipher_only=False,
@@ -60,8 +61,7 @@ def _usage(*, authority: bool) -> x509.KeyUsage:
 
 
 def create_authority(common_name: str, lifetime: timedelta = LIFETIME) -> KeyPair:
-    """A self-signed CA; the name gets the time appended, so that two CAs are never mistaken for each
-    other."""
+    """Create a self-signed CA. A timestamp in its name distinguishes it from other CAs."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = _name(f"{common_name}@{int(time.time())}")
     certificate = (
@@ -83,6 +83,7 @@ def issue(
     organizations: Sequence[str] = (),
     client: bool = False,
     lifetime: timedelta = LIFETIME,
+    key_type: KeyType | None = None,
 ) -> KeyPair:
     """A certificate signed by the authority; the chain ends with the authority's own certificate.
 
@@ -91,13 +92,14 @@ def issue(
     issuer = authority.leaf
     signing_key = serialization.load_pem_private_key(authority.key, None)
     assert isinstance(signing_key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey)
-    key = ec.generate_private_key(ec.SECP256R1())
+    is_rsa = key_type == "RSA"
+    key = rsa.generate_private_key(65537, 2048) if is_rsa else ec.generate_private_key(ec.SECP256R1())
     usage = ExtendedKeyUsageOID.CLIENT_AUTH if client else ExtendedKeyUsageOID.SERVER_AUTH
     builder = (
         _builder(_name(common_name, organizations), issuer.subject, lifetime)
         .public_key(key.public_key())
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(_usage(authority=False), critical=True)
+        .add_extension(_usage(authority=False, key_encipherment=is_rsa), critical=True)
         .add_extension(x509.ExtendedKeyUsage([usage]), critical=False)
     )
     with contextlib.suppress(x509.ExtensionNotFound):  # Go derives it from the key in another way
@@ -121,6 +123,7 @@ def _alternative(name: str) -> x509.GeneralName:
         return x509.DNSName(name)
 
 
-def self_signed(common_name: str, names: Sequence[str]) -> KeyPair:
-    """A fresh authority and a serving certificate by it. The authority's key is thrown away."""
-    return issue(create_authority(f"{common_name}-ca"), f"{common_name}@{int(time.time())}", names=names)
+def self_signed(common_name: str, names: Sequence[str], key_type: KeyType | None = None) -> KeyPair:
+    """Return a serving certificate signed by a new CA, whose key is discarded."""
+    authority = create_authority(f"{common_name}-ca")
+    return issue(authority, f"{common_name}@{int(time.time())}", names=names, key_type=key_type)

@@ -1,10 +1,8 @@
-"""Sockets for an ApiServer, or for any other handler of requests: plain or TLS, given addresses or inherited
-descriptors, with limits in time, size and number.
+"""Listen for HTTP or HTTPS on addresses or inherited sockets, for an ApiServer or another handler.
 
-A connection has 10 s for its TLS handshake and 10 s for the head of each request, and is closed after 120 s
-without one. Heads may have 64 KiB. A client that reads nothing for a minute while something is due to it, or
-whose machine has vanished, is cut off by TCP itself. A slow handshake or a stuck client delays nobody: each
-is a transport of its own, nothing waits for it, and apiserver.connections.limits says who gives way to whom.
+The TLS handshake and each request's headers (at most 64 KiB) time out after 10 s, idle connections after 120
+s. TCP drops a client that is unreachable or leaves data unread for a minute. Slow clients do not delay
+others; apiserver.connections.limits decides which connections to evict.
 """
 
 from __future__ import annotations
@@ -17,8 +15,11 @@ import resource
 import socket
 import ssl
 import sys
+import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from functools import partial
+from itertools import takewhile
 from typing import cast
 
 from aiohttp import web
@@ -31,9 +32,11 @@ from runtime.errors import ConfigurationError
 
 _log = logging.getLogger(__name__)
 
-_ACCEPT_AT_ONCE = 32
+_ACCEPT_AT_ONCE = 128  # many: a health check cannot overtake others in the kernel's backlog
+_START_AT_ONCE = 16
+_EXPIRE_SECONDS = 0.1  # between checks for connections that have waited too long
 _ACCEPT_AGAIN_SECONDS = 0.05
-_SPARE_DESCRIPTORS = 256  # for everything that is no connection of a client
+_SPARE_DESCRIPTORS = 256  # reserved for uses other than client connections
 _BACKLOG = 4096
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
@@ -41,10 +44,10 @@ Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What connections may take: seconds, bytes, and how many there may be.
+    """Connection timeouts, and limits on size and number.
 
-    Everything that comes through aggregation has the address of a kube-apiserver, a watch each; agents have
-    their nodes' addresses and about four connections.
+    All aggregated requests come from a kube-apiserver's address, with one connection per watch. An agent
+    opens about four connections from its node's address.
     """
 
     handshake_seconds: float = 10.0
@@ -57,6 +60,9 @@ class Limits:
     connections_per_peer: int = 5_000
     handshakes: int = 2_048
     handshakes_per_peer: int = 256
+    # The wait for a handshake to start, unless the address is urgent. Agents give up after 10 s, so with a
+    # longer queue the server would spend all its time on handshakes whose clients have left.
+    queue_seconds: float = 7.0
 
 
 class HttpListener:
@@ -70,12 +76,15 @@ class HttpListener:
             self._limits.connections_per_peer,
             self._limits.handshakes,
             self._limits.handshakes_per_peer,
+            starts=_START_AT_ONCE,
         )
         self._http: HttpConnections | None = None
         self._buffers = Buffers()
         self._sockets: list[socket.socket] = []
         self._paused: set[asyncio.TimerHandle] = set()
         self._opening: set[asyncio.Task[None]] = set()
+        self._queued: dict[Connection, socket.socket] = {}  # waiting for their turn, oldest first
+        self._expiry: asyncio.TimerHandle | None = None
 
     async def listen(
         self,
@@ -85,10 +94,10 @@ class HttpListener:
         sock: socket.socket | None = None,
         tls: ssl.SSLContext | None = None,
     ) -> tuple[str, int]:
-        """Opens sockets, or takes an open one; returns its address. Port 0 chooses a free one. Without a host
-        every IPv4 and IPv6 address.
+        """Listen on ``host`` and ``port``, or on ``sock``, and return the address. Raises ConfigurationError.
 
-        Raises ConfigurationError where the address cannot be had."""
+        Port 0 picks a free port. No host means all IPv4 and IPv6 addresses.
+        """
         if self._http is None:
             self._http = HttpConnections(
                 self._handle,
@@ -107,7 +116,7 @@ class HttpListener:
         return (name[0], name[1]) if isinstance(name, tuple) else (str(name), 0)
 
     def end(self, port: int) -> None:
-        """No more connections at this port, whatever the address. Those that there are go on."""
+        """Stop listening on this port, on all addresses. Existing connections stay open."""
         loop = asyncio.get_running_loop()
         for listening in [sock for sock in self._sockets if sock.getsockname()[1] == port]:
             self._sockets.remove(listening)
@@ -156,7 +165,7 @@ class HttpListener:
                 accepted, address = listening.accept()
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):
                 return
-            except OSError as error:  # no descriptors or no memory: others may give some back
+            except OSError as error:  # out of descriptors or memory; retry later
                 _log.error("cannot accept a connection: %s", error)
                 self._pause(listening, tls)
                 return
@@ -164,14 +173,38 @@ class HttpListener:
             if connection is None:
                 accepted.close()
                 continue
-            accepted.setblocking(False)
-            task = loop.create_task(self._open_connection(accepted, tls, connection))
-            connection.drop = _cancel(task)
-            self._opening.add(task)
-            task.add_done_callback(self._opening.discard)
+            self._queued[connection] = accepted
+            if connection.turn.is_set():
+                self._start(connection, tls)
+            else:  # no task yet, to keep the cost of a long queue low
+                connection.start = partial(self._start, connection, tls)
+                self._expiry = self._expiry or loop.call_later(_EXPIRE_SECONDS, self._expire)
+
+    def _dequeue(self, connection: Connection) -> socket.socket:
+        connection.start = lambda: None  # breaks the reference cycle
+        return self._queued.pop(connection)
+
+    def _start(self, connection: Connection, tls: ssl.SSLContext | None) -> None:
+        task = asyncio.create_task(self._open_connection(self._dequeue(connection), tls, connection))
+        connection.drop = _cancel(task)
+        self._opening.add(task)
+        task.add_done_callback(self._opening.discard)
+
+    def _reject(self, queued: list[Connection]) -> None:
+        for connection in queued:
+            self._dequeue(connection).close()
+            self.connections.closed(connection)
+
+    def _expire(self) -> None:
+        """Close the connections that have waited too long for their turn."""
+        cutoff = time.monotonic() - self._limits.queue_seconds
+        late = takewhile(lambda connection: connection.since < cutoff, self._queued)
+        self._reject([connection for connection in late if not self.connections.is_urgent(connection.peer)])
+        loop = asyncio.get_running_loop()
+        self._expiry = loop.call_later(_EXPIRE_SECONDS, self._expire) if self._queued else None
 
     def _pause(self, listening: socket.socket, tls: ssl.SSLContext | None) -> None:
-        """Leaves new connections in the kernel's queue for a moment."""
+        """Briefly stop accepting connections, which then wait in the kernel's backlog."""
         loop = asyncio.get_running_loop()
         loop.remove_reader(listening.fileno())
 
@@ -189,14 +222,15 @@ class HttpListener:
         assert self._http is not None
         done = False
         try:
+            accepted.setblocking(False)
             _tune(accepted, self._limits.stuck_seconds)
-            await connection.turn.wait()
             loop = asyncio.get_running_loop()
             if tls is None:
                 _, handler = await loop.connect_accepted_socket(self._http, accepted)
             else:
                 secured = TlsConnection(tls, self._buffers, self._http, accepted)
                 await loop.connect_accepted_socket(lambda: secured, accepted)
+                self.connections.started(connection)
                 try:
                     await secured.established(self._limits.handshake_seconds)
                 except BaseException:
@@ -208,7 +242,7 @@ class HttpListener:
             handler.on_lost(lambda: self.connections.closed(connection))
             done = True
         except (OSError, ssl.SSLError, asyncio.CancelledError):
-            pass  # noise, a handshake that took too long, or one that gave way to others
+            pass  # an invalid, timed-out or evicted handshake
         finally:
             if not done:
                 self.connections.closed(connection)
@@ -223,6 +257,7 @@ class HttpListener:
             loop.remove_reader(listening.fileno())
             listening.close()
         self._sockets.clear()
+        self._reject(list(self._queued))
         for task in list(self._opening):
             task.cancel()
         self._end_streams()
@@ -231,11 +266,11 @@ class HttpListener:
             await self._http.shutdown(grace)
 
     def _end_streams(self) -> None:
-        """What would not finish by itself."""
+        """End the long-running responses at shutdown."""
 
 
 class Listener(HttpListener):
-    """Serves an ApiServer, whose watches get bookmarks, and end in order."""
+    """Serves an ApiServer, sends periodic watch bookmarks, and closes watches cleanly."""
 
     def __init__(self, server: ApiServer, limits: Limits | None = None) -> None:
         super().__init__(server.handle, limits)
@@ -273,8 +308,7 @@ def _cancel(task: asyncio.Task[None]) -> Callable[[], None]:
 
 
 def _tune(accepted: socket.socket, stuck_seconds: float) -> None:
-    """Makes TCP notice a peer that is gone, or reads nothing of what is due to it (TCP_USER_TIMEOUT counts
-    for both, tcp(7))."""
+    """Make TCP drop a peer that is gone or does not read (TCP_USER_TIMEOUT covers both, tcp(7))."""
     if accepted.family == socket.AF_UNIX:
         return
     accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -287,7 +321,7 @@ def _tune(accepted: socket.socket, stuck_seconds: float) -> None:
 
 
 def _allowed(wanted: int) -> int:
-    """As many connections as the process may have descriptors for; its soft limit is raised if need be."""
+    """Cap the connection limit by the file descriptor limit, first raising the soft limit if needed."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     needed = wanted + _SPARE_DESCRIPTORS
     if soft != resource.RLIM_INFINITY and soft < needed:

@@ -1,4 +1,4 @@
-"""What a request asks for, read from its path and query; and what goes with it through the server."""
+"""Parse request paths, and define the per-request context."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from urllib.parse import unquote
 import msgspec
 from aiohttp import web
 
-from apiserver.auth import ANONYMOUS, User
+from apiserver.auth import ANONYMOUS, Authorizer, NodeAccess, User
 from apiserver.auth import RequestInfo as RequestInfo
 from apiserver.resources import ResourceInfo, Subresource
 
@@ -28,8 +28,7 @@ def truthy(query: Mapping[str, str], key: str) -> bool:
 
 
 def parse_path(method: str, raw_path: str, query: Mapping[str, str]) -> RequestInfo:
-    """Understands ``/api/v1/…`` and ``/apis/GROUP/VERSION/…``; anything else is a path that is no
-    resource."""
+    """Parse ``/api/v1/…`` and ``/apis/GROUP/VERSION/…``; any other path is a non-resource request."""
     verb = method.lower()
     parts = [unquote(part) for part in raw_path.strip("/").split("/")]
     path = "/" + "/".join(parts)
@@ -62,7 +61,7 @@ def parse_path(method: str, raw_path: str, query: Mapping[str, str]) -> RequestI
 
 
 class Form(msgspec.Struct, frozen=True):
-    """The form that the answer takes. ``transform`` is empty, "Table" or "PartialObjectMetadata"."""
+    """The response format. ``transform`` is empty, "Table" or "PartialObjectMetadata"."""
 
     media: str = JSON
     transform: str = ""
@@ -72,20 +71,25 @@ class Form(msgspec.Struct, frozen=True):
 
 class Kinds(Protocol):
     def has_kind(self, api_version: str, kind: str) -> bool:
-        """Whether the server has objects of the kind: it depends on this what is said of one that came to the
-        wrong place."""
+        """Whether the server serves this kind. Selects the error for an object sent to the wrong URL."""
 
 
 class Server(Protocol):
-    """What a request needs to know of the server that it came to."""
+    """The parts of the server that request handlers use."""
 
     @property
     def registry(self) -> Kinds: ...
 
+    @property
+    def authorizer(self) -> Authorizer: ...
+
+    @property
+    def node_access(self) -> NodeAccess: ...
+
 
 @dataclass(slots=True)
 class Context:
-    """A request on its way through the server."""
+    """The state of one request."""
 
     server: Server
     http: web.BaseRequest
@@ -96,7 +100,7 @@ class Context:
     resource: ResourceInfo | None = None
     subresource: Subresource | None = None
     warnings: list[str] = field(default_factory=list)  # sent as Warning headers
-    values: dict[str, Any] = field(default_factory=dict)  # a place for handlers
+    values: dict[str, Any] = field(default_factory=dict)  # scratch space for handlers
 
     @property
     def dry_run(self) -> bool:
@@ -104,7 +108,7 @@ class Context:
 
     @property
     def field_manager(self) -> str:
-        """Who writes, for managedFields: the parameter, or the client's name."""
+        """The manager name for managedFields: ?fieldManager, or the name in the User-Agent."""
         manager = self.query.get("fieldManager", "")
         if manager:
             return manager

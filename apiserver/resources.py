@@ -1,8 +1,4 @@
-"""What the server knows of a resource: its names, verbs, table columns and encodings.
-
-A ``ResourceInfo`` is data. What answers the requests is an *endpoint* (see apiserver.endpoints): stores that
-somebody publishes into, documents that clients write, or functions of the program.
-"""
+"""Describe a resource: its names, verbs, table columns and encodings. apiserver.endpoints serves it."""
 
 from __future__ import annotations
 
@@ -35,18 +31,17 @@ class Column(msgspec.Struct, frozen=True):
 
 
 class Codec(Protocol):
-    """Translates between the JSON form of a kind and its protobuf message, for bodies that clients send and
-    for answers that do not come from a store."""
+    """Converts a kind between JSON data and protobuf, for request bodies and computed responses."""
 
     def decode(self, kind: str, message: bytes) -> Object:
-        """The object; raises ValueError on bytes that are no such message."""
+        """Decode a protobuf message. Raises ValueError if it is malformed."""
 
     def encode(self, kind: str, document: Object) -> bytes:
-        """The message; raises ValueError when the object does not fit the kind."""
+        """Encode an object as protobuf. Raises ValueError if it does not fit the kind."""
 
 
 class Subresource(msgspec.Struct, frozen=True):
-    """Something below an object, such as ``status``. ``kind`` is the kind it takes and returns."""
+    """A subresource, such as ``status``. ``kind`` is the kind that it accepts and returns."""
 
     name: str
     kind: str
@@ -57,7 +52,7 @@ class Subresource(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class ResourceInfo:
-    """Names and abilities of one resource in one version."""
+    """Describes one version of an API resource: its names, verbs, columns and encodings."""
 
     group: str  # empty for the core group
     version: str
@@ -70,7 +65,7 @@ class ResourceInfo:
     categories: tuple[str, ...] = ()
     verbs: tuple[str, ...] = READ_VERBS
     columns: tuple[Column, ...] | None = None  # None: Name and Created At
-    # Follows those two in the table of a get or list where some object has a value. It reads metadata only.
+    # Added to the default columns of a get or list if any object has a value. Reads only metadata.
     optional_column: Column | None = None
     has_table: bool = True
     media: frozenset[Media] = frozenset({Media.JSON})
@@ -84,9 +79,9 @@ class ResourceInfo:
     definitions: Mapping[str, Mapping[str, Any]] = dataclass_field(default_factory=dict)
     codec: Codec | None = None
     items_typed: bool = False  # a custom resource: items of lists carry their kind, no strategic merge patch
-    warning: str = ""  # what every request for this version is answered with besides
+    warning: str = ""  # sent as a Warning header with every response
     not_found_name: str = ""  # the resource's name in NotFound; upstream's control plane uses the singular
-    api_version: str = dataclass_field(init=False)  # asked for by every event of every watch
+    api_version: str = dataclass_field(init=False)  # precomputed: every watch event reads it
 
     def __post_init__(self) -> None:
         version = f"{self.group}/{self.version}" if self.group else self.version
@@ -104,7 +99,7 @@ class ResourceInfo:
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     def definition_name(self, kind: str) -> str:
-        """The name of a kind's schema, among those that come with the resource."""
+        """Return the key of a kind's schema in ``definitions``."""
         return definition_name(self.api_version, kind)
 
     def subresource(self, name: str) -> Subresource | None:
@@ -112,5 +107,5 @@ class ResourceInfo:
 
 
 def sort_resources(infos: Sequence[ResourceInfo]) -> list[ResourceInfo]:
-    """In the order of discovery documents: by plural name."""
+    """Sort by plural name, as discovery documents do."""
     return sorted(infos, key=lambda info: info.plural)

@@ -1,9 +1,8 @@
-"""The server: from an HTTP request to the endpoint that answers it.
+"""Route HTTP requests to their handlers.
 
-    request → path → who (authenticators) → may they (authorizer) → not too many at once → discovery, path
-    handler, resource or fallback
+    request → authentication → authorization → in-flight limit → discovery, path, resource or fallback
 
-Every failure below becomes a Status; nothing that a client sends ends the process.
+Every failure becomes a Status; no client input can crash the process.
 """
 
 from __future__ import annotations
@@ -20,7 +19,16 @@ from aiohttp import web
 from apis.fields import parse_fields
 from apis.labels import SelectorError
 from apiserver import errors
-from apiserver.auth import ANONYMOUS, AllowAll, Authenticator, Authorizer, User
+from apiserver.auth import (
+    ANONYMOUS,
+    AllowAll,
+    AnyNode,
+    Authenticator,
+    Authorizer,
+    NodeAccess,
+    RequestInfo,
+    User,
+)
 from apiserver.discovery.groups import Discovery
 from apiserver.discovery.registry import Registry
 from apiserver.endpoints import Endpoint
@@ -30,12 +38,12 @@ from apiserver.health import HealthChecks
 from apiserver.openapi.spec import OpenAPI
 from apiserver.parsing.negotiation import error_form
 from apiserver.parsing.options import check_timeout
-from apiserver.request import JSON, Context, RequestInfo, parse_path, truthy
+from apiserver.request import JSON, Context, parse_path, truthy
 from apiserver.resources import Object
 from apiserver.responses import render
 from apiserver.responses.sliced import send_in_pieces
 from apiserver.stores import Stores
-from apiserver.webhooks.limits import Holding
+from apiserver.webhooks.limits import BodyBudget
 
 _log = logging.getLogger(__name__)
 
@@ -45,7 +53,7 @@ Fallback = Callable[[Context], Awaitable[web.StreamResponse | None]]
 
 @dataclass
 class _Paths:
-    """Handlers of paths that are no resources: exact ones, and prefixes (longest first)."""
+    """Handlers for non-resource paths: exact matches first, then the longest prefix."""
 
     exact: dict[str, PathHandler] = field(default_factory=dict)
     prefixes: dict[str, PathHandler] = field(default_factory=dict)
@@ -60,7 +68,7 @@ class _Paths:
 
 
 class ApiServer:
-    """Holds what is served; apiserver.listener puts it on sockets. See the package's docstring."""
+    """Routes requests to resources and paths; apiserver.listener accepts them. See the package docstring."""
 
     def __init__(
         self,
@@ -82,21 +90,23 @@ class ApiServer:
         self.openapi = OpenAPI(self.registry, title, version)
         self.authenticators = list(authenticators)
         self.authorizer: Authorizer = authorizer or AllowAll()
+        self.node_access: NodeAccess = AnyNode()
         self.in_flight = InFlight()
-        self.holding = Holding()
+        self.holding = BodyBudget()
         self.anonymous = anonymous
         self.always_allow = set(always_allow)
         self.fallback: Fallback | None = None
+        self.unknown_resource: Fallback | None = None  # for resources that a served version lacks
         self._paths = _Paths()
 
     # --- registration ---
 
     def register(self, endpoint: Endpoint) -> None:
-        """Serves a resource from now on (again, if it was registered before)."""
+        """Start serving a resource, replacing any earlier endpoint for it."""
         self.registry.add(endpoint)
 
     def unregister(self, group: str, version: str, plural: str) -> None:
-        """Serves it no more. If no other version shares its store, the store goes too and its watches end."""
+        """Stop serving a resource. Its store and watches end too, unless another version shares the store."""
         endpoint = self.registry.remove(group, version, plural)
         if endpoint is not None and not any(i.store == endpoint.info.store for i in self.registry.infos()):
             self.stores.drop(endpoint.info.store)
@@ -104,9 +114,10 @@ class ApiServer:
     def path(
         self, path: str, handler: PathHandler, *, prefix: bool = False, long_running: bool = False
     ) -> None:
-        """Serves a path that is no resource, with every method; the handler may stream its answer.
+        """Serve a non-resource path for all methods. The handler may stream its response.
 
-        ``long_running`` (an exact path): it is not counted among the requests in flight."""
+        ``long_running`` (exact paths only) exempts it from the in-flight limit.
+        """
         if long_running:
             self.in_flight.long_running.add(path)
         (self._paths.prefixes if prefix else self._paths.exact)[path] = handler
@@ -118,7 +129,7 @@ class ApiServer:
     # --- requests ---
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        """Answers one request. Raises only on cancellation and on a connection that is gone."""
+        """Serves one request. Raises only on cancellation and on a connection that is gone."""
         query = request.rel_url.query
         info = parse_path(request.method, request.rel_url.raw_path, query)
         form = error_form(request.headers.get("Accept", ""), _pretty(request))
@@ -150,7 +161,7 @@ class ApiServer:
             for needed in impersonation.permissions(ctx.http.headers, other):
                 await self._authorize(ctx.user, needed)
             ctx.user = other.authenticated()
-        # Before they are counted: whoever may do nothing takes nobody's place.
+        # Authorize first, so that unauthorized requests use no in-flight slot.
         if ctx.info.path not in self.always_allow:
             await self._authorize(ctx.user, _with_selected_name(ctx.info, ctx.query))
         with self.in_flight.slot(ctx.user, ctx.info):
@@ -179,6 +190,8 @@ class ApiServer:
             return self._index(404)
         endpoint = self.registry.find(info.group, info.version, info.resource)
         if endpoint is None:
+            if self.unknown_resource and (answer := await self.unknown_resource(ctx)) is not None:
+                return answer
             raise errors.no_such_resource()
         ctx.resource = endpoint.info
         if endpoint.info.warning:
@@ -222,7 +235,7 @@ class ApiServer:
             why += f": {decision.reason}"
         raise errors.forbidden(info.resource, info.group, info.name, why)
 
-    # --- what every server has ---
+    # --- built-in paths ---
 
     async def _builtin(self, ctx: Context) -> web.StreamResponse | None:
         path = ctx.info.path
@@ -243,7 +256,7 @@ class ApiServer:
         return render.respond(None, msgspec.json.encode({"paths": self.index_paths()}), JSON, code)
 
     def index_paths(self) -> list[str]:
-        """Every path there is, as the document at / lists them."""
+        """Return all served paths, for the index at /."""
         paths = {"/apis", "/version", "/openapi/v2", "/openapi/v3", *self.health.paths()}
         for group, version in self.registry.group_versions():
             if group:
@@ -262,7 +275,7 @@ def _pretty(request: web.BaseRequest) -> bool:
 
 
 def _with_selected_name(info: RequestInfo, query: Mapping[str, str]) -> RequestInfo:
-    """A list or watch of metadata.name=X is authorized as one of that name."""
+    """Copy a metadata.name field selector into the request's name, for authorization."""
     if info.verb not in ("list", "watch", "deletecollection") or info.name:
         return info
     try:

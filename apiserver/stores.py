@@ -1,11 +1,9 @@
-"""Versioned in-memory stores: what is served, what has changed, and who is told.
+"""Versioned in-memory stores that notify watchers of changes.
 
-``Stores`` holds every store of a process under one version counter. Whoever computes or accepts objects
-calls ``publish`` with changes; each gets a version, enters the table and the history, and is offered to the
-watchers that it concerns. Everything here is synchronous and belongs to the event loop's thread: a batch
-that is published in one call is seen by all watchers at once, and a snapshot is exact for its version. A
-batch that is too long for one call is published in parts between ``with stores.batch()``, and requests wait
-for ``whole`` before they look.
+``Stores`` holds all stores of a process under one version counter. ``publish`` gives each change a version,
+records it in the table and history, and offers it to matching watchers. It runs synchronously on the event
+loop, so each call is atomic and each snapshot is exact for its version. A longer batch is published in parts
+inside ``with stores.batch()``; requests await ``whole`` before reading.
 """
 
 from __future__ import annotations
@@ -17,25 +15,25 @@ from contextlib import contextmanager
 
 from apis.record import Change, Record
 from apiserver.errors import expired
-from apiserver.pace import Turns, in_parts, sorted_in_parts
 from apiserver.responses.framecache import SharedFrames
-from apiserver.responses.incremental import Makers
+from apiserver.responses.incremental import EncodingRunner
 from apiserver.storage.objects import Stored as Stored
 from apiserver.storage.resourceversions import Versions
 from apiserver.storage.selection import Selection
-from apiserver.watch.broadcast import Audience, Audiences
+from apiserver.watch.broadcast import WatcherGroup, WatcherGroups
 from apiserver.watch.history import Entry, History
 from apiserver.watch.snapshot import Snapshot
 from apiserver.watch.watcher import Marker, Watcher
+from runtime.pace import WatchScheduler, in_parts, sorted_in_parts
 
 Key = tuple[str, str]
 
-Follower = Watcher | Audience
-"""To whom changes are offered: the watch of one stream, or all streams that are alike and up to date."""
+Follower = Watcher | WatcherGroup
+"""A subscriber to changes: one watch, or a group of identical, up-to-date watches."""
 
 
 class _Store:
-    """One resource's table and its followers: those of a node under its name, the others apart."""
+    """One resource's objects and watchers. Node-scoped watchers are indexed by node."""
 
     __slots__ = ("_edits", "_order", "_order_at", "by_node", "spanned", "table", "unscoped")
 
@@ -45,7 +43,7 @@ class _Store:
         self.by_node: dict[str, set[Follower]] = {}
         self.spanned: dict[str, set[Key]] = {}  # node → the objects in whose span it is
         self._order: list[Key] = []
-        self._edits = self._order_at = 0  # how often a key has come or gone: by now, and as of the order
+        self._edits = self._order_at = 0  # key additions and removals: now, and at the last sort
 
     def put(self, key: Key, stored: Stored, before: frozenset[str] | None) -> None:
         if key not in self.table:
@@ -77,7 +75,7 @@ class _Store:
         return self._sorted(self.table.copy(), self._edits)
 
     def _sorted(self, table: dict[Key, Stored], edits: int) -> Iterator[list[tuple[Key, Stored]]]:
-        """Keys are sorted again only after some have come or gone."""
+        """Yield the table in sorted parts, reusing the last order unless keys were added or removed."""
         order: list[Key] = []
         for part in in_parts(self._order) if self._order_at == edits else sorted_in_parts(table):
             order += part
@@ -85,7 +83,7 @@ class _Store:
         self._order, self._order_at = order, edits
 
     def candidates(self, selection: Selection) -> list[Stored]:
-        """Objects among which are all that the selection wants, without looking at them."""
+        """Return a superset of the selected objects, using only the node index."""
         if selection.node:
             table = self.table
             return [table[key] for key in self.spanned.get(selection.node, ())]
@@ -98,7 +96,7 @@ class _Store:
 
     def watchers(self) -> Iterator[Watcher]:
         for follower in self.followers():
-            if isinstance(follower, Audience):
+            if isinstance(follower, WatcherGroup):
                 yield from follower.members
             else:
                 yield follower
@@ -116,10 +114,10 @@ class Stores:
         self.versions = versions or Versions()
         self.history = History(self.versions.current, history_entries, history_bytes)
         self._stores: dict[str, _Store] = {}
-        self.turns = Turns()  # in which the streams run
-        self.audiences = Audiences(self, self.turns)
+        self.turns = WatchScheduler()  # schedules the watch streams
+        self.audiences = WatcherGroups(self, self.turns)
         self.frames = SharedFrames()
-        self.makers = Makers(self.turns)
+        self.makers = EncodingRunner(self.turns)
         self._whole = asyncio.Event()
         self._whole.set()
         self._marked: dict[str, set[Follower]] = {}  # the multiplexed watches by node
@@ -127,7 +125,7 @@ class Stores:
     # --- the writers' side ---
 
     def add(self, name: str) -> None:
-        """Makes a store; one that exists stays as it is."""
+        """Create a store unless it exists."""
         self._stores.setdefault(name, _Store())
 
     def drop(self, name: str) -> None:
@@ -136,23 +134,23 @@ class Stores:
         if store is None:
             return
         for follower in list(store.followers()):
-            members = list(follower.members) if isinstance(follower, Audience) else [follower]
+            members = list(follower.members) if isinstance(follower, WatcherGroup) else [follower]
             for watcher in members:
-                if isinstance(follower, Audience):  # it would be deaf to a resource that comes back
+                if isinstance(follower, WatcherGroup):  # the group would miss a recreated resource
                     follower.leave(watcher)
                 self.unwatch(watcher)
                 watcher.close("the resource is no longer served")
 
     def restore(self, name: str, record: Record, version: int) -> None:
-        """Puts in an object of an earlier process under its old version. Before anybody watches."""
+        """Load a saved object with its original version. Call this before any watch starts."""
         store = self._stores.setdefault(name, _Store())
         store.put((record.namespace, record.name), Stored(record, version), None)
 
     def publish(self, changes: Iterable[Change]) -> int:
-        """Applies changes in order, each under a version of its own; returns the last version.
+        """Apply changes in order, each with its own version, and return the last version.
 
-        What the table holds counts as the old state, whatever the change says: a change of a key that is not
-        there becomes an addition, and the removal of one that is not there is nothing.
+        The old state comes from the table, not the change: updating a missing key adds it, and deleting one
+        does nothing.
         """
         for change in changes:
             store = self._stores.get(change.resource)
@@ -184,7 +182,7 @@ class Stores:
         before = (entry.old.span if entry.old is not None else None) or frozenset()
         after = (entry.new.span if entry.new is not None else None) or frozenset()
         changed = entry.delta.nodes if entry.delta is not None else None
-        if changed is not None:  # of the nodes that stay, only these are told
+        if changed is not None:  # of the nodes that stay in the span, notify only these
             span = changed if before is after else (before ^ after) | changed
         else:
             span = before if before is after else before | after
@@ -199,7 +197,7 @@ class Stores:
 
     @contextmanager
     def batch(self) -> Iterator[None]:
-        """While it is open, what is published belongs together, and nobody new looks at a part of it."""
+        """Make several ``publish`` calls appear atomic to new lists and watches."""
         self._whole.clear()
         try:
             yield
@@ -207,17 +205,17 @@ class Stores:
             self._whole.set()
 
     async def whole(self) -> None:
-        """Returns when no batch is open."""
+        """Wait until no batch of changes is partly published, so that reads are consistent."""
         while not self._whole.is_set():
             await self._whole.wait()
 
     async def turn(self) -> None:
-        """Returns when it is this request's turn to open a watch, and no batch is open."""
+        """Wait until the scheduler admits a new watch and no batch of changes is partly published."""
         await self.turns.begin()
         await self.whole()
 
     def mark(self, node: str, namespace: str, name: str, uid: str) -> None:
-        """Tells the node's multiplexed watches that all that follows from this Pod has been published."""
+        """Notify the node's multiplexed watches that all changes caused by this Pod are published."""
         if node in self._marked:
             marker = Marker(namespace, name, uid)
             for follower in self._marked[node]:
@@ -230,7 +228,7 @@ class Stores:
                 follower.offer_bookmark(self.versions.current)
 
     def remind(self, node: str) -> None:
-        """Offers the current version to the node's multiplexed watches, as a sign of life."""
+        """Send a heartbeat bookmark to the node's multiplexed watches."""
         for follower in self._marked.get(node, ()):
             follower.offer_bookmark(self.versions.current)
 
@@ -269,7 +267,7 @@ class Stores:
         return [item for item in store.table.items() if wants(item[1].record)]
 
     def sorted_parts(self, name: str) -> Iterator[list[tuple[Key, Stored]]]:
-        """The objects as they are now, by namespace and name, in short steps; some of these are empty."""
+        """Yield the current objects in small, possibly empty batches, sorted by namespace and name."""
         store = self._stores.get(name)
         return store.sorted_parts() if store is not None else iter(())
 
@@ -278,13 +276,13 @@ class Stores:
         return len(store.table) if store is not None else 0
 
     def parts_at(self, name: str, version: int) -> Iterator[list[tuple[Key, Stored]]]:
-        """`sorted_parts` as they were at ``version``. Raises Expired when the history is too short."""
+        """Return the objects as of a resource version, in sorted batches. Raises Expired if it is too old."""
         if version != self.version:
             self.check_known(version)
-        # The oldest change of a key since then knows what it was.
+        # A key's oldest change after that version holds its state at that version.
         changed = {entry.key: entry for entry in self.history.backwards(version) if entry.resource == name}
         parts = self.sorted_parts(name)
-        return _undone(parts, changed) if changed else parts
+        return _rolled_back(parts, changed) if changed else parts
 
     def check_known(self, version: int) -> None:
         """Raises Expired (410) unless everything after ``version`` is still in the history."""
@@ -315,8 +313,8 @@ class Stores:
             for entry in self.history.since(since):
                 if entry.resource in wanted:
                     watcher.offer(entry)
-        # A node's objects are known; where nothing else is asked for, each is wanted. The namespace of a
-        # selection of cluster-scoped objects is "".
+        # The node index is exact, so a node-only selection needs no filtering. Cluster-scoped selections have
+        # the namespace "".
         is_exact = bool(selection.node) and selection in (
             Selection(node=selection.node),
             Selection(namespace="", node=selection.node),
@@ -324,11 +322,11 @@ class Stores:
         return Snapshot(parts, None if is_exact or selection.everything else selection)
 
     def unwatch(self, watcher: Watcher) -> None:
-        """For a watcher that is in no audience."""
+        """Unregister a watcher that is not in a WatcherGroup."""
         self.unregister(watcher)
 
     def register(self, follower: Follower) -> None:
-        """Offers the follower every change from now on."""
+        """Subscribe a watcher or group to future changes."""
         interest = follower.interest
         node = interest.selection.node
         for name in follower.names:
@@ -356,6 +354,9 @@ class Stores:
         if interest.markers:
             _discard(self._marked, node, follower)
 
+    def watching_nodes(self) -> set[str]:
+        return set[str]().union(*(store.by_node for store in self._stores.values()))
+
     def all_watchers(self) -> set[Watcher]:
         return {watcher for store in self._stores.values() for watcher in store.watchers()}
 
@@ -373,10 +374,10 @@ def _discard(followers: dict[str, set[Follower]], node: str, follower: Follower)
             del followers[node]
 
 
-def _undone(
+def _rolled_back(
     parts: Iterator[list[tuple[Key, Stored]]], changed: dict[Key, Entry]
 ) -> Iterator[list[tuple[Key, Stored]]]:
-    """Sorted parts as they were before these changes."""
+    """Yield the sorted batches of objects with the given changes undone."""
     before: list[tuple[Key, Stored]] = []
     for keys in sorted_in_parts(changed):
         entries = [changed[key] for key in keys]

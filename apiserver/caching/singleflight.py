@@ -1,4 +1,4 @@
-"""Questions to somebody else that are under way."""
+"""Deduplicate concurrent identical requests."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
 
 PATIENCE: Final = 2.0
-"""Seconds that somebody waits for an answer when an older one would do. A Kubernetes API that is cut off says
-nothing at all, and each of an agent's requests needs two answers of it."""
+"""Seconds to wait for a review before using a stale result. An unreachable Kubernetes API never responds, and
+each agent request needs two reviews."""
 
 
-class _Question(Generic[V]):
+class _SharedCall(Generic[V]):
     __slots__ = ("task", "waiting")
 
     def __init__(self, task: asyncio.Task[V]) -> None:
@@ -23,19 +23,24 @@ class _Question(Generic[V]):
 
 
 class SingleFlight(Generic[K, V]):
-    """Whoever asks the same meanwhile waits for the same answer. When all have left, the question ends:
-    strangers come and go by the thousands."""
+    """Shares one call among concurrent callers with the same key.
+
+    The call is cancelled with its last caller, so that short-lived clients cannot pile up requests.
+    """
 
     def __init__(self) -> None:
-        self._questions: dict[K, _Question[V]] = {}
+        self._questions: dict[K, _SharedCall[V]] = {}
 
     async def answer(
         self, key: K, ask: Callable[[], Coroutine[Any, Any, V]], patience: float | None = None
     ) -> V:
-        """What ``ask`` returns or raises. TimeoutError after ``patience`` seconds; the question stands."""
+        """Call ``ask``, or join the running call with the same key, and return its result.
+
+        Raises TimeoutError after ``patience`` seconds, while the call continues.
+        """
         question = self._questions.get(key)
         if question is None:
-            question = self._questions[key] = _Question(asyncio.create_task(ask()))
+            question = self._questions[key] = _SharedCall(asyncio.create_task(ask()))
             question.task.add_done_callback(lambda _: self._forget(key, question))
         question.waiting += 1
         try:
@@ -49,8 +54,8 @@ class SingleFlight(Generic[K, V]):
         finally:
             question.waiting -= 1
 
-    def _forget(self, key: K, question: _Question[V]) -> None:
+    def _forget(self, key: K, question: _SharedCall[V]) -> None:
         if self._questions.get(key) is question:
             del self._questions[key]
         if question.task.done() and not question.task.cancelled():
-            question.task.exception()  # whoever waited for it may have left
+            question.task.exception()  # mark as retrieved: there may be no waiter left

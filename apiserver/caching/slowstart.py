@@ -1,7 +1,7 @@
-"""How many questions somebody else is asked at once.
+"""Limit concurrent requests to another server, raising the limit gradually.
 
-Each takes a connection of its own, and a TLS handshake costs both sides as much as ten questions. So a crowd
-begins with a few. They double while the process mostly waits for answers, and grow by one while it is busy.
+Each needs its own connection, and a TLS handshake costs both sides as much as ten requests. The limit
+therefore starts low. It doubles while the process is mostly idle, and grows by one while it is busy.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Final
 
 FIRST: Final = 4
 LOOK_SECONDS: Final = 0.1
-_BUSY = 0.25  # of the time on the clock
+_BUSY = 0.25  # CPU time as a fraction of wall time
 
 
 class SlowStart:
@@ -22,7 +22,7 @@ class SlowStart:
 
     def __init__(self, most: int) -> None:
         self._most = most
-        self._askers = 0  # waiting or asking
+        self._askers = 0  # waiting or running
         self._timer: asyncio.TimerHandle | None = None
         self._begin()
 
@@ -32,10 +32,11 @@ class SlowStart:
 
     @asynccontextmanager
     async def turn(self, seconds: float) -> AsyncIterator[None]:
-        """Waits so long for a turn, which may then last as long. Raises TimeoutError.
+        """Wait up to ``seconds`` for a slot, then hold it for up to ``seconds``. Raises TimeoutError.
 
-        With one limit for both, each of a long queue would be cut off just after it began, and its connection
-        with it: nobody would get an answer."""
+        With one shared timeout, every request in a long queue would time out just after starting and lose its
+        connection.
+        """
         self._askers += 1
         if self._timer is None:
             self._look_later()

@@ -1,4 +1,4 @@
-"""A bounded memory of answers that are good for a while."""
+"""A bounded cache with expiring entries."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ V = TypeVar("V")
 
 
 class TTLCache(Generic[K, V]):
-    """At most ``limit`` answers, each for ``seconds``; the one that was stored first makes room.
+    """Holds at most ``limit`` values for ``seconds`` each, evicting the oldest first.
 
-    For ``keep`` seconds more ``stale`` still tells an answer, for times in which no new one can be had.
+    ``stale`` returns an expired value for another ``keep`` seconds, for use during outages.
     """
 
     def __init__(
@@ -27,11 +27,11 @@ class TTLCache(Generic[K, V]):
         self._entries: OrderedDict[K, tuple[float, V]] = OrderedDict()
 
     def get(self, key: K) -> V | None:
-        """The answer while it is fresh."""
+        """Return the value unless it has expired."""
         return self._younger_than(key, 0.0)
 
     def stale(self, key: K) -> V | None:
-        """The answer, fresh or not."""
+        """Return the value unless it expired more than ``keep`` seconds ago."""
         return self._younger_than(key, self._keep)
 
     def _younger_than(self, key: K, grace: float) -> V | None:
@@ -43,11 +43,11 @@ class TTLCache(Generic[K, V]):
             del self._entries[key]
         return known[1] if age < grace else None
 
-    def put(self, key: K, value: V) -> None:
+    def put(self, key: K, value: V, extra_seconds: float = 0.0) -> None:
         self._entries.pop(key, None)
         while len(self._entries) >= self._limit:
             self._entries.popitem(last=False)
-        self._entries[key] = (self._clock() + self._seconds, value)
+        self._entries[key] = (self._clock() + self._seconds + extra_seconds, value)
 
     def forget(self, key: K) -> None:
         self._entries.pop(key, None)

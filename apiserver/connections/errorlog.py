@@ -1,7 +1,6 @@
-"""What is said of clients that speak no proper HTTP: one line now and then, whatever they send.
+"""Rate-limit log messages about malformed HTTP requests.
 
-The HTTP library logs a traceback for each malformed request; whoever reaches the port could fill a disk with
-them. Faults of our own keep their tracebacks.
+aiohttp logs a traceback for each one, so any client could fill the disk. Server errors keep their tracebacks.
 """
 
 from __future__ import annotations
@@ -15,13 +14,13 @@ from aiohttp.web_exceptions import HTTPException
 from aiohttp.web_protocol import PayloadAccessError, RequestPayloadError
 
 EVERY = 10.0  # seconds between two lines
-_TEXT = 200  # characters of what a client has sent
+_TEXT = 200  # most characters of client input to log
 
 _OF_CLIENTS = (HttpProcessingError, RequestPayloadError, PayloadAccessError, HTTPException, ConnectionError)
 
 
-class Complaints(logging.LoggerAdapter[logging.Logger]):
-    """The logger that the HTTP library gets."""
+class ClientErrorLogger(logging.LoggerAdapter[logging.Logger]):
+    """The logger passed to aiohttp; it rate-limits errors caused by clients."""
 
     def __init__(self, logger: logging.Logger, every: float = EVERY) -> None:
         super().__init__(logger, {})

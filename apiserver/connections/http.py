@@ -1,8 +1,7 @@
-"""One HTTP/1.1 connection: aiohttp's protocol with limits for the head of every request.
+"""aiohttp's HTTP/1.1 protocol, with time and size limits on request headers.
 
-aiohttp bounds a line and a field, not their sum, and waits for the rest of a head as long as for the next
-request. Here a head has its own time and size from its first byte on; beyond them the connection ends (with
-408 or 431, as Go's server says it).
+aiohttp limits each line and field but not their sum, and applies only the idle timeout to partial headers.
+Exceeding the limits here closes the connection with 408 or 431, like Go's server.
 """
 
 from __future__ import annotations
@@ -16,16 +15,16 @@ from typing import Any
 from aiohttp import web
 from aiohttp.web_protocol import RequestHandler
 
-from apiserver.connections.errorlog import Complaints
+from apiserver.connections.errorlog import ClientErrorLogger
 
 _log = logging.getLogger(__name__)
 _HEAD_END = b"\r\n\r\n"
 _HAS_MAX_HEADERS = "max_headers" in inspect.signature(RequestHandler).parameters
-_MAX_HEADERS = 4096  # a user of many groups comes with as many headers; the sum is what is bounded
+_MAX_HEADERS = 4096  # one header per user group; the total size is the real limit
 
 
 class HttpConnection(RequestHandler):
-    """``head_seconds`` and ``head_bytes`` for each request's head."""
+    """A connection that limits each request's headers to ``head_seconds`` and ``head_bytes``."""
 
     __slots__ = ("_head_bytes", "_head_limit", "_head_seconds", "_head_timer", "_lost", "_on_lost")
 
@@ -70,7 +69,7 @@ class HttpConnection(RequestHandler):
             if idle:
                 self._refuse(431, "Request Header Fields Too Large")
             elif self.transport is not None:
-                self.transport.abort()  # what is sent ahead of an answer is bounded as well
+                self.transport.abort()  # pipelined requests are limited too
             return
         if idle and self._head_timer is None:
             self._expect_head()
@@ -114,9 +113,9 @@ class HttpConnections(web.Server):
         super().__init__(handler, handler_cancellation=True)  # a watch whose client has left ends at once
         self._options: dict[str, Any] = {
             "access_log": None,
-            "logger": Complaints(_log),
+            "logger": ClientErrorLogger(_log),
             "keepalive_timeout": idle_seconds,
-            # As kube-apiserver. A body would be inflated while it arrives, even that of a stranger.
+            # Like kube-apiserver. Otherwise even unauthenticated bodies are inflated on arrival.
             "auto_decompress": False,
             "lingering_time": 1.0,
             "head_seconds": head_seconds,

@@ -1,32 +1,44 @@
-"""Who may have a connection: bounds in all and per source address, and whose turn it is to shake hands.
+"""Limit connections and concurrent TLS handshakes, in total and per source address.
 
-A TLS handshake costs memory and time, and a stranger may leave it half done. Every address has so many
-handshakes under way at once, the rest of its connections wait for one of them to end: whoever opens thousands
-and says nothing waits for himself, and costs little more than descriptors. When many addresses do it, the one
-with the most handshakes gives way to one with few.
+A handshake costs memory and time, and a client may leave it unfinished. Connections beyond an address's
+handshake limit wait, so thousands of silent ones delay only that address and cost little more than file
+descriptors. At the total limit, the address with the most handshakes loses one to an address with few.
+
+Only a few handshakes start in each event-loop iteration, so thousands of agents that connect at once leave
+time for other work. Urgent addresses, such as that of kubelet's health checks, go first.
 """
 
 from __future__ import annotations
 
 import asyncio
 import ipaddress
+import math
 import time
-from collections import Counter
+from collections import Counter, OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
 YOUNG_SECONDS = 2.0
-"""A handshake younger than this is not suspicious: a thousand agents that come at once are no attack."""
+"""The age in seconds at which a handshake counts as stalled. A thousand agents may connect at once."""
 
 UNFAIR = 4
-"""Whoever has so many times the handshakes of a newcomer gives way to it all the same."""
+"""An address with this many times as many handshakes as a new client loses one, even if none has stalled."""
+
+
+def is_local(address: str) -> bool:
+    """Return whether a key from `source` stands for localhost or a Unix socket."""
+    return address in ("127.0.0.1", "::/64", "")
 
 
 def source(address: object) -> str:
-    """The address that a connection is counted under: IPv4, or an IPv6 network of 64 bits, of which a single
-    machine has all addresses. Empty (never bounded) for a local socket."""
+    """Return the key for per-address limits: the IPv4 address, or the IPv6 /64 (one host may own it all).
+
+    A Unix socket gets "", which is never limited.
+    """
     if not isinstance(address, tuple):
         return ""
+    if ":" not in str(address[0]):
+        return str(address[0])
     try:
         parsed = ipaddress.ip_address(str(address[0]).partition("%")[0])
     except ValueError:
@@ -40,7 +52,7 @@ def source(address: object) -> str:
 
 @dataclass(slots=True, eq=False)
 class Connection:
-    """One accepted socket until it is closed. ``drop`` ends it; whoever owns the transport sets it."""
+    """An accepted socket. The transport's owner sets ``drop``, which closes it."""
 
     peer: str
     since: float
@@ -48,10 +60,11 @@ class Connection:
     finished: bool = False  # the handshake is done
     over: bool = False
     turn: asyncio.Event = field(default_factory=asyncio.Event)
+    start: Callable[[], None] = field(default=lambda: None)  # called when ``turn`` is set
 
 
 class _Peer:
-    """The unfinished connections of one address, oldest first: those whose turn it is, those that wait."""
+    """One address's running and queued handshakes, oldest first."""
 
     __slots__ = ("shaking", "waiting")
 
@@ -61,7 +74,10 @@ class _Peer:
 
 
 class Connections:
-    """``total`` and ``per_peer`` bound all of them, the others the handshakes that are under way."""
+    """Admits connections within ``total`` and ``per_peer``, and schedules their handshakes.
+
+    At most ``starts`` connections are between getting their turn and the call of `started`.
+    """
 
     def __init__(
         self,
@@ -70,15 +86,20 @@ class Connections:
         handshakes: int,
         handshakes_per_peer: int,
         clock: Callable[[], float] = time.monotonic,
+        starts: float = math.inf,
     ) -> None:
+        self.is_urgent: Callable[[str], bool] = is_local
+        self._starts = starts
+        self._starting: set[Connection] = set()
         self._total = total
         self._per_peer = per_peer
         self._handshakes = handshakes
         self._handshakes_per_peer = handshakes_per_peer
         self._clock = clock
         self._counts: Counter[str] = Counter()
-        self._peers: dict[str, _Peer] = {}  # those with unfinished connections
-        self._ready: dict[str, _Peer] = {}  # those of them that wait though they may have more handshakes
+        self._peers: dict[str, _Peer] = {}  # peers with unfinished handshakes
+        self._ready = OrderedDict[str, _Peer]()  # waiting peers below their handshake limit
+        self._urgent: dict[str, _Peer] = {}  # those of them that go first
         self._count = 0
         self.shaking = 0
         self.refused = 0
@@ -88,7 +109,7 @@ class Connections:
         return self._count
 
     def opened(self, address: str) -> Connection | None:
-        """A new connection; None if it is one too many and to be closed at once."""
+        """Register a new connection. Returns None if it exceeds a limit and must be closed."""
         is_too_many = bool(address) and self._counts[address] >= self._per_peer
         if is_too_many or (self._count >= self._total and not self._evict(address)):
             self.refused += 1
@@ -105,19 +126,22 @@ class Connections:
         return connection
 
     def _note(self, address: str, peer: _Peer) -> None:
-        """Keep ``_peers`` and ``_ready`` true after a change."""
+        """Update the indexes of active addresses and of those that may start a handshake."""
         if peer.waiting and (not address or len(peer.shaking) < self._handshakes_per_peer):
             self._ready[address] = peer
+            if self.is_urgent(address):
+                self._urgent[address] = peer
         else:
+            self._urgent.pop(address, None)
             self._ready.pop(address, None)
         if not peer.waiting and not peer.shaking:
             self._peers.pop(address, None)
 
     def _grant(self) -> None:
-        """Give turns while there are some, to whoever has the fewest."""
-        while self._ready and self.shaking < self._handshakes:
+        """Give free handshake slots to urgent addresses, then to those that hold the fewest."""
+        while self._ready and self.shaking < self._handshakes and len(self._starting) < self._starts:
             address, fewest = "", None
-            for name, peer in self._ready.items():
+            for name, peer in (self._urgent or self._ready).items():
                 if fewest is None or len(peer.shaking) < len(fewest.shaking):
                     address, fewest = name, peer
                     if not peer.shaking:
@@ -127,12 +151,17 @@ class Connections:
             del fewest.waiting[following]
             fewest.shaking[following] = None
             self.shaking += 1
+            self._starting.add(following)
             following.turn.set()
+            following.start()
+            self._ready.move_to_end(address)
             self._note(address, fewest)
 
     def _evict(self, address: str) -> bool:
-        """End an unfinished connection of whoever has the most of them, in favour of another address: one
-        that has not come on for long, or else the newest. Not between those that have about as many."""
+        """Try to make room for ``address`` by dropping a handshake of the peer that has the most.
+
+        Drops the oldest if it has stalled; otherwise the newest, but only if that peer has many more.
+        """
         mine = self._peers.get(address)
         most = max(self._peers.values(), key=lambda peer: len(peer.shaking), default=None)
         if most is None or not most.shaking:
@@ -147,11 +176,17 @@ class Connections:
         victim.drop()
         return True
 
+    def started(self, connection: Connection) -> None:
+        """Let the next connection start, now that this one is reading its handshake."""
+        self._starting.discard(connection)
+        self._grant()
+
     def established(self, connection: Connection) -> None:
-        """Its handshake is done, or given up."""
+        """Release the handshake slot once the handshake has finished or failed."""
         if connection.finished:
             return
         connection.finished = True
+        self._starting.discard(connection)
         peer = self._peers[connection.peer]
         if connection in peer.shaking:
             del peer.shaking[connection]
@@ -162,7 +197,7 @@ class Connections:
         self._grant()
 
     def closed(self, connection: Connection) -> None:
-        """It is gone; saying so again does nothing."""
+        """Unregister a closed connection. Idempotent."""
         if connection.over:
             return
         connection.over = True

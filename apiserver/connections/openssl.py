@@ -1,11 +1,17 @@
-"""TLS handshakes that take whatever certificate a client shows; what it is worth is for authenticators.
+"""Two OpenSSL settings that Python's ssl module does not expose, set through ctypes.
 
-Servers of Kubernetes ask for a client's certificate without verifying it in the handshake (Go's
-RequestClientCert): one that is unknown, expired or meant for something else must not cost a client the
-connection on which it also sends a token. Python's ssl module always verifies (CERT_OPTIONAL), so OpenSSL's
-own callback is set on the context underneath: SSL_CTX_set_cert_verify_callback(3). Where the object's layout
-is not one that is known to work, or OpenSSL is not linked dynamically, ``accept_any`` says so by returning
-False, and the authorities have to be loaded into the context instead.
+- ``accept_any`` requests a client certificate without verifying it in the handshake, as Kubernetes does. The
+  authenticators verify it later, so a client with an unknown or expired certificate can still use its token.
+- ``read_by_message`` keeps a burst of TLS key updates from blocking the event loop.
+
+Both read a pointer from CPython's private structures. pyOpenSSL has a public API for them, but costs too
+much. It gives each connection its own memory buffers, whereas tls.py shares one pair among thousands of
+watches. Its contexts also cannot replace the ssl.SSLContext that ServingTLS and Listener offer to callers,
+and every agent would have to load a second copy of OpenSSL.
+
+Both settings are off unless the Python version is known and OpenSSL is linked dynamically. The handshake then
+rejects certificates of unknown CAs, and key updates are not limited. Before adding a version to _KNOWN,
+compare the two structures below with CPython's Modules/_ssl.c.
 """
 
 from __future__ import annotations
@@ -25,7 +31,7 @@ _accept = _Callback(lambda _store, _argument: 1)  # lives as long as any context
 
 @cache
 def _openssl() -> ctypes.CDLL | None:
-    """The library that the ssl module uses; None where what is done here cannot be had."""
+    """Load the ssl module's OpenSSL library; return None if the required functions are unavailable."""
     try:
         import _ssl
 
@@ -37,7 +43,7 @@ def _openssl() -> ctypes.CDLL | None:
 
 
 def accept_any(context: ssl.SSLContext) -> bool:
-    """Make a server's context ask for client certificates and take any; False where that cannot be had."""
+    """Make a server context request client certificates and accept any. Returns False if unsupported."""
     library = _openssl() if _KNOWN else None
     if library is None:
         return False
@@ -57,7 +63,7 @@ _SSL_CTRL_CLEAR_MODE, _SSL_MODE_AUTO_RETRY = 78, 4  # ssl.h
 
 
 def native(tls: ssl.SSLObject) -> tuple[ctypes.CDLL, ctypes.c_void_p] | None:
-    """OpenSSL, and its SSL underneath a connection; None where that cannot be had."""
+    """Return the OpenSSL library and the connection's SSL pointer, or None if unsupported."""
     library = _openssl() if _KNOWN else None
     if library is None:
         return None
@@ -68,10 +74,11 @@ def native(tls: ssl.SSLObject) -> tuple[ctypes.CDLL, ctypes.c_void_p] | None:
 
 
 def read_by_message(tls: ssl.SSLObject) -> None:
-    """Make a read return, with SSLWantReadError, after each message that is no text: a change of keys.
+    """Make reads raise SSLWantReadError after each non-data message, such as a key update.
 
-    OpenSSL would otherwise go on to the next, and 64 KiB of them take it a fifth of a second. The ssl module
-    asks for that: SSL_MODE_AUTO_RETRY, SSL_CTX_set_mode(3)."""
+    The ssl module sets SSL_MODE_AUTO_RETRY (SSL_CTX_set_mode(3)), with which OpenSSL processes all such
+    messages in one call; 64 KiB of them take 0.2 s.
+    """
     if (found := native(tls)) is not None:
         library, pointer = found
         library.SSL_ctrl(pointer, _SSL_CTRL_CLEAR_MODE, ctypes.c_long(_SSL_MODE_AUTO_RETRY), None)

@@ -1,8 +1,8 @@
-"""TLS for connections by the thousand: little memory for each, little work for each event.
+"""A TLS transport with low memory and CPU overhead, for thousands of connections.
 
-Event loops bring TLS of their own, which reserves buffers for every connection that stay as large as they
-once were: a quarter of what an idle watch costs. Here all connections of a listener share them, since what
-arrives is decrypted, and what is sent is encrypted, in one go. OpenSSL does both; nothing here touches a key.
+The event loop's TLS keeps per-connection buffers that never shrink: a quarter of an idle watch's memory. Here
+a listener's connections share the buffers, because each read or write is processed in one step. OpenSSL does
+all the cryptography; this module never handles keys.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ _log = logging.getLogger(__name__)
 RECORD = 16 * 1024  # bytes of text in a TLS record (RFC 8446, section 5.1)
 _READ = 64 * 1024
 _KEY_CHANGES = 64
-"""How many changes of keys a client may send in one go with something else, in all. One is due after hundreds
-of gigabytes, and costs as much as a thousand records."""
+"""The most key updates per connection that may arrive together with other data. One is needed only after
+hundreds of gigabytes, and costs as much as a thousand records."""
 
 
 class Buffers:
-    """What the connections of one event loop share. Empty whenever none of them is at work.
+    """Buffers shared by the connections of one event loop; empty between operations.
 
-    A connection that fails may leave bytes behind; whoever is next would find them at the front of its own,
-    unreadable without the other's keys, and fail as well: so they are thrown away.
+    Bytes left by a failed connection are discarded; the next connection could not decrypt them and would
+    fail.
     """
 
     __slots__ = ("incoming", "outgoing", "received")
@@ -41,10 +41,10 @@ class Buffers:
 
 
 class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
-    """Protocol of a socket's transport, and transport of the protocol above it, the application.
+    """The TLS layer between a socket transport and the application protocol.
 
-    That one is made once the handshake is done, which ``established`` waits for. Ends of the
-    stream are not told apart: a client that has no more to say gets no answer either (as uvloop has it).
+    The application protocol is created after the handshake, which ``established`` waits for. As in uvloop,
+    half-close is unsupported: EOF from the client closes the connection.
     """
 
     __slots__ = (
@@ -70,7 +70,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         accepted: socket.socket,
     ) -> None:
         super().__init__()
-        self._socket = accepted  # that of the transport below, which owns it
+        self._socket = accepted  # owned by the underlying transport
         self._make = make
         self._application: asyncio.Protocol
         self._buffers = buffers
@@ -81,7 +81,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         self._reading = True
         self._closing = False
         self._key_changes = 0
-        self._held: list[bytes] = []  # decrypted while the application did not want any
+        self._held: list[bytes] = []  # decrypted while reading was paused
 
     async def established(self, seconds: float) -> None:
         """Returns after the handshake. Raises OSError (SSLError among them), TimeoutError. Called once."""
@@ -91,11 +91,10 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             async with asyncio.timeout(seconds):
                 await outcome
         finally:
-            # An exception in it knows this frame, and so the connection: a circle, which stays until the
-            # collector comes, and for good if gc.freeze comes first.
+            # Break the reference cycle through an exception's traceback; gc.freeze would make it permanent.
             self._outcome = outcome = None
 
-    # --- what the socket's transport calls ---
+    # --- called by the socket transport ---
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._raw = cast(asyncio.Transport, transport)
@@ -116,13 +115,13 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
                 incoming.read()
 
     def _shake(self) -> bool:
-        """Whether the handshake is done."""
+        """Advance the handshake and return whether it is done."""
         try:
             self._tls.do_handshake()
         except ssl.SSLWantReadError:
             return False
         finally:
-            self._flush()  # also the alert that says what is wrong
+            self._flush()  # also sends any TLS alert
         self._shaking = False
         read_by_message(self._tls)
         self._application = self._make()
@@ -150,7 +149,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             else:
                 self._held.append(data)
         if self._buffers.outgoing.pending:
-            self._flush()  # an answer to a change of keys
+            self._flush()  # the response to a key update
 
     def eof_received(self) -> None:
         self._end()
@@ -182,7 +181,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
     def _give_up(self, reason: Exception) -> None:
         if self._outcome is not None and not self._outcome.done():
             self._outcome.set_exception(reason)
-            self._outcome.exception()  # it may be that nobody waits for it any more
+            self._outcome.exception()  # mark as retrieved: there may be no waiter
 
     def pause_writing(self) -> None:
         if not self._shaking:
@@ -192,7 +191,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         if not self._shaking:
             self._application.resume_writing()
 
-    # --- what the application calls ---
+    # --- called by the application ---
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
         if self._closing:
@@ -209,8 +208,10 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             self._flush()
 
     def _encrypt(self, text: bytes | bytearray | memoryview) -> bool:
-        """Whether that could be done. After half a change of keys OpenSSL waits for the rest and writes
-        nothing; no client has reason to send it so, and the connection ends."""
+        """Encrypt into the outgoing buffer; on failure, close the connection and return False.
+
+        OpenSSL cannot write after a partial key update, which no legitimate client sends.
+        """
         try:
             self._tls.write(text)
         except ssl.SSLError as error:
@@ -219,8 +220,10 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         return True
 
     def offer(self, data: bytes) -> bool:
-        """The same without the event loop's detours, for what a thousand connections are sent at a time.
-        False, and nothing is sent, where something else waits to go out."""
+        """Write directly to the socket, bypassing the event loop, for broadcasts to many connections.
+
+        Returns False and sends nothing if other data is queued.
+        """
         raw = self._raw
         if self._closing or raw is None or raw.get_write_buffer_size():
             return False
@@ -232,7 +235,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         sealed = self._buffers.outgoing.read()
         try:
             sent = self._socket.send(sealed)
-        except OSError:  # no room, or no connection any more: which of them, the transport finds out
+        except OSError:  # buffer full or connection lost; the transport handles both
             sent = 0
         if sent < len(sealed):
             raw.write(sealed[sent:])
@@ -247,7 +250,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         self.write(b"".join(list_of_data))
 
     def close(self) -> None:
-        """What was written still goes out."""
+        """Close the connection after flushing pending data."""
         if self._closing or self._raw is None:
             return
         self._closing = True
@@ -255,7 +258,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             try:
                 self._tls.unwrap()
             except ssl.SSLError:
-                pass  # the other half of the farewell is not waited for
+                pass  # do not wait for the peer's close_notify
             self._flush()
         self._raw.close()
 
@@ -314,8 +317,8 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         return self._raw.get_extra_info(name, default) if self._raw is not None else default
 
 
-def offering(transport: asyncio.WriteTransport) -> Callable[[bytes], bool]:
-    """`TlsConnection.offer`, or the same for another transport."""
+def direct_writer(transport: asyncio.WriteTransport) -> Callable[[bytes], bool]:
+    """Return a function that writes at once, or returns False if the transport is closing or has a queue."""
     if isinstance(transport, TlsConnection):
         return transport.offer
 

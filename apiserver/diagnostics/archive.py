@@ -1,7 +1,6 @@
-"""Writing a support bundle: a compressed tar, member by member, in a thread.
+"""Write a support bundle as a compressed tar archive, in a thread.
 
-The names of members are those of Antrea v2.7's bundles, so that people and tools find their way. Objects are
-JSON, which whoever expects upstream's YAML reads as well.
+Member names match Antrea v2.7's bundles. Objects are JSON, which tools that expect YAML can also read.
 """
 
 from __future__ import annotations
@@ -22,10 +21,10 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from apiserver.pace import Pace
 from runtime import metrics
+from runtime.pace import Pace
 
-LOG_BYTES = 64 << 20  # of each log file the end
+LOG_BYTES = 64 << 20  # taken from the end of each log file
 COMMAND_SECONDS = 10.0
 ROOMY = "/var/tmp"  # a bundle may be larger than a /tmp in memory
 
@@ -35,11 +34,11 @@ Members = Mapping[str, Write]
 
 
 class Abandoned(Exception):
-    """Nobody wants the bundle any more."""
+    """The collection was cancelled."""
 
 
 class Archive(msgspec.Struct, frozen=True):
-    """In a file without a name: whatever becomes of the process, nothing is left on the disk."""
+    """A finished bundle in an unlinked file, which leaves nothing on disk if the process dies."""
 
     file: BinaryIO
     size: int  # bytes
@@ -47,7 +46,7 @@ class Archive(msgspec.Struct, frozen=True):
 
 
 def write(members: Members, abandoned: threading.Event) -> Archive:
-    """Blocks. Raises OSError, and Abandoned soon after the event."""
+    """Write the archive (blocking). Raises OSError, or Abandoned soon after ``abandoned`` is set."""
     place = ROOMY if os.access(ROOMY, os.W_OK) else None
     target = tempfile.TemporaryFile(dir=place)  # noqa: SIM115 - it outlives this function
     try:
@@ -69,7 +68,7 @@ def write(members: Members, abandoned: threading.Event) -> Archive:
         raise
 
 
-# --- what members are made of ---
+# --- member writers ---
 
 
 def text(content: bytes) -> Write:
@@ -77,7 +76,7 @@ def text(content: bytes) -> Write:
 
 
 def listing(kind: str, api_version: str, items: Iterable[bytes]) -> Write:
-    """A list of objects, each as JSON. ``items`` is read in the thread."""
+    """Return a writer for a JSON list of objects. ``items`` is iterated in the thread."""
 
     def write_list(file: BinaryIO) -> None:
         file.write(f'{{"kind":"{kind}","apiVersion":"{api_version}","items":['.encode())
@@ -90,8 +89,7 @@ def listing(kind: str, api_version: str, items: Iterable[bytes]) -> Write:
 
 
 def output(*commands: Sequence[str]) -> Write:
-    """What programs print, one after the other, with their complaints. One that is not there, or does not
-    end, is named in the member."""
+    """Return a writer for the commands' stdout and stderr. It notes missing or timed-out commands."""
 
     def write_output(file: BinaryIO) -> None:
         path = f"{os.environ.get('PATH', '')}:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -111,12 +109,12 @@ def output(*commands: Sequence[str]) -> Write:
 
 
 def logs(folder: str, files: Iterable[Path], oldest: float) -> dict[str, Write]:
-    """The log files written since ``oldest`` (Unix time), with those that were moved aside before them."""
+    """Return writers for the log files modified since ``oldest`` (Unix time), including rotated ones."""
     found: dict[str, Write] = {}
     for current in files:
         aside = re.compile(re.escape(current.name) + r"(\.\d+)?")
         for path in sorted(current.parent.glob(f"{current.name}*")):
-            with suppress(FileNotFoundError):  # moved aside at this moment
+            with suppress(FileNotFoundError):  # being rotated
                 if aside.fullmatch(path.name) and path.stat().st_mtime >= oldest:
                     found[f"logs/{folder}/{path.name}"] = _end_of(path)
     return found
@@ -129,9 +127,9 @@ def _end_of(path: Path) -> Write:
         except FileNotFoundError:
             return
         with source:
-            if path.suffix != ".gz":  # of what is compressed only the beginning could be read
+            if path.suffix != ".gz":  # a compressed file is readable only from its start
                 source.seek(max(0, path.stat().st_size - LOG_BYTES))
-            left = LOG_BYTES  # a log that grows meanwhile has no end
+            left = LOG_BYTES  # the log may keep growing
             while left and (piece := source.read(min(left, 1 << 20))):
                 file.write(piece)
                 left -= len(piece)
@@ -139,17 +137,17 @@ def _end_of(path: Path) -> Write:
     return write_end
 
 
-async def of_this_process() -> dict[str, Write]:
-    """Its metrics, and what its tasks and threads are at."""
+async def process_members() -> dict[str, Write]:
+    """Return writers for this process's metrics, task stacks and thread stacks."""
     return {
         "metrics": text(metrics.exposition("")[1]),
-        "tasks": text((await _tasks()).encode()),
+        "tasks": text((await task_stacks()).encode()),
         "threads": _threads,
     }
 
 
-async def _tasks() -> str:
-    """Each task, and from the outermost coroutine to the innermost where it waits."""
+async def task_stacks() -> str:
+    """Format the stack of each asyncio task, outermost coroutine first."""
     lines, pace = [], Pace()
     for task in sorted(asyncio.all_tasks(), key=lambda task: task.get_name()):
         lines.append(task.get_name())
@@ -159,7 +157,7 @@ async def _tasks() -> str:
             lines.append(f"  {frame.f_code.co_filename}:{frame.f_lineno or 0} {frame.f_code.co_qualname}")
             waiting = waiting.cr_await
         if pace.due():
-            await pace.rest()
+            await pace.yield_to_loop()
     return "\n".join(lines) + "\n"
 
 

@@ -1,6 +1,6 @@
-"""The support bundle of a process: asking for one begins a collection and ends one that runs.
+"""Manage a process's support bundle. A new request cancels any running collection.
 
-The archive is there for an hour, or until it is deleted or collected anew. Nothing survives the process.
+The archive is kept for an hour, or until it is deleted or replaced, or the process exits.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from apis.meta.convert import time_text
-from apiserver.diagnostics.archive import Abandoned, Archive, Members, of_this_process, write
+from apiserver.diagnostics.archive import Abandoned, Archive, Members, process_members, write
 from apiserver.resources import Object
 from runtime import log
 from runtime.durations import duration
@@ -22,13 +22,13 @@ logger = log.get(__name__)
 KEPT_SECONDS = 3600.0
 
 Contents = Callable[[float], Awaitable[Members]]
-"""What the process has to say, given since when (Unix time) log files matter. What must be of one moment is
-taken at the call; what costs time is left to the members."""
+"""Returns the bundle's members, given the oldest log time (Unix time). It snapshots state that must be
+consistent, and leaves slow work to the member writers."""
 
 
 @dataclass(eq=False, slots=True)
 class _Collection:
-    """One bundle, from the request to its end."""
+    """The state of one bundle request."""
 
     since: str
     oldest: float
@@ -38,13 +38,13 @@ class _Collection:
 
 
 class SupportBundles:
-    """The one bundle there is. ``name`` is that of the object: controller or agent."""
+    """Holds the process's single bundle. ``name`` is the object's name: controller or agent."""
 
     def __init__(self, name: str, contents: Contents) -> None:
         self.name = name
         self._contents = contents
         self._current: _Collection | None = None
-        self._writing = asyncio.Lock()  # what is abandoned ends before the next one begins
+        self._writing = asyncio.Lock()  # a cancelled collection ends before the next starts
         self._tasks: set[asyncio.Task[None]] = set()
 
     def state(self) -> Object:
@@ -67,11 +67,11 @@ class SupportBundles:
 
     @property
     def archive(self) -> Archive | None:
-        """The collected archive. Its file is closed when it is over."""
+        """The collected archive, if any. Its file is closed when the bundle expires or is deleted."""
         return self._current.archive if self._current is not None else None
 
     def collect(self, since: str = "") -> None:
-        """Begins a collection. ``since``: how old log files may be. Raises ValueError for no duration."""
+        """Start a collection. ``since`` is the maximum age of log files; raises ValueError if invalid."""
         oldest = time.time() - duration(since) if since else 0.0
         self.clear()
         self._current = _Collection(since, oldest)
@@ -80,7 +80,7 @@ class SupportBundles:
         task.add_done_callback(self._tasks.discard)
 
     def clear(self) -> None:
-        """Ends a collection that runs, and throws the archive away."""
+        """Cancel any running collection and delete the archive."""
         current, self._current = self._current, None
         if current is not None:
             current.abandoned.set()
@@ -92,12 +92,14 @@ class SupportBundles:
         await asyncio.gather(*self._tasks)
 
     async def make(self, oldest: float, abandoned: threading.Event) -> Archive:
-        """A bundle for the caller alone, who closes its file. One is made at a time. ``oldest``: since when
-        log files matter (Unix time). Raises Abandoned soon after the event, and whatever else goes wrong."""
+        """Build a separate bundle, one at a time. The caller must close its file.
+
+        Includes logs modified since ``oldest`` (Unix time). Raises Abandoned soon after ``abandoned`` is set.
+        """
         async with self._writing:
             if abandoned.is_set():
-                raise Abandoned  # while it waited: many may be asked for in a row
-            members = {**await self._contents(oldest), **await of_this_process()}
+                raise Abandoned  # cancelled while waiting for the lock
+            members = {**await self._contents(oldest), **await process_members()}
             return await asyncio.to_thread(write, members, abandoned)
 
     async def _collect(self, collection: _Collection) -> None:
@@ -106,7 +108,7 @@ class SupportBundles:
             archive = await self.make(collection.oldest, collection.abandoned)
         except Abandoned:
             return
-        except Exception as error:  # whatever it is: the state must not stay at Collecting
+        except Exception as error:  # the status must never stay at Collecting
             logger.error("The support bundle could not be collected: %s", error, exc_info=error)
         if self._current is not collection:
             if archive is not None:

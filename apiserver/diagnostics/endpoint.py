@@ -46,7 +46,7 @@ class SupportBundleEndpoint(FunctionEndpoint):
 
     async def _create(self, ctx: Context, namespace: str, body: Object) -> Answer:
         name, only = body["metadata"].get("name", ""), self._bundles.name
-        if name != only:  # the kind in the message is upstream's slip
+        if name != only:  # the message names the wrong kind, like upstream
             raise forbidden("controllerinfos", SYSTEM, name, f'only resource name "{only}" is allowed')
         if not ctx.dry_run:
             try:
@@ -68,7 +68,7 @@ class SupportBundleEndpoint(FunctionEndpoint):
             raise not_found(self.info, name)
         response = web.StreamResponse(headers={**HEADERS, "Content-Type": "application/tar+gz"})
         response.content_length = archive.size
-        # A descriptor of its own: the bundle may be deleted, or collected anew, before all of it is read.
+        # Duplicate the descriptor: the bundle may be deleted or replaced during the download.
         descriptor = os.dup(archive.file.fileno())
         try:
             await response.prepare(ctx.http)

@@ -1,8 +1,7 @@
-"""What the server says it has: group and resource lists as of old, and aggregated discovery (v2).
+"""Serve legacy group and resource lists, and aggregated discovery (v2).
 
-Groups of other servers (APIServices) come through ``external``: a function that gives their APIGroupDiscovery
-items, from which the old form is derived too. Where several groups have a resource of one name, clients take
-the first: ``rank`` gives the order.
+``external`` returns the APIGroupDiscovery items of other servers (APIServices), from which the legacy form is
+also derived. ``rank`` orders the groups: if several have a resource of the same name, clients use the first.
 """
 
 from __future__ import annotations
@@ -27,14 +26,14 @@ AGGREGATED = "g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 
 
 class Discovery:
-    """Answers /api, /apis, /apis/GROUP and /apis/GROUP/VERSION."""
+    """Serves /api, /apis, /apis/GROUP and /apis/GROUP/VERSION."""
 
     def __init__(self, registry: Registry, external: External | None = None) -> None:
         self._registry = registry
         self.external = external
-        self.rank: Rank | None = None  # a sort key of groups; without it: as registered, aggregated by name
+        self.rank: Rank | None = None  # group sort key; default: registration order (aggregated: by name)
 
-    # --- the old documents ---
+    # --- legacy discovery ---
 
     def core_versions(self, address: str) -> Object:
         return {
@@ -126,10 +125,10 @@ class Discovery:
         ]
         return {"metadata": {"name": group} if group else {}, "versions": versions}
 
-    # --- answering ---
+    # --- request handling ---
 
     async def serve(self, ctx: Context) -> web.StreamResponse | None:
-        """The answer for a discovery path, or None if the path is none (or nothing is there)."""
+        """Return the response for a discovery path, or None if the path is unknown."""
         parts = ctx.info.path.strip("/").split("/")
         registry = self._registry
         if parts[0] == "api" and registry.has_group(""):
@@ -179,7 +178,7 @@ class Discovery:
 
 
 def _document(ctx: Context, document: Object) -> web.Response:
-    """A discovery document in JSON or YAML."""
+    """Render a discovery document as JSON or YAML."""
     if ctx.http.method != "GET":
         raise errors.method_not_allowed()
     accept = ctx.http.headers.get("Accept", "")

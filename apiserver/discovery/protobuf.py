@@ -59,7 +59,7 @@ def _resource(entry: Object) -> bytes:
 
 
 def encode_legacy(document: Object) -> bytes:
-    """A whole body for one of the old discovery documents."""
+    """Encode a legacy discovery document as a response body."""
     kind = document["kind"]
     if kind == "APIGroupList":
         message = b"".join(field(1, _group(group)) for group in document["groups"])
@@ -97,7 +97,7 @@ def _aggregated_resource(entry: Object) -> bytes:
 
 
 def encode_discovery(document: Object) -> bytes:
-    """A whole body for an APIGroupDiscoveryList (v2)."""
+    """Encode an APIGroupDiscoveryList (v2) as a response body."""
     parts = [field(1, meta.encode_list_meta(""))]
     for item in document["items"]:
         versions = b"".join(

@@ -1,5 +1,4 @@
-"""The resources that a server has at the moment: by group, version and plural name. They come and go at run
-time."""
+"""The served resources, by group, version and plural name. They may change at run time."""
 
 from __future__ import annotations
 
@@ -12,8 +11,7 @@ GroupVersion = tuple[str, str]
 
 
 class Registry:
-    """Endpoints in order of registration; ``on_change`` listeners learn of every change (discovery,
-    OpenAPI)."""
+    """Endpoints in registration order. Each change calls the ``on_change`` listeners (discovery, OpenAPI)."""
 
     def __init__(self) -> None:
         self._endpoints: dict[tuple[str, str, str], Endpoint] = {}
@@ -23,7 +21,7 @@ class Registry:
         self.on_change: list[Callable[[], None]] = []
 
     def add(self, endpoint: Endpoint) -> None:
-        """Registers, or replaces what has the same group, version and plural name."""
+        """Register an endpoint, replacing any with the same group, version and plural name."""
         info = endpoint.info
         self._endpoints[(info.group, info.version, info.plural)] = endpoint
         self._versions.setdefault((info.group, info.version), {})[info.plural] = endpoint
@@ -75,7 +73,7 @@ class Registry:
         return sorted(found, key=lambda version: version != preferred)
 
     def resources(self, group: str, version: str) -> list[ResourceInfo]:
-        """Sorted by plural name."""
+        """Return the resources of a group version, sorted by plural name."""
         endpoints = self._versions.get((group, version), {})
         return [endpoints[plural].info for plural in sorted(endpoints)]
 

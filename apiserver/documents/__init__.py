@@ -1,18 +1,18 @@
-"""Objects that clients write: JSON documents, and everything that Kubernetes promises about writing them.
+"""Writable objects, stored as JSON documents, with Kubernetes' write semantics.
 
-    kind           what the library asks of a kind: names, defaults, validation, how objects go away
-    registry       the objects of all kinds, and the one place that publishes
-      ├ writes       the steps of a create, update, delete   pending    taking them where they have to wait
-      ├ operation    one write as admission sees it          refusals   how writes are refused
-      ├ metadata     validation of metadata                  formats    of single values
+    kind           per-kind behaviour: names, defaults, validation, deletion
+    registry       stores the objects of all kinds and publishes changes
+      ├ writes       the steps of a create, update, delete   pending    runs them asynchronously
+      ├ operation    one write as admission sees it          refusals   errors for rejected writes
+      ├ metadata     validation of metadata                  formats    validation of single values
       └ deletion     preconditions, propagation, grace, finalizers
-    endpoint       HTTP in front of the registry: one for each kind and version, the status subresource too
-      ├ requests     what a request says besides the object  info       a kind in the server's words
-      ├ patches      which patches a kind takes              jsonpatch, strategic (mergekeys)
+    endpoint       HTTP handlers for each kind and version, including the status subresource
+      ├ requests     request options and body decoding       info       a kind's ResourceInfo
+      ├ patches      supported patch types                   jsonpatch, strategic (mergekeys)
       └ ownership    managedFields and server-side apply     fieldsets, shape
-    record         a document as the stores keep it
-    schema         how a kind without a decoder of its own reads bodies
+    record         a document as a store record
+    schema         the default, schema-based decoder
 
-A server subclasses `Kind` for each of its kinds, adds them to a `Registry` and registers a `DocumentEndpoint`
-for each. Programs of the same process write through the registry, controllers observe it.
+A server subclasses `Kind` for each kind, adds them to a `Registry` and registers a `DocumentEndpoint` for
+each. In-process code writes through the registry, and controllers observe it.
 """

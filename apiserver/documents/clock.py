@@ -10,10 +10,10 @@ def now() -> datetime.datetime:
 
 
 def stamp(moment: datetime.datetime | None = None) -> str:
-    """RFC 3339 in whole seconds: 2026-01-31T12:00:00Z."""
+    """Format a time as RFC 3339 in whole seconds: 2026-01-31T12:00:00Z."""
     return (moment or now()).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def stamp_micro(moment: datetime.datetime | None = None) -> str:
-    """RFC 3339 with microseconds, as MicroTime fields have it."""
+    """Format a time as RFC 3339 with microseconds, for MicroTime fields."""
     return (moment or now()).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

@@ -1,4 +1,4 @@
-"""How objects go away: at once, after a time that their kind asks for, or when the last finalizer is gone."""
+"""Object deletion: immediately, after a grace period, or when the last finalizer is removed."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from apiserver.resources import Object
 
 
 def check_preconditions(kind: Kind, name: str, old: Object, version: int, options: Object) -> None:
-    """Raises Conflict when the options are about another object or version."""
+    """Raise Conflict if the UID or resourceVersion precondition fails."""
     wanted = options.get("preconditions") or {}
     check_uid(kind, name, wanted.get("uid"), old)
     check_version(kind, name, wanted.get("resourceVersion"), version)
 
 
 def begun(kind: Kind, old: Object, options: Object) -> Object | None:
-    """The object as it waits for its end after a DELETE, or None when nothing keeps it."""
+    """Return a copy of the object marked for deletion, or None if it can be removed immediately."""
     new: Object = clone(old)
     metadata = new["metadata"]
     _set_propagation(metadata, options)
@@ -38,7 +38,7 @@ def begun(kind: Kind, old: Object, options: Object) -> Object | None:
 
 
 def finished(kind: Kind, obj: Object) -> bool:
-    """Whether a deleting object has nothing left to wait for."""
+    """Return whether an object marked for deletion can now be removed from storage."""
     metadata = obj["metadata"]
     if not metadata.get("deletionTimestamp") or metadata.get("finalizers"):
         return False
@@ -46,7 +46,7 @@ def finished(kind: Kind, obj: Object) -> bool:
 
 
 def _set_propagation(metadata: Object, options: Object) -> None:
-    """What is to become of dependents is said by finalizers, which the garbage collection works off."""
+    """Record the propagation policy as a finalizer for the garbage collector."""
     policy = options.get("propagationPolicy")
     if policy is None and options.get("orphanDependents") is not None:
         policy = "Orphan" if options["orphanDependents"] else "Background"

@@ -1,7 +1,7 @@
-"""Documents over HTTP: one endpoint for each kind and version in front of the registry.
+"""HTTP endpoints for the registry's documents, one per kind and version.
 
-Reading (get, list, watch) is the store's own. Writing decodes the body as the kind does, takes the steps of a
-write (see `writes` and `pending`), and answers with the object as it is stored.
+StoreEndpoint handles reads. A write decodes the body, runs the steps in `writes` and `pending`, and returns
+the stored object.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from apiserver.documents import ownership, patches
 from apiserver.documents.info import resource_info
 from apiserver.documents.kind import Kind, clone
 from apiserver.documents.operation import Operation, Result
-from apiserver.documents.pending import Forms, carry_out, off_loop
+from apiserver.documents.pending import Forms, off_loop, run_write
 from apiserver.documents.record import Document
 from apiserver.documents.registry import Registry
 from apiserver.documents.requests import (
@@ -36,8 +36,7 @@ from apiserver.parsing.options import check_write_options, read_options
 from apiserver.request import JSON, YAML, Context
 from apiserver.resources import Object, Subresource
 from apiserver.responses import render
-from apiserver.storage.objects import full_object
-from apiserver.stores import Stored
+from apiserver.storage.objects import Stored, full_object
 
 Change = Callable[[Object, int], Object]
 SubHandler = Callable[[Context, str, str, Object | None], Awaitable[Object | web.StreamResponse]]
@@ -51,14 +50,14 @@ class DocumentEndpoint(StoreEndpoint):
         self.kind = kind
         self.target = kind  # the kind under which the registry keeps the objects
         self.registry = registry
-        self.forms: Forms | None = None  # of a version that another program converts
+        self.forms: Forms | None = None  # set if a webhook converts this version
 
     def to_stored(self, obj: Object) -> Object:
-        """From this version's form to the one that is kept."""
+        """Convert from the served version to the storage version."""
         return obj
 
     def from_stored(self, obj: Object) -> Object:
-        """And back; shares what it can with the argument."""
+        """Convert from the storage version to the served one. The result may share data with ``obj``."""
         return obj
 
     def _operation(self, ctx: Context, verb: str, subresource: str = "") -> Operation:
@@ -79,7 +78,7 @@ class DocumentEndpoint(StoreEndpoint):
         )
 
     async def _carry_out(self, ctx: Context, write: Write) -> Result:
-        return await carry_out(write, self.registry.reviewer, ctx.http.content.total_bytes, self.forms)
+        return await run_write(write, self.registry.reviewer, ctx.http.content.total_bytes, self.forms)
 
     def _answer(
         self, ctx: Context, result: Result, operation: Operation, code: int = 200
@@ -156,7 +155,7 @@ class DocumentEndpoint(StoreEndpoint):
         operation = self._operation(ctx, "update", subresource)
 
         def replace(current: Object, version: int) -> Object:
-            new = clone(obj)  # a write that was outrun begins again with the same body
+            new = clone(obj)  # a conflicting write is retried with the same body
             ownership.updated(kind, current, new, ctx.field_manager, subresource)
             return self.to_stored(new)
 
@@ -206,7 +205,7 @@ class DocumentEndpoint(StoreEndpoint):
         return await self._update(ctx, operation, change)
 
     async def _apply(self, ctx: Context, raw: bytes, subresource: str) -> web.StreamResponse:
-        """Server-side apply."""
+        """Handle a server-side apply request."""
         kind = self.kind
         if not ctx.query.get("fieldManager"):
             raise errors.invalid(
@@ -276,7 +275,7 @@ class DocumentEndpoint(StoreEndpoint):
             try:
                 result = await self._carry_out(ctx, write)
             except StatusError as error:
-                if error.code != 404:  # somebody else was faster: what was asked for is true
+                if error.code != 404:  # already deleted by another client
                     raise
                 continue
             deleted.append(Stored(Document(result.document), stored.version))

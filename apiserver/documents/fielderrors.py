@@ -1,7 +1,6 @@
-"""The list that validation adds to: what is wrong with which field, in the order in which it was found.
+"""Collect validation errors, in the order found.
 
-A validation function takes a `FieldErrors` and adds to it; nothing raises. The list becomes the message and
-the causes of a Status with reason Invalid (apiserver.errors, which has the words).
+Validators append to a `FieldErrors` instead of raising. apiserver.errors turns it into an Invalid Status.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from apiserver.errors import FieldError, shown
 
 
 class FieldErrors(list[FieldError]):
-    """The errors found so far, in the order in which the cluster finds them."""
+    """The validation errors found so far, in the order in which kube-apiserver reports them."""
 
     def required(self, path: str, detail: str = "") -> None:
         self.append(errors.required(path, detail))

@@ -28,7 +28,7 @@ def _key_of(shape: Shape, item: Any) -> str | None:
 
 
 def children(shape: Shape, value: Any) -> Iterator[tuple[str, Shape, Any]]:
-    """The parts of a value with their names in a set; nothing for a leaf."""
+    """Yield (field set name, shape, value) for each child of a value; nothing for a leaf."""
     if shape.sort == "struct" and isinstance(value, dict):
         for name, part in value.items():
             yield f"f:{name}", shape.member(name), part
@@ -55,7 +55,7 @@ def fields_of(shape: Shape, value: Any) -> FieldSet:
 
 
 def leaves(fields: FieldSet, path: Path = ()) -> Iterator[Path]:
-    """The paths that belong to the set."""
+    """Flatten a nested fieldsV1 set into the paths of its fields."""
     for name, inner in fields.items():
         if name == ".":
             yield path
@@ -80,7 +80,7 @@ _MISSING = object()
 
 
 def value_at(shape: Shape, value: Any, path: Path) -> Any:
-    """The part at the path, or MISSING."""
+    """Return the nested value at a field path, or MISSING."""
     for name in path:
         for child, part_shape, part in children(shape, value):
             if child == name:
@@ -96,7 +96,7 @@ def is_missing(value: Any) -> bool:
 
 
 def changed(shape: Shape, old: Any, new: Any, path: Path = ()) -> tuple[set[Path], set[Path]]:
-    """The leaves that were set to something else or added, and those that were removed."""
+    """Compare two values, and return the paths of the changed or added fields and of the removed fields."""
     before = {name: (part_shape, part) for name, part_shape, part in children(shape, old)}
     after = {name: (part_shape, part) for name, part_shape, part in children(shape, new)}
     if not before and not after:
@@ -121,7 +121,7 @@ def _with_mark(name: str, fields: FieldSet) -> FieldSet:
 
 
 def merge(shape: Shape, live: Any, config: Any) -> Any:
-    """The live value with everything that the configuration sets."""
+    """Return the live value with the applied configuration merged in."""
     if shape.sort == "struct" and isinstance(config, dict):
         result = dict(live) if isinstance(live, dict) else {}
         for name, part in config.items():
@@ -144,7 +144,7 @@ def merge(shape: Shape, live: Any, config: Any) -> Any:
 
 
 def without(shape: Shape, value: Any, gone: set[Path], path: Path = ()) -> Any:
-    """The value without the leaves; elements and members that have nothing left of what they had go too."""
+    """Return the value without the paths in ``gone``, pruning containers that become empty."""
     if not gone:
         return value
     if shape.sort == "struct" and isinstance(value, dict):
@@ -173,7 +173,7 @@ def without(shape: Shape, value: Any, gone: set[Path], path: Path = ()) -> Any:
 
 
 def text(path: Path) -> str:
-    """A path as conflicts name it: `.spec.ports[port=80].name`."""
+    """Format a path for a conflict message: `.spec.ports[port=80].name`."""
     shown = ""
     for name in path:
         kind, _, rest = name.partition(":")

@@ -1,4 +1,4 @@
-"""Formats of single values: names, labels, ports, addresses. A check returns its complaints."""
+"""Validate names, labels, ports and addresses. Each check returns a list of error messages."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def _at_most(length: int) -> str:
 
 
 def qualified_name(value: str) -> list[str]:
-    """Label and annotation keys: an optional DNS prefix, a slash, a name of at most 63 characters."""
+    """Validate a label or annotation key: an optional DNS prefix and slash, then up to 63 characters."""
     problems: list[str] = []
     prefix, slash, name = value.rpartition("/")
     if "/" in prefix:
@@ -115,7 +115,7 @@ def dns1035_label(value: str) -> list[str]:
 
 
 def path_segment(value: str) -> list[str]:
-    """Names that only have to fit into a URL: RBAC objects, APIServices."""
+    """Validate a name that only has to be a URL path segment (RBAC objects, APIServices)."""
     if value in (".", ".."):
         return [f"may not be '{value}'"]
     return [f"may not contain '{mark}'" for mark in "/%" if mark in value]
@@ -136,7 +136,7 @@ def config_key(value: str) -> list[str]:
 
 
 def environment_name(value: str) -> list[str]:
-    """Since Kubernetes 1.34 any printable ASCII but '='."""
+    """Validate an environment variable name: printable ASCII except '=' (since Kubernetes 1.34)."""
     if not value:
         return ["environment variable name must be non-empty"]
     if not all(" " <= char <= "~" and char != "=" for char in value):
@@ -169,7 +169,7 @@ IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 def _without_leading_zeros(address: str) -> str:
-    """The cluster reads 010.0.0.1 as 10.0.0.1."""
+    """Strip leading zeros: Kubernetes reads 010.0.0.1 as 10.0.0.1."""
     if re.fullmatch(r"\d{1,10}(\.\d{1,10}){3}", address):
         return ".".join(str(int(part)) for part in address.split("."))
     return address
@@ -184,9 +184,9 @@ def parse_address(value: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address |
         return None
 
 
-@functools.lru_cache(maxsize=256)  # of one block several rules ask, one after the other
+@functools.lru_cache(maxsize=256)  # several checks parse the same CIDR in a row
 def parse_cidr(value: str) -> IPNetwork | None:
-    """As lenient as the cluster with fields older than strict parsing: host bits and leading zeros pass."""
+    """Parse a CIDR like Kubernetes does for legacy fields, allowing host bits and leading zeros."""
     address, slash, length = value.partition("/")
     parsed = parse_address(address)
     if parsed is None or not slash or not re.fullmatch(r"\d+", length) or not length.isascii():

@@ -1,4 +1,4 @@
-"""A kind in the words of the API server: names, verbs, columns, selectable fields."""
+"""Build a kind's ResourceInfo: names, verbs, columns and selectable fields."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from apiserver.resources import Column, Object, ResourceInfo, Subresource
 
 
 class _Row:
-    """The cells of the object asked for last: columns are asked for one by one."""
+    """Caches the table cells of the last object, because columns are requested one at a time."""
 
     def __init__(self, kind: Kind) -> None:
         self._kind = kind
@@ -31,7 +31,7 @@ class _Row:
 
 
 def resource_info(kind: Kind, extra: tuple[Subresource, ...] = ()) -> ResourceInfo:
-    """The kind in the words of the API server; ``extra`` are its subresources besides status."""
+    """Return the kind's ResourceInfo. ``extra`` lists its subresources other than status."""
     subresources = list(extra)
     if kind.has_status:
         subresources.append(Subresource("status", kind.kind, ("get", "patch", "update")))

@@ -9,9 +9,9 @@ import msgspec
 
 
 class PatchError(ValueError):
-    """The patch is malformed, or (``unprocessable``) does not fit the object.
+    """The patch is malformed or, if ``unprocessable``, does not apply to the object.
 
-    ``reason`` is what kube-apiserver says of a webhook's patch, in more detail than of a client's.
+    ``reason`` is the more detailed message that kube-apiserver uses for a webhook's patch.
     """
 
     def __init__(self, message: str, unprocessable: bool = False, reason: str = "") -> None:
@@ -25,7 +25,7 @@ MAX_COPIED = 3 * 1024 * 1024  # bytes of JSON that all copies of one patch may a
 
 
 def merge_patch(target: Any, patch: Any) -> Any:
-    """The document with the patch merged in; null removes."""
+    """Apply a JSON merge patch and return the result. A null value removes a field."""
     if not isinstance(patch, dict):
         return copy.deepcopy(patch)
     result = dict(target) if isinstance(target, dict) else {}
@@ -38,7 +38,7 @@ def merge_patch(target: Any, patch: Any) -> Any:
 
 
 def json_patch(document: Any, patch: Any) -> Any:
-    """The document after the operations. Raises PatchError; then nothing has been changed."""
+    """Return a patched copy of the document. Raises PatchError."""
     if not isinstance(patch, list):
         raise PatchError("json patch must be a list of operations")
     if len(patch) > MAX_OPERATIONS:
@@ -142,7 +142,7 @@ def _add(document: Any, path: str, value: Any) -> Any:
 
 
 def _replace(document: Any, path: str, value: Any) -> Any:
-    """Like kube-apiserver, and unlike the RFC, a member of an object need not be there before."""
+    """Replace the value at ``path``. As in kube-apiserver but not the RFC, an object key may be missing."""
     if not path:
         return value
     try:

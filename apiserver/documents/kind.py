@@ -1,8 +1,7 @@
-"""What the registry asks of a kind. Servers subclass `Kind` for each kind that they keep.
+"""The per-kind behaviour that the registry needs. Servers subclass `Kind` for each stored kind.
 
-Objects are JSON documents (dicts) without kind and apiVersion. Methods work on the document in place where
-they prepare, and only read where they validate. None of them does I/O or looks at other objects; rules that
-need other objects are the registry's admission.
+Objects are dicts without kind and apiVersion. Preparation methods modify them in place; validation methods
+only read. No method does I/O or reads other objects: such rules belong in the registry's admission.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from apiserver.resources import WRITE_VERBS, Object
 
 
 class Heading(NamedTuple):
-    """A column of `kubectl get`; what stands in it is `Kind.cells`' affair."""
+    """A `kubectl get` column. `Kind.cells` supplies the values."""
 
     name: str
     type: str = "string"
@@ -37,8 +36,7 @@ def clone(value: Any) -> Any:
 
 
 class Kind:
-    """Identity and behaviour of one resource in one version. The methods here are those of a kind without
-    peculiarities."""
+    """The names and behaviour of one resource version. Subclasses override the defaults."""
 
     group: str
     version: str
@@ -58,7 +56,7 @@ class Kind:
     allows_unconditional_update: bool = True
     creates_on_update: bool = False  # PUT of an object that is not there creates it
     returns_deleted: bool = False  # DELETE answers with the object instead of a Status
-    deprecation: str = ""  # what clients of this version are warned of
+    deprecation: str = ""  # the warning sent to clients of this version
     checks_slowly: bool = False  # validation of even a small object may take long: it is done off the loop
 
     @property
@@ -75,22 +73,22 @@ class Kind:
         return f"{self.kind}.{self.group}" if self.group else self.kind
 
     def decode(self, document: Object) -> tuple[Object, list[str]]:
-        """The document as the kind keeps it, and the fields it does not know. DecodeError: wrong types."""
+        """Return the decoded document and its unknown fields. Raises DecodeError for wrong types."""
         return decode(document, self.schema, self.api_version, self.kind)
 
     def check_name(self, name: str) -> list[str]:
         return formats.dns_subdomain(name)
 
     def default(self, obj: Object) -> None:
-        """Fills in what the writer left out."""
+        """Set default values."""
 
     def prepare_create(self, obj: Object) -> None:
-        """Drops what a client may not set on creation."""
+        """Drop the fields that a client may not set on creation."""
         if self.has_status:
             obj.pop("status", None)
 
     def prepare_update(self, new: Object, old: Object) -> None:
-        """Takes over from the old object what an update of the main resource may not change."""
+        """Copy from ``old`` the fields that an update of the main resource may not change."""
         if self.has_status:
             if "status" in old:
                 new["status"] = old["status"]
@@ -98,7 +96,7 @@ class Kind:
                 new.pop("status", None)
 
     def prepare_status_update(self, new: Object, old: Object) -> Object:
-        """An update of the status subresource: everything but status stays."""
+        """Return ``old`` with the status of ``new``."""
         result = dict(old)
         if "status" in new:
             result["status"] = new["status"]
@@ -107,52 +105,51 @@ class Kind:
         return result
 
     def generation_part(self, obj: Object) -> Any:
-        """The generation moves when this differs: by default the spec."""
+        """Return the part whose change increments the generation: by default, the spec."""
         return obj.get("spec")
 
     def validate(self, obj: Object, errors: FieldErrors) -> None:
-        """Everything but metadata."""
+        """Validate everything except metadata."""
 
     def validate_update(self, new: Object, old: Object, errors: FieldErrors) -> None:
         self.validate(new, errors)
 
     def validate_status(self, new: Object, old: Object, errors: FieldErrors) -> None:
-        """Of an update of the status subresource."""
+        """Validate an update of the status subresource."""
 
     def warnings(self, obj: Object) -> list[str]:
         return []
 
-    # --- how objects go away ---
+    # --- deletion ---
 
     def grace_seconds(self, obj: Object, requested: int | None) -> int:
-        """How long the object lives on after DELETE (pods: until their kubelet has stopped them)."""
+        """Return the deletion grace period (for Pods, the time for the kubelet to stop them)."""
         return 0
 
     def may_vanish(self, obj: Object) -> bool:
-        """Whether a deleted object can be removed as far as the kind is concerned (namespaces:
-        spec.finalizers)."""
+        """Whether the kind allows a deleted object to be removed (Namespaces check spec.finalizers)."""
         return True
 
     def mark_deleted(self, obj: Object) -> None:
         """Prepares an object that is being deleted but stays for now (namespaces: status.phase)."""
 
-    # --- what is seen of objects ---
+    # --- selectors and tables ---
 
     def fields(self, obj: Object) -> dict[str, str]:
-        """What field selectors can ask for, besides metadata.name and metadata.namespace."""
+        """Return the values for field selectors, other than metadata.name and metadata.namespace."""
         return {}
 
     @property
     def columns(self) -> Sequence[Heading] | None:
-        """Of `kubectl get`; None stands for Name and Created At."""
+        """The `kubectl get` columns; None means Name and Created At."""
         return None
 
     def cells(self, obj: Object, now: datetime.datetime) -> list[Any]:
-        """What stands in the columns."""
+        """Return the object's value for each column."""
         return []
 
     def shape(self) -> Shape:
-        """How objects are made up, for field ownership."""
+        """Return the structure of the kind's objects, for field ownership."""
         if self.schema is not None:
             return SchemaShape(self.schema, root=True)
         return MergedShape(self.kind)

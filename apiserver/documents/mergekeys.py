@@ -1,8 +1,7 @@
-"""How lists merge: by a key, as sets of plain values, or not at all.
+"""List merge strategies: by key, as a set of scalars, or atomic.
 
-For built-in kinds the answer is in the table of their fields (``patchStrategy`` and ``patchMergeKey`` of
-Kubernetes' Go types); a few kinds that the table does not have are added here. A list that is named nowhere
-is atomic: a patch replaces it as a whole.
+Built-in kinds use their field table (``patchStrategy`` and ``patchMergeKey`` in Kubernetes' Go types); a few
+missing kinds are added here. Any other list is atomic: a patch replaces it.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ from __future__ import annotations
 from apis.meta.builtin_schema import list_strategy
 
 SET = ""
-"""The key of lists of plain values that merge as sets."""
+"""The merge key that marks a list of scalars as a set."""
 
 _EVERY_KIND: dict[tuple[str, ...], str] = {
     ("metadata", "finalizers"): SET,
@@ -24,7 +23,7 @@ _KINDS: dict[str, dict[tuple[str, ...], str]] = {
 
 
 def merge_key(kind: str, path: tuple[str, ...]) -> str | None:
-    """The key of the list at ``path`` (field names from the top), SET, or None for an atomic list."""
+    """Return the merge key of the list at a field path: a field name, SET, or None for an atomic list."""
     for table in (_EVERY_KIND, list_strategy(kind), _KINDS.get(kind, {})):
         if path in table:
             return table[path]

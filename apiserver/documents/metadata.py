@@ -70,9 +70,9 @@ def _validate_common(metadata: Mapping[str, Any], errors: FieldErrors) -> None:
 def validate_metadata(
     metadata: Mapping[str, Any], namespaced: bool, check: NameCheck, errors: FieldErrors
 ) -> None:
-    """Metadata of an object about to be created; its name has been generated already."""
+    """Validate the metadata of a new object, after its name has been generated."""
     prefix = metadata.get("generateName", "")
-    if prefix:  # whatever follows the prefix is valid, so a trailing dash is
+    if prefix:  # a trailing dash is valid, because a suffix follows
         masked = prefix[:-1] + "a" if prefix.endswith("-") and len(prefix) > 1 else prefix
         errors.invalids("metadata.generateName", prefix, check(masked))
     name = metadata.get("name", "")

@@ -1,4 +1,4 @@
-"""One write: on whose behalf it happens, what becomes of it, and names that the server makes up."""
+"""Types that describe a write, its admission and its result; also name generation."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _SUFFIX = "bcdfghjklmnpqrstvwxz2456789"  # no vowels, no lookalikes: generated n
 
 @dataclass(slots=True)
 class Operation:
-    """What admission sees and may change: `new` in place."""
+    """A write as passed to admission, which may modify `new` in place."""
 
     verb: str  # create, update or delete
     namespace: str
@@ -33,33 +33,33 @@ class Operation:
 
 
 class Result(NamedTuple):
-    """An object after a write, and its version; 0: it was not stored."""
+    """An object after a write, and its resource version, which is 0 if it was not stored."""
 
     document: Object
     version: int
 
 
 Admission = Callable[[Kind, Operation], None]
-"""A rule about a write that needs other objects, or the writer. Raises StatusError to refuse."""
+"""An admission rule that needs other objects or the user. Raises StatusError to deny."""
 
 
 class Reviewer(Protocol):
-    """Admission that is asked of others and takes its time. Only what clients write is reviewed."""
+    """Asynchronous admission by webhooks. Only client writes are reviewed."""
 
     def concerned(self, kind: Kind, operation: Operation) -> bool:
-        """Whether there is anybody to ask; if not, the write does not wait."""
+        """Whether any webhook applies to the operation."""
 
     async def mutate(self, kind: Kind, operation: Operation) -> bool:
-        """Lets others change ``operation.new``; whether they did. Raises StatusError to refuse."""
+        """Run mutating webhooks; return whether ``operation.new`` changed. Raises StatusError to deny."""
 
     async def validate(self, kind: Kind, operation: Operation) -> None:
-        """Lets others refuse the checked write. Raises StatusError."""
+        """Run validating webhooks. Raises StatusError to deny."""
 
 
 Observer = Callable[[Kind, Object | None, Object | None], None]
-"""Told of each change after it has been published: the kind, the old and the new object."""
+"""Called after each published change, with the kind and the old and new object."""
 
 
 def generate_name(prefix: str) -> str:
-    """The prefix and five characters, in 63 at most."""
+    """Return the prefix plus five random characters, at most 63 in total."""
     return prefix[:58] + "".join(random.choices(_SUFFIX, k=5))

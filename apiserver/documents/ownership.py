@@ -1,10 +1,10 @@
-"""Who owns which field: metadata.managedFields, and server-side apply (Kubernetes' structured merge).
+"""Field ownership (metadata.managedFields) and server-side apply.
 
-An applier owns the fields of its last configuration. Setting a field that somebody else owns to another value
-is a Conflict unless forced; what an applier no longer names goes, unless somebody else owns it too.
+An applier owns the fields of its last configuration. Changing another manager's field is a Conflict unless
+forced. A field dropped from the configuration is removed unless another manager also owns it.
 
-Plain writers own what they write, too. What the cluster itself makes has no managedFields; there, what was
-written before the first apply is owned by "before-first-apply".
+Ordinary writes take ownership too. Objects created by the server have no managedFields; on the first apply,
+their fields are assigned to "before-first-apply".
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from apiserver.resources import Object
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _BEFORE = "before-first-apply"
 _CLIENT_SIDE = "kubectl-client-side-apply"
-# what nobody owns: identity, and what the server writes
+# Fields without an owner: the object's identity and those set by the server.
 _UNOWNED = (
     ("f:metadata", "f:name"),
     ("f:metadata", "f:namespace"),
@@ -43,7 +43,7 @@ _UNOWNED = (
 
 
 def created(kind: Kind, obj: Object, manager: str) -> None:
-    """A plain creation: everything is the writer's, defaults included."""
+    """Make ``manager`` the owner of all fields of a new object, including defaults."""
     obj["metadata"].pop("managedFields", None)
     paths = set(fieldsets.leaves(fieldsets.fields_of(kind.shape(), _bare(obj)))) - set(_UNOWNED)
     if kind.has_status:
@@ -53,8 +53,10 @@ def created(kind: Kind, obj: Object, manager: str) -> None:
 
 
 def updated(kind: Kind, current: Object, obj: Object, manager: str, subresource: str) -> None:
-    """A plain write: what it changes is the writer's from now on. It may also write the entries themselves,
-    as kubectl does to go over from its own apply to the server's; a list of one empty entry resets."""
+    """Make ``manager`` the owner of the fields that an update changes.
+
+    The update may set managedFields, as kubectl does to migrate to server-side apply; ``[{}]`` resets them.
+    """
     metadata = obj.setdefault("metadata", {})
     given = metadata.get("managedFields")
     entries = current["metadata"].get("managedFields")
@@ -83,7 +85,7 @@ def updated(kind: Kind, current: Object, obj: Object, manager: str, subresource:
 def applied(
     kind: Kind, current: Object | None, applied: Object, manager: str, force: bool, subresource: str
 ) -> Object:
-    """The object after the configuration has been applied. Raises Conflict unless ``force``."""
+    """Perform a server-side apply and return the object. Raises Conflict over ownership unless ``force``."""
     shape = kind.shape()
     config = _bare(applied)
     wanted = set(fieldsets.leaves(fieldsets.fields_of(shape, config))) - set(_UNOWNED)
@@ -99,7 +101,7 @@ def applied(
     others: list[tuple[Object, set[Path]]] = []
     conflicts: list[tuple[str, Path]] = []
     for entry, paths in owned:
-        # Whoever changes over from kubectl's own apply to the server's goes on with the same fields.
+        # kubectl keeps its fields when it migrates from client-side to server-side apply.
         earlier = manager == "kubectl" and _is(entry, _CLIENT_SIDE, "Update", "")
         if earlier or _is(entry, manager, "Apply", subresource):
             own |= paths
@@ -189,7 +191,7 @@ def _with(
     operation: str,
     subresource: str,
 ) -> list[Object]:
-    """The entries with what each still owns, and the writer's own."""
+    """Return the managedFields entries: the other managers' remaining fields, then the writer's."""
     found: list[Object] = []
     mine = set(paths)
     for entry, kept in owned:

@@ -1,4 +1,4 @@
-"""Which patches a kind takes, and how each is applied. Server-side apply is in ownership."""
+"""Select and apply patch types. Server-side apply is in `ownership`."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ APPLY = "application/apply-patch+yaml"
 
 
 def accepted(kind: Kind) -> tuple[str, ...]:
-    """Custom resources have no strategic merge: nothing says how their lists merge."""
+    """Return the kind's patch media types. Custom resources lack merge keys, and so strategic merge."""
     if kind.custom:
         return (JSON_PATCH, MERGE, APPLY)
     return (JSON_PATCH, MERGE, STRATEGIC, APPLY)
 
 
 def apply_patch(kind: Kind, media: str, document: Object, patch: Any) -> Object:
-    """The patched object. Raises BadRequest, or Invalid for a JSON patch that does not fit."""
+    """Apply a patch and return the object. Raises BadRequest, or Invalid if a JSON patch does not apply."""
     try:
         if media == JSON_PATCH:
             result = json_patch(document, patch)

@@ -1,7 +1,6 @@
-"""A client's write, step by step: large objects in another thread, and waiting for those who review it.
+"""Run a client's write asynchronously: large objects use a thread, and admission webhooks are awaited.
 
-kube-apiserver does the same: what a write was made from is compared when it is stored, and if somebody was
-faster it is made again from what is there now, reviewers included.
+As in kube-apiserver, if the object changed in the meantime the write is retried, webhooks included.
 """
 
 from __future__ import annotations
@@ -13,11 +12,11 @@ from typing import ParamSpec, Protocol, TypeVar
 from apiserver import errors
 from apiserver.documents.operation import Result, Reviewer
 from apiserver.documents.refusals import info_for
-from apiserver.documents.writes import Deletion, Outrun, Write
+from apiserver.documents.writes import Deletion, Write, WriteConflict
 from apiserver.resources import Object
 
 LARGE = 64 * 1024
-"""From this many bytes on, working on an object takes longer than a step of the event loop may."""
+"""Objects of at least this many bytes are processed in a thread."""
 
 _ATTEMPTS = 16
 _P = ParamSpec("_P")
@@ -25,7 +24,7 @@ _T = TypeVar("_T")
 
 
 class Forms(Protocol):
-    """Converts between a version's form and the one that is kept; may ask another program."""
+    """Converts between the served and the storage version, possibly through a webhook."""
 
     async def shown(self, document: Object) -> Object: ...
 
@@ -33,19 +32,19 @@ class Forms(Protocol):
 
 
 async def off_loop(size: int, work: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
-    """Does pure work at once, or in a thread when the object is large."""
+    """Call a pure function directly, or in a thread if the object is large."""
     if size < LARGE:
         return work(*args, **kwargs)
     return await asyncio.to_thread(work, *args, **kwargs)
 
 
-async def carry_out(write: Write, reviewer: Reviewer | None, size: int, forms: Forms | None = None) -> Result:
-    """Takes all steps of the write; ``size`` are the bytes of the request. Raises StatusError."""
+async def run_write(write: Write, reviewer: Reviewer | None, size: int, forms: Forms | None = None) -> Result:
+    """Run the write, retrying on conflict. ``size`` is the request size in bytes. Raises StatusError."""
     for _ in range(_ATTEMPTS):
         write.begin()
         try:
             return await _attempt(write, reviewer, max(size, write.size), forms)
-        except Outrun:
+        except WriteConflict:
             write.operation.warnings.clear()
     raise errors.modified_conflict(info_for(write.kind), write.operation.name)
 
@@ -66,7 +65,7 @@ async def _attempt(write: Write, reviewer: Reviewer | None, size: int, forms: Fo
         await off_loop(size, write.check)
     if reviewer is not None and reviewed:
         await reviewer.validate(kind, operation)
-        write.admit()  # what it looks at may have changed meanwhile
+        write.admit()  # the objects that admission reads may have changed
     if forms is not None and operation.new is not None and not isinstance(write, Deletion):
         write.kept = await forms.kept(operation.new)
     return write.commit()

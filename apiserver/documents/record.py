@@ -1,7 +1,7 @@
-"""Objects as clients write them: JSON documents, kept as records.
+"""Store JSON documents as records.
 
-A document is stored without kind, apiVersion and resourceVersion: the server adds the first two for the
-version that is asked for, the store knows the third. Stored documents are never changed in place.
+A stored document is immutable and has no kind, apiVersion or resourceVersion; these are added when it is
+served.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _encoder = msgspec.json.Encoder()
 
 
 class Document:
-    """A record made of JSON data. ``document`` is shared by all readers: copy before changing."""
+    """A stored object as JSON data. ``document`` is shared by all readers, so copy it before changing it."""
 
     __slots__ = ("_json", "_version", "document", "labels", "name", "namespace", "uid")
 
@@ -44,7 +44,7 @@ class Document:
         return self._json
 
     def tombstone(self, media: Media, version: str) -> bytes:
-        """The last state, under the version of the deletion."""
+        """Encode the last state with the deletion's resource version."""
         return _encoder.encode(self._with_version(version))
 
     def _with_version(self, version: str) -> Object:

@@ -1,4 +1,4 @@
-"""How writes of documents are refused: errors about objects of a kind."""
+"""Errors for rejected writes."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from apiserver.resources import Object, ResourceInfo
 
 
 def info_for(kind: Kind) -> ResourceInfo:
-    """Just enough for error messages."""
+    """Return a minimal ResourceInfo for error messages."""
     return ResourceInfo(kind.group, kind.version, kind.plural, kind.kind, namespaced=kind.namespaced)
 
 
 def refuse(kind: Kind, name: str, problems: FieldErrors) -> StatusError:
-    """422 with one cause for each field."""
+    """Return a 422 error with one cause per field error."""
     return errors.invalid(kind.kind, kind.group, name, problems)
 
 
 def check_uid(kind: Kind, name: str, given: str | None, old: Object) -> None:
-    """Raises Conflict when the writer means another object of that name."""
+    """Raise Conflict if the UID precondition fails."""
     present = old["metadata"].get("uid", "")
     if given is not None and given != present:
         words = f"Precondition failed: UID in precondition: {given}, UID in object meta: {present}"
@@ -28,7 +28,7 @@ def check_uid(kind: Kind, name: str, given: str | None, old: Object) -> None:
 
 
 def check_version(kind: Kind, name: str, given: str | None, version: int) -> None:
-    """Raises Conflict when the object is not at the version that a deletion demands."""
+    """Raise Conflict if the resourceVersion precondition fails."""
     if given is not None and given != str(version):
         words = (
             f"Precondition failed: ResourceVersion in precondition: {given}, "

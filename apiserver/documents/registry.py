@@ -1,12 +1,10 @@
-"""The objects of a server and the rules of writing them.
+"""Store a server's objects and apply all writes: from HTTP clients, controllers and manifests.
 
-Every write goes through here, whoever writes: a client over HTTP, a controller of this process, a manifest.
-Programs of the process write synchronously: an operation reads, decides and publishes without giving way, so
-two writers never see a half-done one. A client's write may wait between its steps (see `writes`), and begins
-again when another one was faster. Observers are told of each change after it has been published; they must
-not write at once but queue what follows, so that changes stay in order.
+In-process writes are synchronous and therefore atomic. A client's write may wait between steps (see `writes`)
+and is retried on conflict. Observers are notified after each change is published. They must queue their own
+writes, so that changes stay in order.
 
-Stored documents have no kind, apiVersion and resourceVersion, and are never changed in place.
+Stored documents are immutable and have no kind, apiVersion or resourceVersion.
 """
 
 from __future__ import annotations
@@ -19,19 +17,23 @@ from apiserver.documents.operation import Admission, Observer, Operation, Result
 from apiserver.documents.record import Document
 from apiserver.documents.writes import Creation, Deletion, Update
 from apiserver.resources import Object
-from apiserver.stores import Stored, Stores
+from apiserver.storage.objects import Stored
+from apiserver.stores import Stores
 
 
 def document_of(stored: Stored) -> Object:
-    """What is stored, not to be changed."""
+    """Return the stored document, which must not be modified."""
     record = stored.record
     assert isinstance(record, Document)
     return record.document
 
 
 class Registry:
-    """``journal`` gets (resource, namespace, name, document or None, version) before the change happens; if
-    it raises, the change does not."""
+    """The stored objects of all kinds.
+
+    ``journal(resource, namespace, name, document or None, version)`` runs before each change; an exception
+    aborts the change.
+    """
 
     def __init__(self, stores: Stores) -> None:
         self.stores = stores
@@ -39,7 +41,7 @@ class Registry:
         self.journal: Callable[[str, str, str, Object | None, int], None] = lambda *_: None
         self._observers: list[Observer] = []
         self.admissions: list[Admission] = []
-        self.reviewer: Reviewer | None = None  # admission that others are asked for, over the network
+        self.reviewer: Reviewer | None = None  # admission webhooks
 
     # --- composition ---
 
@@ -80,7 +82,7 @@ class Registry:
                 yield document_of(stored)
 
     def restore(self, resource: str, document: Object, version: int) -> None:
-        """Takes over an object of an earlier process, version included. Observers see it as created."""
+        """Load a saved object with its version. Observers see it as created."""
         kind = self.kinds[resource]
         self.stores.restore(resource, Document(document), version)
         for observer in self._observers:
@@ -91,9 +93,9 @@ class Registry:
     def create(
         self, kind: Kind, obj: Object, operation: Operation | None = None, status: Object | None = None
     ) -> Result:
-        """Creates the decoded object (the registry owns it from now on). Raises StatusError.
+        """Create the decoded object, taking ownership of it. Raises StatusError.
 
-        ``status`` is for those who bring a state along (manifests): clients write it in a second step.
+        ``status`` sets an initial status, for manifests; clients write theirs in a second request.
         """
         return Creation(self, kind, obj, operation, status).run()
 
@@ -123,7 +125,7 @@ class Registry:
         options: Object | None = None,
         operation: Operation | None = None,
     ) -> tuple[Result, bool]:
-        """Deletes or begins to; the flag says whether the object is gone. Raises StatusError."""
+        """Delete an object or mark it for deletion; the flag is True if it is gone. Raises StatusError."""
         operation = operation or Operation("delete", namespace, name, None, None)
         write = Deletion(self, kind, operation, options or {})
         return write.run(), write.gone

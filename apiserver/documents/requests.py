@@ -1,4 +1,4 @@
-"""What a request says besides the object: options and names on the URL; and how its body is read."""
+"""Parse and check the options, names and body of a write request."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _OPTIONS = {"create": "CreateOptions", "update": "UpdateOptions", "patch": "Patc
 
 
 def options_of(ctx: Context) -> Object:
-    """CreateOptions, UpdateOptions or PatchOptions, as the query says them."""
+    """Build CreateOptions, UpdateOptions or PatchOptions from the query."""
     options: Object = {"kind": _OPTIONS.get(ctx.info.verb, "DeleteOptions"), "apiVersion": "meta.k8s.io/v1"}
     for key in ("fieldManager", "fieldValidation"):
         if ctx.query.get(key):
@@ -25,9 +25,9 @@ def options_of(ctx: Context) -> Object:
 
 
 def decode_body(ctx: Context, kind: Kind, document: Object) -> Object:
-    """The body as the kind keeps it, with metadata and its resourceVersion, if it has one.
+    """Decode the body, keeping its resourceVersion. Raises BadRequest.
 
-    What becomes of unknown fields is the client's wish (?fieldValidation). Raises BadRequest.
+    ?fieldValidation decides how unknown fields are handled.
     """
     version = str((document.get("metadata") or {}).get("resourceVersion") or "")
     misfit = f'{kind.kind} in version "{kind.version}" cannot be handled as a {kind.kind}'
@@ -50,7 +50,7 @@ def decode_body(ctx: Context, kind: Kind, document: Object) -> Object:
 
 
 def check_identity(kind: Kind, document: Object, namespace: str, name: str) -> None:
-    """Raises BadRequest when the document is about another object than the URL."""
+    """Raise BadRequest if the document's name or namespace differs from the URL's."""
     metadata = document.get("metadata")
     if metadata is None:
         metadata = document["metadata"] = {}
@@ -69,7 +69,7 @@ def check_identity(kind: Kind, document: Object, namespace: str, name: str) -> N
 
 
 def check_apply_body(kind: Kind, document: object) -> Object:
-    """The configuration of a server-side apply. Raises BadRequest when it is of another kind."""
+    """Check and return the body of a server-side apply. Raises BadRequest if it is of another kind."""
     if not isinstance(document, dict):
         raise errors.bad_request("the object provided is unrecognized (must be an object)")
     for field, wanted in (("apiVersion", kind.api_version), ("kind", kind.kind)):
@@ -84,7 +84,7 @@ def check_apply_body(kind: Kind, document: object) -> Object:
 
 
 def deleted_status(kind: Kind, name: str, uid: str) -> Object:
-    """What DELETE answers with once the object is gone."""
+    """Return the Status for a completed DELETE."""
     details: Object = {"name": name}
     if kind.group:
         details["group"] = kind.group

@@ -1,9 +1,8 @@
-"""Reads documents by a schema: what is kept, what has no place, and what has the wrong type.
+"""Decode documents against a schema: prune unknown fields and check types.
 
-The schema is a kind's own (OpenAPI v3), or that of a built-in kind out of the table of their fields; metadata
-is the same for all. Of a kind of which nothing is known the rest is kept as it is written. kube-apiserver
-tells the two failures apart: an unknown field is dropped and reported (?fieldValidation decides), a value of
-another type is refused.
+The schema is the kind's own (OpenAPI v3) or comes from the table of built-in kinds. Without one, only
+metadata is checked. As in kube-apiserver, an unknown field is dropped and reported according to
+?fieldValidation, and a value of the wrong type is rejected.
 """
 
 from __future__ import annotations
@@ -26,16 +25,13 @@ _TYPES: dict[str, tuple[type, ...]] = {
 
 
 class DecodeError(Exception):
-    """A value that the kind's decoder cannot take; the text is the decoder's sentence."""
+    """The kind's decoder rejected a value."""
 
 
 def decode(
     document: Mapping[str, Any], schema: Mapping[str, Any] | None, api_version: str, kind: str
 ) -> tuple[dict[str, Any], list[str]]:
-    """The document as it is kept, and the paths of the fields that the schema has no place for.
-
-    Raises DecodeError for values of the wrong type.
-    """
+    """Return the pruned document and the paths of unknown fields. Raises DecodeError for wrong types."""
     body = copy.deepcopy({k: v for k, v in document.items() if k not in ("kind", "apiVersion")})
     metadata = body.setdefault("metadata", {})
     if not isinstance(metadata, dict):
@@ -52,7 +48,7 @@ def decode(
 
 
 def _unknown(schema: Mapping[str, Any], value: Any, path: str, top: bool = False) -> Iterator[str]:
-    """Paths of fields without a place; they are removed from ``value``, and nulls with them."""
+    """Remove unknown fields and nulls from ``value``, and yield the paths of the unknown fields."""
     if "$ref" in schema:
         schema = builtin_schema.resolve(str(schema["$ref"]))
     _check_type(schema, value, path)

@@ -1,7 +1,7 @@
-"""How a value is made up, for those who merge and own parts of it: one view of built-in and custom kinds.
+"""Describe the structure of built-in and custom kinds, for merging and field ownership.
 
-    struct   named members, each with a shape of its own (an object with properties, or a free map)
-    keyed    a list of objects told apart by keys        set      a list of distinct scalars
+    struct   named members, each with its own shape (an object with properties, or a map)
+    keyed    a list of objects identified by keys        set      a list of distinct scalars
     leaf     owned and replaced as a whole: scalars, atomic lists, maps and types
 
 (Kubernetes API conventions: x-kubernetes-list-type, x-kubernetes-list-map-keys, x-kubernetes-map-type.)
@@ -19,17 +19,17 @@ from apiserver.documents.mergekeys import SET, merge_key
 class Shape(Protocol):
     @property
     def sort(self) -> str:
-        """struct, keyed, set or leaf."""
+        """How the value is merged: "struct", "keyed", "set" or "leaf"."""
 
     @property
     def keys(self) -> tuple[str, ...]:
-        """Of a keyed list."""
+        """The key fields of a keyed list."""
 
     def member(self, name: str) -> Shape:
-        """Of a struct."""
+        """Return the shape of a struct's member."""
 
     def element(self) -> Shape:
-        """Of a keyed list."""
+        """Return the shape of a keyed list's elements."""
 
 
 class Leaf(msgspec.Struct, frozen=True):
@@ -47,7 +47,9 @@ LEAF = Leaf()
 
 
 class ListShape(msgspec.Struct, frozen=True):
-    """A list whose elements are owned one by one, each as a whole."""
+    """Describes a list for server-side apply in which each element is atomic and has its own field
+    manager.
+    """
 
     sort: str
     keys: tuple[str, ...] = ()
@@ -60,7 +62,7 @@ class ListShape(msgspec.Struct, frozen=True):
 
 
 class MetadataShape(msgspec.Struct, frozen=True):
-    """ObjectMeta: two lists that merge; all else is a map, or whole."""
+    """The shape of ObjectMeta: finalizers and ownerReferences merge; other fields are maps or atomic."""
 
     sort: str = "struct"
     keys: tuple[str, ...] = ()
@@ -80,8 +82,7 @@ _METADATA_LISTS: dict[str, Shape] = {
 
 
 class MergedShape(msgspec.Struct, frozen=True):
-    """A field of a kind of which only the merge keys are known (apiserver.documents.mergekeys); ``path`` are
-    the names of fields from the top."""
+    """The shape of the field at ``path``, derived only from merge keys (apiserver.documents.mergekeys)."""
 
     kind: str
     path: tuple[str, ...] = ()
@@ -94,7 +95,7 @@ class MergedShape(msgspec.Struct, frozen=True):
     def sort(self) -> str:
         key = self._key()
         if key is None:
-            return "struct"  # what is no object counts as a leaf
+            return "struct"  # a non-object value is treated as a leaf
         return "set" if key == SET else "keyed"
 
     @property
@@ -112,7 +113,7 @@ class MergedShape(msgspec.Struct, frozen=True):
 
 
 class SchemaShape(msgspec.Struct, frozen=True):
-    """A part of a structural schema."""
+    """Describes how server-side apply merges a field, based on its OpenAPI schema."""
 
     schema: dict[str, Any]
     root: bool = False
@@ -138,7 +139,7 @@ class SchemaShape(msgspec.Struct, frozen=True):
             part = self.schema.get("additionalProperties")
         if isinstance(part, dict):
             return SchemaShape(part)
-        # What no schema describes is deduced from the value: maps are structs, the rest is whole.
+        # Without a schema, maps are structs and all other values are atomic.
         return UNKNOWN
 
     def element(self) -> Shape:

@@ -101,8 +101,7 @@ def _merge_list(kind: str, present: list[Any], patch: list[Any], key: str, path:
 
 
 def _ordered(items: list[Any], order: list[Any], key: str | None) -> list[Any]:
-    """The items in the order that the patch gives; those it does not name keep their place behind the one
-    that they followed."""
+    """Sort the items by $setElementOrder. Items that it omits keep their positions."""
     if key is None:
         return items
 
@@ -115,7 +114,6 @@ def _ordered(items: list[Any], order: list[Any], key: str | None) -> list[Any]:
     )
     result: list[Any] = []
     replacement = iter(named)
-    # Named items take the places of named items; the others stay where they are in between.
     for item in items:
         result.append(next(replacement) if identity(item) in wanted else item)
     return result

@@ -1,9 +1,8 @@
-"""The steps of a write: begun, changed, admitted, checked, committed.
+"""The steps of a write: begin, change, admit, check, commit.
 
-`begin`, `admit` and `commit` look at the registry and belong to the event loop's thread. `change` and `check`
-are pure: they only touch the write itself, so that those of large objects can be done in another thread.
-Programs of the process take all steps at once (`run`); a client's write may wait between them (see
-`pending`), and `commit` raises `Outrun` when the object is not the one any more that it began with.
+`begin`, `admit` and `commit` use the registry and must run on the event loop. `change` and `check` touch only
+the write itself, so they can run in a thread. In-process code calls `run`. A client's write may wait between
+steps (see `pending`), and `commit` raises `WriteConflict` if the object changed in the meantime.
 """
 
 from __future__ import annotations
@@ -22,7 +21,8 @@ from apiserver.documents.operation import Admission, Operation, Result, generate
 from apiserver.documents.record import Document
 from apiserver.documents.refusals import check_uid, info_for, refuse
 from apiserver.resources import Object
-from apiserver.stores import Stored, Stores
+from apiserver.storage.objects import Stored
+from apiserver.stores import Stores
 
 _SERVER_METADATA = (
     "uid",
@@ -34,12 +34,12 @@ _SERVER_METADATA = (
 )
 
 
-class Outrun(Exception):
-    """Somebody else has written the object meanwhile: begin again."""
+class WriteConflict(Exception):
+    """The object was modified concurrently; retry the write."""
 
 
 class Registry(Protocol):
-    """Where the objects are, and who has a say in each write: apiserver.documents.registry."""
+    """The part of apiserver.documents.registry that a write uses."""
 
     stores: Stores
     admissions: list[Admission]
@@ -48,14 +48,14 @@ class Registry(Protocol):
 
 
 class Write:
-    """What all writes have. ``kind`` is that of the version in which the writer speaks."""
+    """Base class of writes. ``kind`` is for the API version that the writer uses."""
 
     def __init__(self, registry: Registry, kind: Kind, operation: Operation) -> None:
         self.registry = registry
         self.kind = kind
         self.operation = operation
         self.stored: Stored | None = None  # the object as it was when the write began
-        self.kept: Object | None = None  # the new object in the form of the store; None: as it is
+        self.kept: Object | None = None  # the new object in the storage version, if that differs
 
     @property
     def key(self) -> tuple[str, str]:
@@ -63,7 +63,7 @@ class Write:
 
     @property
     def size(self) -> int:
-        """Bytes of the object that is there."""
+        """The size of the stored object, in bytes."""
         if self.stored is None:
             return 0
         return len(self.stored.record.encode(Media.JSON, None, str(self.stored.version)))
@@ -82,28 +82,28 @@ class Write:
         return record.document
 
     def change(self) -> None:
-        """Makes the new object."""
+        """Build the new object."""
 
     def admit(self) -> None:
         for admission in self.registry.admissions:
             admission(self.kind, self.operation)
 
     def remake(self) -> None:
-        """After a reviewer has changed ``operation.new``: what the kind demands of any new object."""
+        """Reapply the kind's defaults and rules after a webhook has changed ``operation.new``."""
 
     def check(self) -> None:
         """Validates the new object. Raises StatusError."""
 
     def commit(self) -> Result:
-        """Publishes. Raises Outrun."""
+        """Publish the result. Raises WriteConflict."""
         raise NotImplementedError
 
     def _check_still_there(self) -> None:
         if self.registry.stores.get(self.kind.resource, self.key) is not self.stored:
-            raise Outrun
+            raise WriteConflict
 
     def run(self) -> Result:
-        """All steps at once."""
+        """Run all steps synchronously."""
         self.begin()
         self.change()
         self.admit()
@@ -236,7 +236,7 @@ class Update(Write):
         assert new is not None
         assert old is not None
         metadata = new["metadata"]
-        written = subresource in ("", "status")  # what else there is, is the cluster's choice, not a writer's
+        written = subresource in ("", "status")  # other subresources are written by the cluster itself
         if kind.tracks_generation and written and kind.generation_part(new) != kind.generation_part(old):
             metadata["generation"] = old["metadata"].get("generation", 0) + 1
         problems = FieldErrors()
@@ -269,7 +269,7 @@ class Update(Write):
 
 
 class Deletion(Write):
-    """Afterwards ``gone`` says whether the object is; it may have to wait for its end."""
+    """Deletes an object. Afterwards, ``gone`` is False if it was only marked for deletion."""
 
     def __init__(self, registry: Registry, kind: Kind, operation: Operation, options: Object) -> None:
         super().__init__(registry, kind, operation)
@@ -317,7 +317,7 @@ def _keep_server_metadata(new: Object, old: Object) -> None:
 
 
 def _same(new: Object, old: Object) -> bool:
-    """Equal but for the times in managedFields."""
+    """Return whether two objects are equal, ignoring the timestamps in managedFields."""
     if new == old:
         return True
     if "managedFields" not in new["metadata"] and "managedFields" not in old["metadata"]:

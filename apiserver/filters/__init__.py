@@ -1,5 +1,1 @@
-"""What every request passes before it is answered.
-
-impersonation  acting as somebody else
-maxinflight    how many requests may be worked on at once
-"""
+"""Filters applied to every request: impersonation and the limit on requests in flight."""

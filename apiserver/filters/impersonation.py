@@ -1,7 +1,7 @@
-"""Whom a user wants to be taken for: ``kubectl --as``, or ``as`` in a kubeconfig.
+"""User impersonation: ``kubectl --as``, or ``as`` in a kubeconfig.
 
-kube-apiserver settles this for what comes through it. Who speaks to another server directly sends the same
-headers, and must be taken for no more than they say.
+kube-apiserver handles it for proxied requests. A direct client sends the same headers, and must get only the
+impersonated user's permissions.
 """
 
 from __future__ import annotations
@@ -13,18 +13,17 @@ from urllib.parse import unquote
 from multidict import CIMultiDictProxy
 
 from apiserver import errors
-from apiserver.auth import ANONYMOUS, User
-from apiserver.request import RequestInfo
+from apiserver.auth import ANONYMOUS, RequestInfo, User
 
 USER, UID, GROUP, EXTRA = "Impersonate-User", "Impersonate-Uid", "Impersonate-Group", "Impersonate-Extra-"
 _ACCOUNT = re.compile(
     r"system:serviceaccount:([a-z0-9](?:[a-z0-9-]*[a-z0-9])?):([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)"
-)  # anything else that begins so is a user like others
+)  # other names with this prefix are ordinary users
 _AUTHENTICATION = "authentication.k8s.io"
 
 
 def wanted(headers: CIMultiDictProxy[str]) -> User | None:
-    """The user in the headers; None where they ask for nobody. Raises StatusError."""
+    """Return the user named in the impersonation headers, or None. Raises StatusError."""
     name = headers.get(USER, "")
     extra: dict[str, list[str]] = {}
     for key, value in headers.items():
@@ -32,7 +31,7 @@ def wanted(headers: CIMultiDictProxy[str]) -> User | None:
             extra.setdefault(unquote(key[len(EXTRA) :].lower()), []).append(value)
     if not name:
         if UID in headers or GROUP in headers or extra:
-            raise errors.bad_request(f"{UID}, {GROUP} and {EXTRA}* need {USER}: say who has them")
+            raise errors.bad_request(f"{UID}, {GROUP} and {EXTRA}* need {USER}: set that header too")
         return None
     groups = tuple(headers.getall(GROUP, ()))
     if name == ANONYMOUS.name:
@@ -43,7 +42,7 @@ def wanted(headers: CIMultiDictProxy[str]) -> User | None:
 
 
 def permissions(headers: CIMultiDictProxy[str], user: User) -> Iterator[RequestInfo]:
-    """What whoever asks must be allowed, each by itself, to be taken for ``user``."""
+    """Yield each permission that the caller needs to impersonate ``user``."""
     if account := _ACCOUNT.fullmatch(user.name):
         yield _permission("serviceaccounts", account[2], namespace=account[1])
     else:

@@ -1,16 +1,14 @@
-"""How many requests may be worked on at once, reading and changing ones apart (kube-apiserver's filter
-"max in flight"): beyond that 429, with the advice to come again in a second.
+"""Limit concurrent read-only and mutating requests, like kube-apiserver's max-in-flight filter.
 
-Watches and other streams are not counted: they are bounded by the number of connections.
+Excess requests get 429 with Retry-After: 1. Watches and other streams count only against connection limits.
 """
 
 from __future__ import annotations
 
 from types import TracebackType
 
-from apiserver.auth import MASTERS, User
+from apiserver.auth import MASTERS, RequestInfo, User
 from apiserver.errors import too_many_requests
-from apiserver.request import RequestInfo
 
 READ_ONLY = 400
 MUTATING = 200

@@ -1,6 +1,6 @@
-"""The paths of a resource in OpenAPI: which operations, with which parameters, taking and giving what.
+"""Build a resource's OpenAPI paths: operations, parameters, requests and responses.
 
-kubectl looks here for two things: where a kind is served, and whether PATCH knows ``fieldValidation``.
+kubectl reads them to find where a kind is served and whether PATCH supports ``fieldValidation``.
 """
 
 from __future__ import annotations
@@ -16,22 +16,22 @@ META = REF + "io.k8s.apimachinery.pkg.apis.meta.v1."
 
 _DESCRIPTIONS = {
     "pretty": ("string", "If 'true', the answer is indented."),
-    "dryRun": ("string", "'All': everything but the storing is done."),
+    "dryRun": ("string", "'All': process the request without storing the result."),
     "fieldManager": ("string", "Who makes the change."),
-    "fieldValidation": ("string", "What becomes of unknown fields: Ignore, Warn or Strict."),
+    "fieldValidation": ("string", "How to handle unknown fields: Ignore, Warn or Strict."),
     "force": ("boolean", "Take over fields that others manage (server-side apply)."),
     "labelSelector": ("string", "Only objects with these labels."),
     "fieldSelector": ("string", "Only objects with these fields."),
     "limit": ("integer", "At most so many objects; the rest with continue."),
-    "continue": ("string", "Where the list goes on."),
+    "continue": ("string", "The token for the next page."),
     "resourceVersion": ("string", "The version to list at or to watch from."),
-    "resourceVersionMatch": ("string", "How resourceVersion is meant."),
+    "resourceVersionMatch": ("string", "How to match resourceVersion: Exact or NotOlderThan."),
     "timeoutSeconds": ("integer", "How long the watch lasts."),
     "watch": ("boolean", "Stream the changes."),
     "allowWatchBookmarks": ("boolean", "Send bookmarks."),
-    "sendInitialEvents": ("boolean", "Begin the watch with what there is."),
+    "sendInitialEvents": ("boolean", "Begin the watch with the existing objects."),
     "gracePeriodSeconds": ("integer", "How long the object may take to end."),
-    "propagationPolicy": ("string", "What becomes of dependents: Orphan, Background or Foreground."),
+    "propagationPolicy": ("string", "How to delete dependents: Orphan, Background or Foreground."),
     "orphanDependents": ("boolean", "The older form of propagationPolicy."),
 }
 _WRITE = ("dryRun", "fieldManager", "fieldValidation")
@@ -75,15 +75,13 @@ def _path_parameter(name: str) -> Object:
 
 
 def _group_name(group: str) -> str:
-    """As in kube-apiserver's tags: core, apps, rbacAuthorization, statsAntreaIo."""
+    """Return the group's name in kube-apiserver's tags: core, apps, rbacAuthorization, statsAntreaIo."""
     first, *others = group.removesuffix(".k8s.io").split(".") if group else ("core",)
     return first + "".join(map(str.capitalize, others))
 
 
 def _operation_id(info: ResourceInfo, action: str, subresource: str = "", everywhere: bool = False) -> str:
-    """As kube-apiserver names operations, for example listAppsV1NamespacedDeployment.
-
-    The document of a whole cluster is invalid when it has a name twice."""
+    """Return an operation ID, such as listAppsV1NamespacedDeployment. It must be unique in the cluster."""
     group = _group_name(info.group)
     verb, scope = _VERBS.get(action, action), "Namespaced" if info.namespaced and not everywhere else ""
     name = f"{verb}{group[:1].upper()}{group[1:]}{info.version.capitalize()}{scope}{info.kind}"
@@ -91,7 +89,7 @@ def _operation_id(info: ResourceInfo, action: str, subresource: str = "", everyw
 
 
 def resource_paths(info: ResourceInfo, naming: Naming) -> Object:
-    """Path → path item, for the collection, one object, and the subresources."""
+    """Return the OpenAPI path items for a resource's collection, objects and subresources, by URL path."""
     root = f"/apis/{info.group}/{info.version}" if info.group else f"/api/{info.version}"
     scope = f"{root}/namespaces/{{namespace}}" if info.namespaced else root
     base = [_path_parameter("namespace")] if info.namespaced else []
@@ -139,6 +137,12 @@ def resource_paths(info: ResourceInfo, naming: Naming) -> Object:
         single["put"] = operation("put", this, _WRITE, (this, (JSON, YAML)))
     if "patch" in info.verbs:
         single["patch"] = operation("patch", this, (*_WRITE, "force"), (META + "Patch", patches))
+    elif info.namespaced and info.definitions and "create" in info.verbs:
+        # Without a PATCH operation to inspect, `kubectl create` lists CRDs, which needs cluster-wide rights.
+        single["patch"] = operation("patch", this, _WRITE) | {
+            "description": f"A {info.kind} cannot be patched.",
+            "responses": {"405": {"description": "Method Not Allowed"}},
+        }
     if "delete" in info.verbs:
         taken = (META + "DeleteOptions", (JSON,))
         single["delete"] = operation("delete", META + "Status", _DELETE, taken)

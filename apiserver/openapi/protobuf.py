@@ -1,7 +1,7 @@
-"""OpenAPI v2's schemas in protobuf (gnostic's openapi.v2.Document), the only form that kubectl reads of v2.
+"""Encode OpenAPI v2 schemas as protobuf (gnostic's openapi.v2.Document), the only v2 form kubectl reads.
 
-It does so to check a List before it sends the items. Paths and the limits of values are left out: they are in
-the JSON document, and the server holds to them what it receives.
+kubectl uses it to validate a List before sending the items. Paths and value limits appear only in the JSON
+document; the server still enforces the limits.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _TEXTS = (("$ref", 1), ("format", 2), ("title", 3), ("description", 4))
 
 
 def document(made: Object) -> bytes:
-    """The v2 document ``made``, as gnostic's message."""
+    """Encode an OpenAPI v2 document in gnostic's protobuf format."""
     info = _text(1, made["info"]["title"]) + _text(2, made["info"]["version"])
     return _text(1, made["swagger"]) + _field(2, info) + _field(8, b"") + _named(9, made["definitions"])
 

@@ -1,8 +1,7 @@
-"""OpenAPI documents of what is registered: v3 by group version, and v2 as one document.
+"""Serve OpenAPI v3 per group version, and v2 as one document.
 
-Schemas come with the resources (``ResourceInfo.schema``); for Kubernetes' built-in kinds that bring none
-they are made from the table of their fields. Documents are made when asked for and kept until the registry
-changes.
+Schemas come from ``ResourceInfo.schema`` or, for built-in kinds without one, from their field table.
+Documents are built on demand and cached until the registry changes.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ External = Callable[[], Awaitable[Mapping[str, Object]]]
 """Further entries of the v3 index (other servers' documents), path → entry."""
 
 Others = Mapping[tuple[str, ...], bytes]
-"""Other servers' v2 documents, each under the beginnings of the paths that are theirs here."""
+"""Other servers' v2 documents, keyed by the path prefixes that each server owns."""
 
 Merged = Callable[[], Awaitable[Others]]
 
@@ -77,7 +76,7 @@ def definition_name(info: ResourceInfo, kind: str = "") -> str:
 
 
 class OpenAPI:
-    """Answers /openapi/v2 and /openapi/v3."""
+    """Serves /openapi/v2 and /openapi/v3."""
 
     def __init__(self, registry: Registry, title: str, version: Object) -> None:
         self._registry = registry
@@ -90,7 +89,7 @@ class OpenAPI:
         self._making = asyncio.Lock()
 
     async def serve(self, ctx: Context) -> web.StreamResponse | None:
-        """The answer, or None when the path is none of OpenAPI's or another server's."""
+        """Return the response, or None if the path is not one of this server's OpenAPI documents."""
         path = ctx.info.path
         if path == "/openapi/v2":
             await self._ask_others()
@@ -103,7 +102,7 @@ class OpenAPI:
         return None
 
     async def _ask_others(self) -> None:
-        """v2 is one document for everything, other servers' kinds included."""
+        """Fetch other servers' v2 documents; if they changed, invalidate the merged document."""
         others = await self.merged() if self.merged is not None else {}
         if others != self._others:
             self._others = others
@@ -139,12 +138,15 @@ class OpenAPI:
         response = render.respond(ctx, body, media)
         response.headers.update(headers)
         if ctx.query.get("hash") == digest:
-            # The address names this very content: it may be kept for good.
+            # The URL contains the content hash, so the response can be cached forever.
             response.headers["Cache-Control"] = "public, immutable"
         return await render.compressed(ctx, response)
 
     async def _document(self, key: str) -> tuple[bytes, str]:
-        """In a thread: kube-apiserver asks for all of them while a new controller's agents connect."""
+        """Return a document and its hash, building it in a thread if needed.
+
+        kube-apiserver requests all documents just when a new controller's agents are connecting.
+        """
         async with self._making:
             if self._generation != self._registry.generation:
                 self._documents, self._generation = {}, self._registry.generation
@@ -155,7 +157,7 @@ class OpenAPI:
             return documents[key]
 
     def _resources(self, key: str) -> list[ResourceInfo]:
-        """None of a group's version that has gone while somebody waited for it."""
+        """Return a group version's resources; none if it was removed while the request waited."""
         group_version = self._keys().get(key)
         return self._registry.resources(*group_version) if group_version else []
 
@@ -219,7 +221,7 @@ def schemas_of(infos: list[ResourceInfo]) -> dict[str, Object]:
 
 
 def _own_schemas(info: ResourceInfo, kind: str) -> dict[str, Object]:
-    """Those that come with the resource: of a kind, and of all that it refers to."""
+    """Return the kind's schema and all that it references, from ``info.definitions``."""
     found: dict[str, Object] = {}
     waiting = [definition_name(info, kind)]
     while waiting:
@@ -281,7 +283,7 @@ def _to_v2(value: Any) -> Any:
     if isinstance(value, dict):
         out = {}
         if list(map(list, value.get("allOf", ()))) == [["$ref"]]:
-            # In v2 the description stands beside the reference.
+            # In v2 the description is a sibling of $ref.
             value = {**{key: inner for key, inner in value.items() if key != "allOf"}, **value["allOf"][0]}
         for key, inner in value.items():
             if key in _V3_ONLY and not isinstance(inner, Mapping | str):
@@ -296,7 +298,7 @@ def _to_v2(value: Any) -> Any:
 
 
 def _to_v2_path(item: Object) -> Object:
-    """A path item with bodies and answers in the old places."""
+    """Convert a v3 path item to v2."""
     out: Object = {}
     for method, operation in item.items():
         if method == "parameters":

@@ -19,7 +19,7 @@ from apiserver.resources import Codec, Object, ResourceInfo
 from runtime import yamltext
 
 _LONG_YAML = 16 * 1024
-_LONG_JSON = 128 * 1024  # looked through in a thread: megabytes of values take a tenth of a second
+_LONG_JSON = 128 * 1024  # validated in a thread: megabytes of values take 0.1 s
 _LONG_PROTOBUF = 32 * 1024  # a megabyte of small messages takes more than a tenth of a second
 _NO_VERSION = "couldn't get version/kind; json parse error: "
 _INTO_TYPE = (  # the Go type that kind and apiVersion are looked for in
@@ -35,7 +35,7 @@ def media_type(request: web.BaseRequest) -> str:
 
 
 def _summary(raw: bytes) -> str:
-    """The start of a body as it stands in a refusal: text if it looks like JSON, digits otherwise."""
+    """Return the start of a body for an error message: as text if it looks like JSON, else in hex."""
     if not raw:
         return "<empty>"
     shown = raw[:30].decode("utf-8", "replace") if raw.startswith(b"{") else raw[:30].hex()
@@ -49,7 +49,7 @@ def _unrecognized(kind: str, why: object, raw: bytes) -> errors.StatusError:
 
 
 def parse_text(raw: bytes, media: str, kind: str) -> Any:
-    """JSON or YAML data. Raises BadRequest."""
+    """Parse JSON or YAML. Raises BadRequest."""
     try:
         return msgspec.json.decode(raw) if media == JSON else yamltext.load(raw)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
@@ -60,14 +60,14 @@ def parse_text(raw: bytes, media: str, kind: str) -> Any:
 
 
 async def parse_body(raw: bytes, media: str, kind: str) -> Any:
-    """The same; long YAML is read in a thread, because it takes seconds per megabyte."""
+    """Like `parse_text`, but long YAML is parsed in a thread because it takes seconds per megabyte."""
     if media == YAML and len(raw) > _LONG_YAML:
         return await asyncio.to_thread(parse_text, raw, media, kind)
     return parse_text(raw, media, kind)
 
 
 async def read_object(ctx: Context, info: ResourceInfo, kind: str, group: str, version: str) -> Object:
-    """The object in the body, with kind and apiVersion as expected. Raises 400, 413 or 415."""
+    """Decode the request body and check its kind and apiVersion. Raises 400, 413 or 415."""
     media = media_type(ctx.http)
     api_version = f"{group}/{version}" if group else version
     codec: Codec | None = info.codec
@@ -92,7 +92,7 @@ async def read_object(ctx: Context, info: ResourceInfo, kind: str, group: str, v
         _check_type(ctx, document, kind, api_version)
         return _with_metadata(document, kind, api_version)
     document = await parse_body(raw, media, kind)
-    if document is None:  # for Go that is an object without anything
+    if document is None:  # Go decodes null as an empty object
         document = {}
     if not isinstance(document, dict):
         raise _unrecognized(kind, f"{_NO_VERSION}json: cannot unmarshal {named(document)} {_INTO_TYPE}", raw)
@@ -105,7 +105,7 @@ async def read_object(ctx: Context, info: ResourceInfo, kind: str, group: str, v
 
 
 def _check_type(ctx: Context, document: Object, kind: str, api_version: str) -> None:
-    """Raises BadRequest for an object of another kind or version than belongs here."""
+    """Raise BadRequest if the object has an unexpected kind or API version."""
     given_kind, given_version = document.get("kind") or kind, document.get("apiVersion") or api_version
     if (given_kind, given_version) == (kind, api_version):
         return
@@ -123,10 +123,10 @@ def _check_type(ctx: Context, document: Object, kind: str, api_version: str) -> 
 
 
 def check_fields(ctx: Context, info: ResourceInfo, kind: str, document: Object) -> None:
-    """Holds an object to the schema of its kind, where the resource has one. Unknown fields are refused or
-    warned of, as the client wishes (?fieldValidation); whoever reads the object passes over them.
+    """Validate an object against its kind's schema, if it has one. Raises BadRequest.
 
-    Raises BadRequest."""
+    Unknown fields cause an error or a warning, according to ?fieldValidation; they are not removed.
+    """
     name = info.definition_name(kind)
     if name not in info.definitions:
         return
@@ -169,14 +169,14 @@ def _fits(value: Any, shape: Shape) -> bool:
 
 
 def check_types(value: Object, shapes: dict[str, Shape], what: str) -> None:
-    """Raises BadRequest when a field that everybody relies on has another JSON type than it must."""
+    """Raise BadRequest if a field listed in ``shapes`` has the wrong JSON type."""
     for key, shape in shapes.items():
         if not _fits(value.get(key), shape):
-            raise errors.bad_request(f"{what}.{key}: a {type(value[key]).__name__} is not what belongs there")
+            raise errors.bad_request(f"{what}.{key}: a {type(value[key]).__name__} is the wrong type")
 
 
 def _with_metadata(document: Object, kind: str, api_version: str) -> Object:
-    """The object with kind, apiVersion and metadata, and makes sure that metadata is an object."""
+    """Return the object with kind, apiVersion and type-checked metadata. Raises BadRequest."""
     metadata = document.get("metadata")
     if metadata is None:
         metadata = {}

@@ -1,4 +1,4 @@
-"""How long a request's body may be, and how long it may take to arrive."""
+"""Read request bodies with a size limit and a timeout."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ async def read_bytes(request: web.BaseRequest, limit: int = MAX_BODY, seconds: f
     encoding = request.headers.get("Content-Encoding", "identity")
     if encoding.lower() != "identity":
         raise errors.bad_request(
-            f"the request body has the Content-Encoding {encoding[:40]}; send it as it is"
+            f"the request body has the Content-Encoding {encoding[:40]}; send it uncompressed"
         )
     if request.content_length is not None and request.content_length > limit:
         raise errors.too_large(limit)

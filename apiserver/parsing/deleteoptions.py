@@ -30,7 +30,7 @@ class _Preconditions(msgspec.Struct, rename="camel"):
 
 
 class _DeleteOptions(msgspec.Struct, rename="camel"):
-    """The types of the fields that count: what is read is held to them, whatever wrote it."""
+    """The field types that DeleteOptions are validated against, in any encoding."""
 
     grace_period_seconds: Annotated[int, msgspec.Meta(ge=-(2**31), lt=2**31)] | None = None
     preconditions: _Preconditions | None = None
@@ -40,8 +40,7 @@ class _DeleteOptions(msgspec.Struct, rename="camel"):
 
 
 async def read_delete_options(ctx: Context) -> Object:
-    """DeleteOptions from body and query; the query counts where the body says nothing. Raises BadRequest and
-    Invalid."""
+    """Read DeleteOptions from the body, falling back to the query. Raises BadRequest or Invalid."""
     raw = await read_bytes(ctx.http)
     options: Object = {}
     if raw.strip():

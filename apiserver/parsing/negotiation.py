@@ -1,4 +1,4 @@
-"""Which form an answer takes: JSON, YAML or protobuf; the object itself, a Table or only metadata."""
+"""Negotiate the response format: JSON, YAML or protobuf; the full object, a Table or only metadata."""
 
 from __future__ import annotations
 
@@ -56,10 +56,9 @@ def negotiate(
     table: bool = True,
     pretty: bool = False,
 ) -> Form:
-    """The form for an Accept header.
+    """Choose the response format for an Accept header. Raises NotAcceptable.
 
-    ``served`` are the media types in which the resource can be written; a type that the server knows but the
-    resource does not have is passed over for the next clause. Raises NotAcceptable.
+    ``served`` lists the resource's media types; clauses with other types are skipped.
     """
     if not header.strip():
         return Form(pretty=pretty)
@@ -100,7 +99,7 @@ def negotiate(
 
 
 def error_form(header: str, pretty: bool = False) -> Form:
-    """The form in which to say that something failed: never a transform, JSON when in doubt."""
+    """Choose the encoding of an error response from the Accept header: JSON by default, and never a Table."""
     for clause in parse_accept(header):
         if clause.type in ALL and not (clause.type == PROTOBUF and clause.parameters.get("as") == "Table"):
             return Form(clause.type, pretty=pretty)

@@ -32,7 +32,7 @@ MIN_WATCH_SECONDS = 7200
 
 
 class ListOptions(msgspec.Struct, frozen=True):
-    """Checked options. ``version`` is None when none was given; ``position`` is a decoded continue token."""
+    """Validated list or watch options. ``version`` is None if unset; ``position`` is the continue token."""
 
     selection: Selection = msgspec.field(default_factory=Selection)
     limit: int = 0
@@ -45,7 +45,7 @@ class ListOptions(msgspec.Struct, frozen=True):
 
 
 class Position(msgspec.Struct, frozen=True):
-    """Where a paginated list goes on: at its version, after a key."""
+    """A decoded continue token: the list's version and the last key returned."""
 
     version: int
     namespace: str
@@ -77,10 +77,11 @@ def parse_token(token: str) -> Position:
     return Position(decoded.rv, *decoded.start)
 
 
-_LONG = 100  # characters that no number needs
+_LONG = 100  # characters; no valid number is this long
 
 
-def _integer(query: Mapping[str, str], name: str) -> int:
+def integer(query: Mapping[str, str], name: str) -> int:
+    """Return a query parameter as a 64-bit integer, or 0 if it is absent. Other text is a bad request."""
     text = query.get(name)
     if text is None:
         return 0
@@ -115,7 +116,7 @@ def _unknown_field(info: ResourceInfo, label: str) -> StatusError:
 
 
 def selection(info: ResourceInfo, query: Mapping[str, str], namespace: str, name: str = "") -> Selection:
-    """The selection of a list or watch. Raises BadRequest for fields that cannot be selected."""
+    """Build a list or watch filter from the request's selectors. Raises BadRequest for unsupported fields."""
     try:
         terms = parse_fields(query.get("fieldSelector", "")).terms
     except SelectorError as error:
@@ -160,8 +161,8 @@ _MATCH = "resourceVersionMatch"
 def read_options(
     info: ResourceInfo, query: Mapping[str, str], namespace: str, name: str = "", *, watch: bool
 ) -> ListOptions:
-    """All options of a list or watch request. Raises BadRequest, Invalid or Expired."""
-    limit, seconds = _integer(query, "limit"), _integer(query, "timeoutSeconds")
+    """Parse and validate the options of a list or watch. Raises BadRequest, Invalid or Expired."""
+    limit, seconds = integer(query, "limit"), integer(query, "timeoutSeconds")
     version_text = query.get("resourceVersion", "")
     match = query.get("resourceVersionMatch", "")
     token = query.get("continue", "")
@@ -182,7 +183,7 @@ def read_options(
                     f'invalid resource version: resourceVersion: Invalid value: "{version_text}": '
                     f'strconv.ParseUint: parsing "{version_text}": {why}'
                 )
-            # Not of this server, whatever it is: the client has to list again.
+            # This server did not issue the version, so the client must list again.
             raise expired(f"The resourceVersion for the provided {'watch' if watch else 'list'} is too old.")
     return ListOptions(
         chosen,
@@ -197,7 +198,7 @@ def read_options(
 
 
 def _duration(seconds: int) -> float:
-    """How long a watch lasts; spread, so that the watches of a cluster do not all come back at once."""
+    """Return the watch timeout. The default has jitter, so that clients do not all reconnect at once."""
     return float(seconds) if seconds > 0 else random.uniform(MIN_WATCH_SECONDS, 2 * MIN_WATCH_SECONDS)
 
 
@@ -208,7 +209,7 @@ _WITHOUT_UNIT = re.compile(rf"[-+]?(?:{_NUMBER}{_UNITS})*{_NUMBER}")
 
 
 def check_timeout(query: Mapping[str, str]) -> None:
-    """Raises BadRequest for a ``timeout`` of a request that is no duration of Go's."""
+    """Raise BadRequest if the ``timeout`` parameter is not a Go duration."""
     text = query.get("timeout", "")
     if not text or (len(text) < _LONG and _DURATION.fullmatch(text)):
         return
@@ -222,7 +223,7 @@ _VALIDATIONS = ("Ignore", "Strict", "Warn")
 
 
 def check_write_options(verb: str, query: Mapping[str, str]) -> None:
-    """Raises Invalid for values that dryRun, fieldValidation and fieldManager do not have."""
+    """Raise Invalid for a bad dryRun, fieldValidation or fieldManager parameter."""
     found: list[FieldError] = []
     dry_run, validation = query.get("dryRun", ""), query.get("fieldValidation", "")
     manager = query.get("fieldManager", "")
@@ -242,8 +243,8 @@ def check_write_options(verb: str, query: Mapping[str, str]) -> None:
 
 
 def watch_seconds(query: Mapping[str, str]) -> float:
-    """The duration of a watch that is no list of a resource. Raises BadRequest."""
-    return _duration(_integer(query, "timeoutSeconds"))
+    """Return the timeout of a watch on a non-resource path. Raises BadRequest."""
+    return _duration(integer(query, "timeoutSeconds"))
 
 
 def _check_combinations(version: str, match: str, token: str, initial: bool | None, watch: bool) -> None:

@@ -1,7 +1,7 @@
-"""Whether a JSON object fits the OpenAPI schema of its kind: unknown fields, and the first wrong type.
+"""Validate a JSON object against its OpenAPI schema: find unknown fields and the first wrong type.
 
-The words are those of Go's decoder, in which the API machinery's clients know such refusals:
-``json: cannot unmarshal string into Go struct field NetworkPolicyStatus.nodes of type …``.
+Messages match Go's decoder: ``json: cannot unmarshal string into Go struct field NetworkPolicyStatus.nodes of
+type …``.
 """
 
 from __future__ import annotations
@@ -20,38 +20,38 @@ Definitions = Mapping[str, Schema]
 
 _INTEGERS = {"int32": (-(2**31), 2**31 - 1), "int64": (-(2**63), 2**63 - 1)}
 _NUMBERS = (*_INTEGERS, "float64")
-_MANY = 100  # unknown fields that are named
+_MANY = 100  # most unknown fields to report
 
 
 class WrongType(ValueError):
-    """A value of a type that its field does not have."""
+    """A field's value has the wrong type."""
 
 
 @dataclass(slots=True)
 class _Place:
-    """Where in the object a value stands: the Go type around it, and the path from the top."""
+    """A value's location: the enclosing Go struct and the path from the root."""
 
     struct: str
     path: str = ""  # of fields, without indexes
-    shown: str = ""  # as unknown fields are named
+    shown: str = ""  # with indexes, for reporting unknown fields
 
     def wrong(self, value: Any, type_name: str) -> WrongType:
         where = f"Go struct field {self.struct}.{self.path}" if self.path else "Go value"
         shown = named(value)
-        if shown == "number" and type_name in _NUMBERS:  # a number, but none of this type
+        if shown == "number" and type_name in _NUMBERS:  # a number that does not fit the type
             shown += f" {value}"
         return WrongType(f"json: cannot unmarshal {shown} into {where} of type {type_name}")
 
 
 @dataclass(slots=True)
 class Validator:
-    """Checks objects of the kinds in ``definitions``; references that are not in it are Kubernetes' own."""
+    """Validates objects against the schemas in ``definitions``, and Kubernetes' built-in schemas."""
 
     definitions: Definitions
     unknown: list[str] = field(default_factory=list)
 
     def check(self, name: str, document: Object) -> None:
-        """Notes unknown fields in ``unknown``. Raises WrongType for the first value of a wrong type."""
+        """Validate a document, and collect its unknown fields in ``unknown``. Raises WrongType."""
         self._object(self._resolve(name), document, _Place(_type_of(name).partition(".")[2]))
 
     def _resolve(self, name: str) -> Schema:
@@ -65,7 +65,7 @@ class Validator:
             shown = f"{place.shown}.{key}" if place.shown else key
             if properties is None:
                 inner = schema.get("additionalProperties")
-                path = place.path  # a map's keys are no fields
+                path = place.path  # map keys are not fields
             else:
                 inner = properties.get(key)
                 if inner is None and len(self.unknown) < _MANY:
@@ -155,7 +155,7 @@ _CHECKS: dict[str, Callable[[Validator, Schema, Any, _Place], None]] = {
 
 
 def named(value: Any) -> str:
-    """A JSON value as Go names it."""
+    """Return Go's name for the type of a JSON value."""
     if value is None:
         return "null"
     if isinstance(value, bool):
@@ -168,7 +168,7 @@ def named(value: Any) -> str:
 
 
 def _type_of(definition: str) -> str:
-    """``io.antrea.controlplane.v1beta2.NodeReference`` → ``v1beta2.NodeReference``."""
+    """Return the Go type name for an OpenAPI definition name, such as ``v1beta2.NodeReference``."""
     return ".".join(definition.rsplit(".", 2)[1:])
 
 

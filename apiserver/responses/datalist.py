@@ -1,7 +1,6 @@
-"""A list whose objects come as data, in any form that `render.plain_list` knows.
+"""Build a list response from Python data, in any format that `render.plain_list` supports.
 
-Each object is encoded when it comes, and not kept: to encode 75,000 in one call, or only to free them, would
-hold the event loop.
+Objects are encoded and released one by one: encoding or even freeing 75,000 at once would block the loop.
 """
 
 from __future__ import annotations
@@ -15,19 +14,19 @@ from aiohttp import web
 from apis.envelope import field, wrap
 from apis.meta import v1 as meta
 from apiserver.errors import not_acceptable
-from apiserver.pace import Pace
 from apiserver.request import JSON, PROTOBUF, YAML, Context
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render
 from apiserver.responses.indenting import STEP, indented
+from runtime.pace import Pace
 
-_DEPTH = 2  # an object stands in a list, and that in the answer
+_DEPTH = 2  # nesting of an item: response, then list
 _encode = msgspec.json.Encoder().encode
 
 
 class DataList:
     def __init__(self, ctx: Context, info: ResourceInfo, metadata: Object | None = None) -> None:
-        """Raises BadRequest and NotAcceptable."""
+        """Start an empty list. Raises BadRequest or NotAcceptable."""
         if ctx.form.media == PROTOBUF and not ctx.form.transform and info.codec is None:
             raise not_acceptable((JSON, YAML))
         self._ctx = ctx
@@ -38,7 +37,7 @@ class DataList:
         self._texts: list[bytes] = []
 
     async def extend(self, documents: Iterable[Object | None]) -> None:
-        """Objects with kind and apiVersion; None stands for one that is left out. Others run meanwhile."""
+        """Add objects that have kind and apiVersion, skipping None. Yields to the event loop regularly."""
         pace, form = Pace(), self._ctx.form
         for document in documents:
             if document is None:
@@ -48,7 +47,7 @@ class DataList:
             else:
                 self._add(document)
             if pace.due():
-                await pace.rest()
+                await pace.yield_to_loop()
 
     async def add_large(self, document: Object) -> None:
         await render.aside(self._ctx.form, partial(self._add, document))
@@ -76,7 +75,7 @@ class DataList:
             made = render.list_document(ctx, self._info, [], self._metadata)
             message = b"".join((render.list_message(ctx, self._info, made), *self._texts))
             return render.respond(ctx, wrap(made["apiVersion"], made["kind"], message), PROTOBUF)
-        # The texts take the place of a 0, which is the last one in JSON and a line of its own in YAML.
+        # Splice the items in for a placeholder 0: the last 0 in JSON, a line of its own in YAML.
         around = render.list_document(ctx, self._info, [0] if self._texts else [], self._metadata)
         body = render.text(around, form)
         if self._texts:

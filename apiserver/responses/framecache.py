@@ -1,7 +1,6 @@
-"""Encodings that many are about to want, kept for a while.
+"""A bounded, short-lived cache of encoded watch frames.
 
-A thousand nodes that connect at once mostly want the same policies and address groups. While initial states
-are being sent, and a moment longer, frames that more than one node may want are kept, within a bound.
+A thousand nodes that connect at once mostly need the same policies and address groups.
 """
 
 from __future__ import annotations
@@ -12,10 +11,10 @@ from collections.abc import Hashable
 
 
 class SharedFrames:
-    """Encoded initial frames, kept while initial states are being sent; at most ``limit`` bytes.
+    """Caches up to ``limit`` bytes of frames while initial states are being sent.
 
-    Streams send their initial states one after the other (`apiserver.pace.Turns`), so the end of one says
-    nothing: frames are forgotten once nobody has begun for ``LINGER`` seconds.
+    Streams send their initial states in sequence (`WatchScheduler`), so the cache is cleared only after none
+    has started for ``LINGER`` seconds.
     """
 
     OVERHEAD = 200  # bytes that an entry takes besides its frame
@@ -23,12 +22,12 @@ class SharedFrames:
 
     def __init__(self, limit: int = 16 * 1024 * 1024) -> None:
         self._frames: dict[Hashable, bytes] = {}
-        # Their keys, oldest first: to find the first key of a dict takes the longer, the more were before it.
+        # Keys, oldest first. Finding a dict's first key gets slower with each deleted one.
         self._order: deque[Hashable] = deque()
         self._size = 0
         self._limit = limit
         self._senders = 0
-        self._begun = False  # whether somebody has begun since the timer was last set
+        self._begun = False  # whether a stream has started since the timer was set
         self._timer: asyncio.TimerHandle | None = None
 
     def __enter__(self) -> SharedFrames:
@@ -76,7 +75,7 @@ _FORGOTTEN_AT_ONCE = 2048
 
 
 def _forget(frames: dict[Hashable, bytes]) -> None:
-    """Frees them in steps: a hundred thousand at once take tens of milliseconds."""
+    """Free the frames in batches: 100,000 at once take tens of milliseconds."""
     for _ in range(min(len(frames), _FORGOTTEN_AT_ONCE)):
         frames.popitem()
     if frames:

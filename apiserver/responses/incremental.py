@@ -1,8 +1,7 @@
-"""Long encodings without holding the event loop, and made once for all who want the same at the time.
+"""Encode large objects in steps, and share the result among concurrent requests.
 
-A group of 100,000 members takes a quarter of a second as JSON, and the patch that empties it tens of
-milliseconds in any encoding. Such a text is made in steps by the stream or request that is first to want it;
-the others wait for it. When the first one leaves, the next begins anew.
+A group of 100,000 members takes 0.25 s as JSON, and the patch that empties it takes tens of milliseconds in
+any encoding. The first request encodes while the others wait; if it is cancelled, the next starts over.
 """
 
 from __future__ import annotations
@@ -14,28 +13,33 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from apis.record import Media, Record
-from apiserver.pace import Turns
+from runtime.pace import WatchScheduler
 
 Steps = Generator[None, None, bytes]
 
 
 class Long(msgspec.Struct, frozen=True):
-    """A text that is made in steps: who else wants it has the same ``key``, and finds it by ``kept``."""
+    """A job that encodes a large object incrementally.
+
+    Requests with the same ``key`` share it; ``kept`` returns a cached result.
+    """
 
     key: Hashable
     kept: Callable[[], bytes | None]
     make: Callable[[], Steps]
 
 
-class Makers:
-    """The long texts that are being made in a process."""
+class EncodingRunner:
+    """Runs incremental encodings, one at a time per key."""
 
-    def __init__(self, turns: Turns) -> None:
+    def __init__(self, turns: WatchScheduler) -> None:
         self._turns = turns
         self._locks: WeakValueDictionary[Hashable, asyncio.Lock] = WeakValueDictionary()
 
     async def text(self, long: Long, initial: bool) -> bytes:
-        """The text; ``initial``: it belongs to an initial state, which goes behind changes."""
+        """Return the encoded bytes. ``initial`` marks initial state, which has lower priority than
+        changes.
+        """
         lock = self._locks.get(long.key)
         if lock is None:
             lock = self._locks[long.key] = asyncio.Lock()
@@ -51,11 +55,11 @@ class Makers:
                 made: bytes = end.value
                 return made
             if self._turns.due():
-                await self._turns.rest(initial)
+                await self._turns.yield_to_loop(initial)
 
 
 def steps_of(record: Record, media: Media, view: str | None, version: int) -> Steps | None:
-    """The record's encoding in steps, if it is one that may take long."""
+    """Return an incremental encoding of the record, or None if it is small."""
     encode = getattr(record, "encode_in_steps", None)
     made: Steps | None = encode(media, view, str(version)) if encode is not None else None
     return made

@@ -1,4 +1,4 @@
-"""JSON for people. No other thread runs while msgspec works, so it gets long lists in parts."""
+"""Pretty-print JSON. Long lists are encoded in parts, because msgspec holds the GIL."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 def indented(value: Any, depth: int = 0) -> bytes:
-    """The text of a value that stands within so many objects and lists."""
+    """Return the indented JSON of a value nested ``depth`` levels deep."""
     return b"".join(_pieces(value, b"\n" + STEP * depth))
 
 

@@ -1,7 +1,7 @@
-"""Answers: objects, lists and failures written in the negotiated form.
+"""Render objects, lists and errors in the negotiated format.
 
-Bodies come from the records as they are stored; kind, apiVersion or the protobuf envelope are joined to them
-here. Only Table, metadata and YAML answers go through Python data.
+Stored bodies are reused, adding kind and apiVersion or the protobuf envelope. Only Table, metadata and YAML
+responses are built from Python data.
 """
 
 from __future__ import annotations
@@ -27,26 +27,26 @@ from apiserver.storage.objects import Stored, full_object, metadata_of, object_o
 from runtime import yamlwriting
 
 HEADERS = {"Cache-Control": "no-cache, private"}
-_WARNING_LIMIT, _MAX_WARNINGS = 256, 64  # names in them are the client's, and the head is bounded
+_WARNING_LIMIT, _MAX_WARNINGS = 256, 64  # warnings quote client input, and header size is limited
 GZIP_FROM = 128 * 1024
-LONG = 1 << 20  # bytes, from which on a list is put together in a thread: joining bytes releases the GIL
+LONG = 1 << 20  # bytes; longer lists are joined in a thread, where joining releases the GIL
 LONG_IN_YAML = 4096  # bytes of JSON: some milliseconds
 _encode = msgspec.json.Encoder().encode
-# Not the loop's executor, whose few threads as many large groups would take for seconds.
+# A separate pool: a few large groups would occupy the default executor for seconds.
 _YAML_WRITERS = ThreadPoolExecutor(2, "yaml")
 
 T = TypeVar("T")
 
 
 def text(document: Any, form: Form) -> bytes:
-    """JSON or YAML text of plain data; JSON ends with a newline, unless it is indented for people."""
+    """Encode data as JSON or YAML. JSON ends with a newline unless it is pretty-printed."""
     if form.media == YAML:
         return yamlwriting.dump(document, sort_keys=True).encode()
     return indented(document) if form.pretty else _encode(document) + b"\n"
 
 
 def respond(ctx: Context | None, body: bytes, content_type: str, code: int = 200) -> web.Response:
-    """A response with the headers that every answer has, and the request's warnings."""
+    """Build an HTTP response with the standard headers and the request's warnings."""
     response = web.Response(body=body, status=code, headers=HEADERS)
     response.headers["Content-Type"] = content_type
     if ctx is not None:
@@ -58,23 +58,23 @@ def respond(ctx: Context | None, body: bytes, content_type: str, code: int = 200
 
 
 def takes_long(document: Object, form: Form) -> bool:
-    """Whether an object that is small as JSON has to be written `aside` all the same."""
+    """Whether encoding the object as YAML is slow enough to need a thread."""
     return form.media == YAML and len(_encode(document)) > LONG_IN_YAML
 
 
 async def aside(form: Form, write: Callable[[], T]) -> T:
-    """In a thread. What has not begun when the client leaves is not done."""
+    """Run ``write`` in a thread. It is skipped if the client disconnects before it starts."""
     threads = _YAML_WRITERS if form.media == YAML else None
     return await asyncio.get_running_loop().run_in_executor(threads, write)
 
 
 async def finished(ctx: Context, make: Callable[[], web.Response], is_long: bool) -> web.Response:
-    """The answer, made off the loop where that may take long, and compressed."""
+    """Build the response, in a thread if ``is_long``, and compress it."""
     return await compressed(ctx, await aside(ctx.form, make) if is_long else make())
 
 
 async def compressed(ctx: Context, response: web.Response) -> web.Response:
-    """Compresses a large answer where the client accepts it; off the loop, in a thread."""
+    """Gzip a large response in a thread, if the client accepts gzip."""
     body = response.body
     if not isinstance(body, bytes) or len(body) < GZIP_FROM:
         return response
@@ -100,40 +100,42 @@ def failure(form: Form, error: StatusError, ctx: Context | None = None) -> web.R
 
 
 def _unterminated(error: StatusError, ctx: Context | None) -> bool:
-    """Whether the API machinery writes this failure past its encoder, without a newline."""
+    """Whether Kubernetes sends this error without a trailing newline."""
     return error.code == 406 or (ctx is not None and "as=Table" in ctx.http.headers.get("Accept", ""))
 
 
 def status(form: Form, document: Object, code: int, ctx: Context | None = None) -> web.Response:
-    """A Status: an error, or the success of a deletion."""
+    """Render a Status: an error, or a successful deletion."""
     if form.media == PROTOBUF:
         return respond(ctx, meta.encode_status(document), PROTOBUF, code)
     return respond(ctx, text(document, form), form.media, code)
 
 
 def typed_json(info: ResourceInfo, body: bytes) -> bytes:
-    """The JSON text of a body with kind and apiVersion in front."""
+    """Insert kind and apiVersion at the start of an encoded JSON object."""
     head = f'{{"kind":"{info.kind}","apiVersion":"{info.api_version}"'.encode()
     return head + (b"}" if body == b"{}" else b"," + body[1:])
 
 
 def document_of(ctx: Context, info: ResourceInfo, stored: Stored, node: str = "") -> Object:
-    """The stored object as JSON data with kind, apiVersion and version; of one that has it encoded, only
-    what the answer shows is decoded. ``node``: as that node sees it."""
+    """Return the stored object as JSON data, with kind, apiVersion and resourceVersion.
+
+    Decodes only the part that the response shows. ``node`` selects that node's view.
+    """
     record = stored.record
     read = metadata_of(record) if metadata_suffices(ctx, info) else object_of(record, node)
     return full_object(info, read, stored.version)
 
 
 def metadata_suffices(ctx: Context, info: ResourceInfo) -> bool:
-    """Whether the answer shows nothing of the objects but their metadata."""
+    """Whether the response shows only object metadata."""
     if ctx.form.transform == "Table":
         return info.columns is None and ctx.query.get("includeObject") != "Object"
     return ctx.form.transform != ""
 
 
 def stored_object(ctx: Context, info: ResourceInfo, stored: Stored, code: int = 200) -> web.Response:
-    """One object of a store."""
+    """Render one stored object."""
     if data_form(ctx.form):
         return plain_object(ctx, info, document_of(ctx, info, stored), code)
     media = Media.PROTOBUF if ctx.form.media == PROTOBUF else Media.JSON
@@ -147,7 +149,7 @@ def encoded_object(ctx: Context, info: ResourceInfo, body: bytes, code: int) -> 
 
 
 def plain_object(ctx: Context, info: ResourceInfo, document: Object, code: int = 200) -> web.Response:
-    """One object given as JSON data, kind and apiVersion included."""
+    """Render one object given as JSON data with kind and apiVersion."""
     form = ctx.form
     if form.transform == "Table":
         include = table.include_object(ctx.query.get("includeObject", ""))
@@ -183,7 +185,7 @@ def stored_list(
     token: str = "",
     remaining: int | None = None,
 ) -> web.Response:
-    """A list of some stored objects at a version. Long lists: apiserver.responses.sliced."""
+    """Render a short list of stored objects. For long lists, see apiserver.responses.sliced."""
     if data_form(ctx.form):
         documents = [document_of(ctx, info, stored) for stored in items]
         return plain_list(ctx, info, documents, str(version), token, remaining)
@@ -198,7 +200,7 @@ def stored_list(
 
 
 def data_form(form: Form) -> bool:
-    """Whether the answer has to be made from data instead of from encoded bodies."""
+    """Return whether the response format needs decoded objects, so that stored encodings cannot be reused."""
     return bool(form.transform) or form.media == YAML or form.pretty
 
 
@@ -245,7 +247,7 @@ def plain_list(
     token: str = "",
     remaining: int | None = None,
 ) -> web.Response:
-    """A short list given as JSON data; items have kind and apiVersion. Long ones: `datalist.DataList`."""
+    """Render a short list of objects with kind and apiVersion. For long lists, see `datalist.DataList`."""
     entries = list(map(list_entries(ctx, info), documents))
     made = list_document(ctx, info, entries, list_metadata(version, token, remaining))
     if ctx.form.media == PROTOBUF:
@@ -254,7 +256,7 @@ def plain_list(
 
 
 def list_entries(ctx: Context, info: ResourceInfo) -> Callable[[Object], Object]:
-    """What makes a row or an item of an object. Raises BadRequest."""
+    """Return a function that converts an object to a table row or list item. Raises BadRequest."""
     if ctx.form.transform == "Table":
         include = table.include_object(ctx.query.get("includeObject", ""))
         return lambda document: table.row(info, document, include)
@@ -266,7 +268,7 @@ def list_entries(ctx: Context, info: ResourceInfo) -> Callable[[Object], Object]
 
 
 def list_document(ctx: Context, info: ResourceInfo, entries: list[Any], metadata: Object) -> Object:
-    """The answer around its rows or items, which come last."""
+    """Wrap rows or items in a Table or List, as its last field."""
     form = ctx.form
     if form.transform == "Table":
         made = table.table(info, (), "None", metadata, form.transform_version)
@@ -278,7 +280,7 @@ def list_document(ctx: Context, info: ResourceInfo, entries: list[Any], metadata
 
 
 def list_message(ctx: Context, info: ResourceInfo, made: Object) -> bytes:
-    """A `list_document` in protobuf, without its envelope. Raises NotAcceptable."""
+    """Encode a list as protobuf, without the Kubernetes envelope. Raises NotAcceptable."""
     if ctx.form.transform:
         return meta.encode_kind(made["kind"], made)
     if info.codec is None:

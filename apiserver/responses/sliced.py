@@ -1,6 +1,6 @@
-"""Answers of any length from the stores, made and sent without holding the event loop.
+"""Render and send store responses of any size without blocking the event loop.
 
-They are encoded object by object, and joined. A large object is done in steps, or in a thread.
+Objects are encoded one by one, and large ones incrementally or in a thread.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ import msgspec
 from aiohttp import web
 
 from apis.record import Media
-from apiserver.pace import paced
 from apiserver.request import JSON, PROTOBUF, Context
 from apiserver.resources import Object, ResourceInfo
 from apiserver.responses import render, table
 from apiserver.responses.datalist import DataList
 from apiserver.responses.framecache import SharedFrames
-from apiserver.responses.incremental import Long, Makers, steps_of
+from apiserver.responses.incremental import EncodingRunner, Long, steps_of
 from apiserver.storage.objects import Stored, metadata_of, versioned_metadata, view_of
+from runtime.pace import paced
 
 PIECE = 256 * 1024  # bytes of an answer that are encrypted at once
 PART = 256  # objects whose metadata are read at once
@@ -30,10 +30,10 @@ PART = 256  # objects whose metadata are read at once
 _decode_outline = msgspec.json.Decoder(dict[str, Object | list[msgspec.Raw]]).decode
 
 
-class Answers:
-    """Those of one resource. The texts of large objects are shared by requests at the same time."""
+class StoreRenderer:
+    """Renders one resource's get and list responses. Concurrent requests share large encodings."""
 
-    def __init__(self, info: ResourceInfo, makers: Makers, frames: SharedFrames) -> None:
+    def __init__(self, info: ResourceInfo, makers: EncodingRunner, frames: SharedFrames) -> None:
         self._info = info
         self._makers = makers
         self._frames = frames
@@ -56,7 +56,7 @@ class Answers:
         remaining: int | None,
         node: str,
     ) -> web.Response:
-        """``node``: as that node sees the objects."""
+        """Render a list. ``node`` selects that node's view of the objects."""
         info, form = await self._with_columns(ctx, items), ctx.form
         metadata = render.list_metadata(str(version), token, remaining)
         if render.data_form(form):
@@ -84,7 +84,7 @@ class Answers:
         return await answer.response()
 
     def _is_large(self, ctx: Context, stored: Stored, node: str = "") -> bool:
-        """Whether the answer shows the members of a group that has many."""
+        """Whether the response includes the members of a large group."""
         if render.metadata_suffices(ctx, self._info):
             return False
         return steps_of(stored.record, Media.JSON, view_of(stored.record, node), 0) is not None
@@ -107,7 +107,7 @@ class Answers:
             return frames.keep(key, made)
 
     async def _document(self, ctx: Context, stored: Stored) -> Object:
-        """The object as data. The members of a large group stay text where the answer is JSON."""
+        """Return the object as data. For JSON responses, the members of a large group stay encoded."""
         info = self._info
         if not self._is_large(ctx, stored):
             return render.document_of(ctx, info, stored)
@@ -125,7 +125,7 @@ def _media(ctx: Context) -> Media:
 
 
 def send_in_pieces(response: web.StreamResponse) -> None:
-    """Has a long answer written as the client reads it, not encrypted and buffered at once."""
+    """Stream a long response body as the client reads it, instead of encrypting and buffering it all."""
     if isinstance(response, web.Response) and isinstance(body := response.body, bytes) and len(body) > PIECE:
         response.body = _pieces(body)
         response.headers["Content-Length"] = str(len(body))

@@ -1,4 +1,4 @@
-"""Objects as rows: the Table form in which kubectl prints what it knows nothing about."""
+"""Convert objects to the Table format that kubectl prints."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def partial(document: Object) -> Object:
 
 
 def row(info: ResourceInfo, document: Object, include: str) -> Object:
-    """One row. A column whose cell cannot be computed from this object is left empty, not the whole list."""
+    """Build a table row. A cell that cannot be computed is left empty instead of failing the list."""
     cells: list[Any] = []
     for column in info.columns or DEFAULT_COLUMNS:
         try:

@@ -1,4 +1,4 @@
-"""What a store has, as an object: a record, the version at which it became current, and its JSON form."""
+"""Stored records, and their conversion to JSON data."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from apiserver.resources import Object, ResourceInfo
 
 
 class Stored(msgspec.Struct, frozen=True):
-    """A record and the version at which it became current."""
+    """A stored object and its resource version."""
 
     record: Record
     version: int
 
 
 def view_of(record: Record, node: str) -> str | None:
-    """The node, if one is named and sees only its own part of the record."""
+    """Return ``node`` if it is set and each node receives a different part of the object; otherwise None."""
     return node if node and record.has_views else None
 
 
 def object_of(record: Record, node: str = "") -> Object:
-    """The record as JSON data, not to be changed. Documents have it at hand, others are decoded."""
+    """Return the record as read-only JSON data, decoding it if necessary."""
     document: Object | None = getattr(record, "document", None)
     if document is None:
         document = msgspec.json.decode(record.encode(Media.JSON, view_of(record, node), ""))
@@ -33,7 +33,7 @@ def object_of(record: Record, node: str = "") -> Object:
 
 
 def metadata_of(record: Record) -> Object:
-    """The same, possibly without all that is not metadata: a group's members need not be decoded."""
+    """Like `object_of`, but may return only metadata, to avoid decoding a group's members."""
     if (metadata := getattr(record, "metadata", None)) is not None:
         return {"metadata": metadata}
     document: Object | None = getattr(record, "document", None)
@@ -55,12 +55,14 @@ def ordered_metadata(metadata: Mapping[str, Any], version: str) -> Object:
 
 
 def versioned_metadata(stored: Stored) -> Object:
-    """An object with nothing but the metadata that a client sees."""
+    """Return a JSON object with only the stored object's metadata, including its resourceVersion."""
     return {"metadata": ordered_metadata(metadata_of(stored.record)["metadata"], str(stored.version))}
 
 
 def full_object(info: ResourceInfo, document: Object, version: int) -> Object:
-    """The document as a client sees it. Shares its values: deep-copy before changing."""
+    """Return the document with kind, apiVersion and resourceVersion added. Deep-copy it before
+    changing it.
+    """
     full = {"kind": info.kind, "apiVersion": info.api_version, "metadata": None, **document}
     full["metadata"] = ordered_metadata(document["metadata"], str(version))
     return full

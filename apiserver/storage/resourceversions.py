@@ -1,11 +1,10 @@
-"""The resourceVersions of a process.
+"""Generate resourceVersions from one counter shared by all stores of a process.
 
-One counter serves all stores, so that a version is a point in the history of everything. The start of the
-process stands in the high bits: a version of an earlier process can be told from one of this, and versions
-never go backwards over a restart. Below 2^63, because client-go parses them as signed here and there.
+The high bits hold the process's start time, so versions keep increasing across restarts and an earlier
+process's versions are recognizable. They stay below 2^63, because client-go sometimes parses them as signed.
 
-Replicas start at the same moment and make the same changes, so their counters run side by side. Each has a
-number of its own in the lowest bits of all its versions, and takes no other's version for its own.
+Replicas that start together have nearly equal counters. A random number in the low bits keeps each from
+accepting another's versions.
 """
 
 from __future__ import annotations
@@ -14,20 +13,21 @@ import secrets
 import time
 
 COUNTER_BITS = 26
-"""Changes beyond these run into the epoch; then the epoch grows, and order still holds."""
+"""The width of the change counter. An overflow carries into the start time, which preserves the order."""
 
 EPOCHS_PER_SECOND = 32
-"""37 bits of epoch last until the year 2106."""
+"""The resolution of the start time in a version. Its 37 bits last until the year 2106."""
 
 REPLICA_BITS = 16
-"""What is left of the counter lasts for 32,000 changes a second, on average over the life of the process."""
+"""The low bits of the counter that identify the replica. The rest allow 32,000 changes a second on
+average.
+"""
 
 
 class Versions:
-    """Hands out versions. Not shared between threads.
+    """Allocates increasing resourceVersions, ``step`` apart. Not thread-safe.
 
-    ``step`` is the distance between two of them. With an ``epoch`` it is 1: the caller knows that there is no
-    other process.
+    Pass ``epoch`` only if there are no replicas; ``step`` is then 1.
     """
 
     def __init__(self, epoch: int | None = None) -> None:
@@ -42,7 +42,7 @@ class Versions:
 
     @property
     def upcoming(self) -> int:
-        """What `next` will give."""
+        """The version that `next` will return."""
         return self.current + self.step
 
     def next(self) -> int:
@@ -55,7 +55,7 @@ class Versions:
 
 
 def parse_version(text: str) -> int | None:
-    """The number in a resourceVersion, 0 for none, or None for something that is no version."""
+    """Parse a resourceVersion. Returns 0 if it is empty and None if it is invalid."""
     if not text:
         return 0
     if not text.isascii() or not text.isdigit() or len(text) > 20:

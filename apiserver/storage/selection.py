@@ -1,4 +1,4 @@
-"""Which objects of a store a request is about: namespace, name, node, labels and fields together."""
+"""Select a store's objects by namespace, name, node, labels and fields."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from apiserver.resources import Object
 from apiserver.storage.objects import object_of
 
 FieldTest = tuple[Callable[[Object], str], str, bool]
-"""How to get the field, the value to compare with, and whether it must differ."""
+"""A field selector term: a getter for the field, the value to compare with, and whether it is negated."""
 
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """``namespace`` None means all namespaces; cluster-scoped objects have the namespace ""."""
+    """A list or watch filter. ``namespace`` is None for all namespaces, "" for cluster-scoped objects."""
 
     namespace: str | None = None
     name: str = ""
@@ -31,7 +31,7 @@ class Selection:
         )
 
     def chooses(self, document: Object) -> bool:
-        """The same of an object that is no record: without a node."""
+        """Whether a JSON object matches the name, label and field selectors."""
         metadata = document["metadata"]
         if self.name and metadata.get("name") != self.name:
             return False

@@ -1,9 +1,9 @@
 """Watches, from a change in a store to bytes on a connection.
 
-history    what has changed lately: from here a watch resumes
-watcher    one watch, and what is due to it
-snapshot   the state with which it begins
-events     changes as bytes, in each form that somebody watches
-stream     sends them
-broadcast  sends them at once to all who want the same
+history    recent changes, from which a watch resumes
+watcher    one watch's event queue
+snapshot   its initial state
+events     event encoders
+stream     sends events to one client
+broadcast  sends events to many identical watches
 """

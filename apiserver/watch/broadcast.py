@@ -1,9 +1,7 @@
-"""Streams that want the same in the same form, and have it so far: what comes next goes to all in one go.
+"""Broadcast events to up-to-date watches that have the same selector and encoding.
 
-A change that concerns a thousand watches must cost little for each. Here it is found out once whether they
-want it, and its text is made once; what is left to do for each is to encrypt and to send. A stream is in its
-audience while it only waits. It leaves, with what is still due to it, as soon as that takes more than one
-short write.
+A change is matched and encoded once per group; only encrypting and sending remain per watch. A stream is a
+member while it is idle. It leaves, with its pending events, when they need more than one short write.
 """
 
 from __future__ import annotations
@@ -12,36 +10,38 @@ from collections.abc import Callable, Hashable, Iterator
 from typing import Protocol
 from weakref import WeakValueDictionary
 
-from apiserver.pace import Turns
-from apiserver.watch.events import EventEncoder, frame_of, long_of
+from apiserver.watch.events import EventEncoder, encode_event, incremental_encoding
 from apiserver.watch.history import Entry
 from apiserver.watch.watcher import BOOKMARK, MARKER, Due, Marker, Watcher
+from runtime.pace import WatchScheduler
 
 TEXT_BYTES = 16 * 1024
-"""The most that is sent in one go: a TLS record. Streams to which more is due take it at their own pace."""
+"""The largest broadcast: one TLS record. Each stream sends larger batches itself."""
 
-_LOOK_AFTER = 16  # members between two looks at the clock
+_LOOK_AFTER = 16  # members between time checks
 
 Send = Callable[[bytes], bool]
-"""Takes a chunk without waiting for the client; False, and it is not taken, where that cannot be done now."""
+"""Sends a chunk without waiting, or returns False and sends nothing."""
 
 
 def chunk(data: bytes) -> bytes:
-    """A piece of an answer of unknown length (RFC 9112, section 7.1)."""
+    """Encode data as an HTTP chunk (RFC 9112, section 7.1)."""
     return b"%x\r\n%b\r\n" % (len(data), data)
 
 
 class Registry(Protocol):
-    """Where those are registered to whom changes are offered."""
+    """Subscribes watchers and groups to changes."""
 
-    def register(self, follower: Watcher | Audience) -> None: ...
+    def register(self, follower: Watcher | WatcherGroup) -> None: ...
 
-    def unregister(self, follower: Watcher | Audience) -> None: ...
+    def unregister(self, follower: Watcher | WatcherGroup) -> None: ...
 
 
-class Audience:
-    """Is registered in its members' place while it has any. Whatever was due has a number, counted from 0;
-    ``told`` of a member is the number of the first that it does not have."""
+class WatcherGroup:
+    """Subscribes to the stores on behalf of its member watchers, while it has any.
+
+    Events are numbered from 0. A member's ``next_event`` is the number of its first unsent event.
+    """
 
     __slots__ = (
         "__weakref__",
@@ -59,22 +59,24 @@ class Audience:
         "names",
     )
 
-    def __init__(self, watcher: Watcher, encoder: EventEncoder, registry: Registry, turns: Turns) -> None:
-        """For all that are like this one."""
+    def __init__(
+        self, watcher: Watcher, encoder: EventEncoder, registry: Registry, turns: WatchScheduler
+    ) -> None:
+        """Create an empty group for watchers identical to ``watcher``."""
         self.members: dict[Watcher, Send] = {}
         self.names = watcher.names
         self.interest = watcher.interest
         self._encoder = encoder
         self._registry = registry
         self._turns = turns
-        self._due: list[Due] = []  # what some members do not have yet
-        self._first = 0  # its number
-        self._now = 0  # how many of it are being sent
-        self._text: bytes | None = b""  # of those; None: each stream has to see to them by itself
-        self._left: Iterator[tuple[Watcher, Send]] = iter(())  # members that were not looked at yet
+        self._due: list[Due] = []  # events not yet sent to all members
+        self._first = 0  # number of the first of them
+        self._now = 0  # how many of them are being sent
+        self._text: bytes | None = b""  # their encoding; None: each stream sends them itself
+        self._left: Iterator[tuple[Watcher, Send]] = iter(())  # members not yet visited
         self._woken = False
 
-    # --- what the stores call ---
+    # --- called by the stores ---
 
     def offer(self, entry: Entry) -> None:
         event = self.interest.event(entry)
@@ -93,41 +95,41 @@ class Audience:
             self._woken = True
             self._turns.wake(self._turn)
 
-    # --- what streams call ---
+    # --- called by streams ---
 
     def join(self, watcher: Watcher, send: Send) -> None:
-        """For a watcher to which nothing is due."""
+        """Add a watcher that has no pending events."""
         if not self.members:
             self._registry.register(self)
         self._registry.unregister(watcher)
         self.members[watcher] = send
-        watcher.told = self._first + len(self._due)
+        watcher.next_event = self._first + len(self._due)
 
     def leave(self, watcher: Watcher) -> None:
-        """Changes are offered to the watcher itself again, those first that it does not have yet."""
+        """Remove a watcher, subscribe it directly again, and queue its unsent events."""
         if self.members.pop(watcher, None) is None:
             return
         self._registry.register(watcher)
         if not self.members:
             self._registry.unregister(self)
-        for due in self._due[watcher.told - self._first :]:
+        for due in self._due[watcher.next_event - self._first :]:
             watcher.queue(due)
-        watcher.told = -1
+        watcher.next_event = -1
 
     # --- sending ---
 
     def _turn(self) -> None:
-        """Sends for as long as the streams' turn lasts."""
+        """Send pending events to the group's watchers until the scheduler's time slice ends."""
         if not self._now:
             self._begin()
         before, after, text = self._first, self._first + self._now, self._text
         look = _LOOK_AFTER
         for watcher, send in self._left:
-            if watcher.told == before and text is not None and (not text or send(text)):
-                watcher.told = after
-            elif watcher.told < after:  # it came when a part of this was due already, or cannot take it now
+            if watcher.next_event == before and text is not None and (not text or send(text)):
+                watcher.next_event = after
+            elif watcher.next_event < after:  # it joined mid-batch, or cannot accept the data now
                 self.leave(watcher)
-                look = 1  # thousands of changes may go with it
+                look = 1  # leaving may copy thousands of events
             look -= 1
             if not look:
                 if self._turns.due():
@@ -141,22 +143,22 @@ class Audience:
             self._turns.wake(self._turn)
 
     def _begin(self) -> None:
-        """Makes one text of all that is due."""
+        """Start a broadcast by encoding all pending events as one chunk."""
         self._now = len(self._due)
         self._left = iter(list(self.members.items()))
         text = self._joined() if self.members else b""
         self._text = chunk(text) if text else text
 
     def _joined(self) -> bytes | None:
-        """The text of what is due; None where each stream has to see to it by itself."""
+        """Encode the pending events, or return None if each stream must send them itself."""
         encoder = self._encoder
         frames: list[bytes] = []
         size = 0
         for due in self._due:
-            if long_of(encoder, due) is not None:
+            if incremental_encoding(encoder, due) is not None:
                 return None
             try:
-                frame = frame_of(encoder, due)
+                frame = encode_event(encoder, due)
             except Exception:
                 return None  # each stream ends with the error that it then gets
             frames.append(frame)
@@ -166,21 +168,21 @@ class Audience:
         return frames[0] if len(frames) == 1 else b"".join(frames)
 
 
-class Audiences:
-    """The audiences of a process. One lives as long as a stream remembers it."""
+class WatcherGroups:
+    """The watcher groups of a process. Each lives as long as a stream references it."""
 
-    def __init__(self, registry: Registry, turns: Turns) -> None:
+    def __init__(self, registry: Registry, turns: WatchScheduler) -> None:
         self._registry = registry
         self._turns = turns
-        self._known: WeakValueDictionary[Hashable, Audience] = WeakValueDictionary()
+        self._known: WeakValueDictionary[Hashable, WatcherGroup] = WeakValueDictionary()
 
-    def of(self, watcher: Watcher, encoder: EventEncoder) -> Audience | None:
-        """The one that this stream may join; None where no two streams are alike."""
+    def of(self, watcher: Watcher, encoder: EventEncoder) -> WatcherGroup | None:
+        """Return the group that this stream may join, or None if its encoder is stateful."""
         alike = encoder.alike
         if alike is None:
             return None
         key = (watcher.interest, alike)
         audience = self._known.get(key)
         if audience is None:
-            audience = self._known[key] = Audience(watcher, encoder, self._registry, self._turns)
+            audience = self._known[key] = WatcherGroup(watcher, encoder, self._registry, self._turns)
         return audience

@@ -1,7 +1,7 @@
-"""Watch events as bytes: what a change looks like on each kind of stream.
+"""Encode watch events.
 
-A frame depends on the change, the encoding, the form of the event and, for groups, the node whose view it is.
-It is made when the first watch needs it, kept with the history entry, and the same bytes go to all.
+A frame depends on the change, the encoding, the event's form and, for groups, the node's view. It is encoded
+on first use, cached in the history entry, and shared by all watches.
 """
 
 from __future__ import annotations
@@ -37,8 +37,8 @@ _EVENT_TYPES = {event: watch_event_type(event) for event in (ADDED, MODIFIED, DE
 LONG_TEXT = 64 * 1024
 
 _ChangeKey = tuple[str, str, str, str | None, bool]
-"""What a change's frame depends on: media type, apiVersion, event, view, and whether it is a patch. Of plain
-values only, so that Python's garbage collector does not have to look at a hundred thousand."""
+"""A frame's cache key: media type, apiVersion, event, view, and whether it is a patch. It holds only scalars,
+so the garbage collector need not track the many keys."""
 
 INITIAL_EVENTS_END = {"k8s.io/initial-events-end": "true"}
 
@@ -48,16 +48,16 @@ class EventEncoder(Protocol):
 
     content_type: str
     alike: Hashable
-    """Equal for encoders that make the same of a change; None where it depends on what came before."""
+    """Equal for encoders with identical output; None if the output depends on earlier events."""
 
     def initial(self, store: str, stored: Stored) -> bytes | Long:
-        """The frame, or how to make it where that takes steps."""
+        """Return an object's ADDED frame, or an incremental encoding if it is large."""
 
     def change(self, event: str, entry: Entry) -> bytes:
-        """The frame, or nothing when no event is due in this stream's view."""
+        """Encode a change as a watch event, or return b"" if nothing changed for this watcher."""
 
     def long_change(self, event: str, entry: Entry) -> Long | None:
-        """What `change` would take too long for, or None: call that."""
+        """Return an incremental encoding of a large change, or None if `change` is fast enough."""
 
     def bookmark(self, version: int, annotated: bool) -> bytes: ...
 
@@ -66,8 +66,8 @@ class EventEncoder(Protocol):
     def error(self, status: Object) -> bytes: ...
 
 
-def frame_of(encoder: EventEncoder, due: Due) -> bytes:
-    """What is due, as this encoder has it."""
+def encode_event(encoder: EventEncoder, due: Due) -> bytes:
+    """Encode a pending change, marker or bookmark."""
     event, what = due
     if isinstance(what, Entry):
         return encoder.change(event, what)
@@ -77,17 +77,17 @@ def frame_of(encoder: EventEncoder, due: Due) -> bytes:
     return encoder.bookmark(what, False)
 
 
-def long_of(encoder: EventEncoder, due: Due) -> Long | None:
-    """What `frame_of` would take too long for, or None: call that."""
+def incremental_encoding(encoder: EventEncoder, due: Due) -> Long | None:
+    """Return an incremental encoding of a large event, or None if `encode_event` is fast enough."""
     event, what = due
     return encoder.long_change(event, what) if isinstance(what, Entry) else None
 
 
 class BodyEncoder:
-    """Whole objects, or patches where something has changed, in JSON or protobuf.
+    """Encodes events as whole objects or patches, in JSON or protobuf.
 
-    ``infos`` maps store names to the resource in the version that is watched; a multiplexed watch has
-    several. Patches are what agents expect of a watch of their node.
+    ``infos`` maps store names to the watched resource versions; a multiplexed watch has several. Agents
+    expect patches on a node-scoped watch.
     """
 
     def __init__(
@@ -225,7 +225,7 @@ class BodyEncoder:
 
 
 def _silent(entry: Entry, media: Media, view: str | None) -> bool:
-    """Whether a change means nothing in this view. One that takes steps to encode is something."""
+    """Return whether a change needs no event for the node ``view``. Large changes always need one."""
     delta: Any = entry.delta
     if delta is None or steps_of(delta, media, view, entry.version) is not None:
         return False
@@ -233,11 +233,11 @@ def _silent(entry: Entry, media: Media, view: str | None) -> bool:
 
 
 _bookmarks: dict[tuple[str, str, Media, bool], tuple[int, bytes]] = {}
-"""The last ones: a thousand watches get the same at a time."""
+"""The latest encoded bookmarks, shared by all watches."""
 
 
 def _bookmark(info: ResourceInfo, media: Media, version: int, annotated: bool) -> bytes:
-    """The object of a BOOKMARK."""
+    """Encode the object that a BOOKMARK event carries."""
     place = (info.api_version, info.kind, media, annotated)
     known = _bookmarks.get(place)
     if known is not None and known[0] == version:
@@ -254,14 +254,14 @@ def _bookmark(info: ResourceInfo, media: Media, version: int, annotated: bool) -
 
 
 def _empty_object(info: ResourceInfo, metadata: Object) -> Object:
-    """Nothing but metadata, and the fields that the kind's JSON shows even when they are empty."""
+    """Return an object with only metadata and the fields that the kind's JSON includes even when empty."""
     if info.codec is None:
         return {"metadata": metadata}
     return info.codec.decode(info.kind, info.codec.encode(info.kind, {"metadata": metadata}))
 
 
 class TransformEncoder:
-    """Events as one-row Tables or PartialObjectMetadata. Patches are shown by the object that they patch."""
+    """Encodes events as one-row Tables or PartialObjectMetadata, never as patches."""
 
     alike = None  # only the first row comes with its columns
 
@@ -298,7 +298,7 @@ class TransformEncoder:
         return self._event(event, full_object(self._info, read, version))
 
     def _long(self, event: str, record: Record, version: int) -> Long | None:
-        """The row of a large group with its members, which stay text. Its cells need the metadata only."""
+        """Return an incremental encoding of a large group's row, or None. The members are not decoded."""
         if not self._shows_all or self._info.columns is not None:
             return None
         steps = steps_of(record, Media.JSON, view_of(record, self._node), version)
@@ -357,10 +357,10 @@ def encoder_for(
     query: Mapping[str, str],
     shared: SharedFrames | None = None,
 ) -> Any:
-    """The encoder of a watch of one resource."""
+    """Choose the event encoder for a watch of one resource, according to the response format."""
     if form.transform:
         return TransformEncoder(form, info, node, table.include_object(query.get("includeObject", "")))
     media = Media.PROTOBUF if form.media == PROTOBUF else Media.JSON
-    # Upstream's agents ask for no bookmarks; whoever does keeps whole objects and knows no patches.
+    # Upstream's agents request no bookmarks. Clients that do expect whole objects, not patches.
     whole = truthy(query, "allowWatchBookmarks")
     return BodyEncoder(media, {info.store: info}, node, shared, patches=not whole)

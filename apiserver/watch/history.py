@@ -1,26 +1,30 @@
-"""What has changed lately, in order: the bounded memory from which watches resume.
+"""A bounded ring of recent changes, from which watches resume.
 
-An entry is one change of one key. It lives until the ring is full, by number or by the bytes of frames that
-were encoded for it; watchers that still have to send it keep it alive a little longer.
+An entry is one change of one key. The oldest is evicted when the number of entries or the size of cached
+frames exceeds its limit, or when it is old; watchers that have yet to send it keep it alive.
 """
 
 from __future__ import annotations
 
+import time
 from collections import deque
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 
 from apis.record import Delta, Media, Record
 
 FRAME_OVERHEAD = 200
-"""Bytes that a kept frame takes besides its own: a change may have a frame for each of 1,000 nodes."""
+"""Memory overhead of a cached frame, in bytes. A change may have one for each of 1,000 nodes."""
+MAX_AGE = 300.0  # seconds, as kube-apiserver's compaction interval
+MIN_ENTRIES = 1024  # are kept at any age
 
 
 class Entry:
-    """A change with its version, and the frames made of it: each is encoded once and sent to all."""
+    """A change with its resource version, and a cache of its encoded watch events that all watchers share."""
 
     __slots__ = (
         "_history",
         "_size",
+        "added",
         "delta",
         "evicted",
         "frames",
@@ -54,13 +58,14 @@ class Entry:
         encode = getattr(delta, "encode_in_steps", None)
         self.takes_steps = encode is not None and encode(Media.PROTOBUF, None, "") is not None
         self.frames: dict[Hashable, bytes] = {}
+        self.added = 0.0  # when it entered the history
         self.evicted = False  # whether only watchers keep it
         self._history = history
         self._size = 0
 
     @property
     def size(self) -> int:
-        """About how many bytes whoever keeps it alone keeps alive; as of the first time that it is asked."""
+        """The approximate bytes that this entry keeps alive, computed on first use."""
         if not self._size:
             self._size = FRAME_OVERHEAD + sum([len(frame) + FRAME_OVERHEAD for frame in self.frames.values()])
             self._size += getattr(self.delta, "size", 0)
@@ -71,7 +76,9 @@ class Entry:
         return self._size
 
     def keep(self, key: Hashable, frame: bytes) -> bytes:
-        """Remembers an encoded frame, counted against the ring's bound while the entry is in the ring."""
+        """Cache an encoded watch event. It counts toward the history's size limit until this entry is
+        evicted.
+        """
         if key not in self.frames:
             self.frames[key] = frame
             if not self.evicted:
@@ -80,9 +87,12 @@ class Entry:
 
 
 class History:
-    """The ring. ``floor`` is the oldest version from which everything later is still known."""
+    """The ring of changes. ``floor`` is the oldest version from which a watch can resume."""
 
-    def __init__(self, start: int, max_entries: int, max_bytes: int) -> None:
+    def __init__(
+        self, start: int, max_entries: int, max_bytes: int, clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._clock = clock
         self.floor = start
         self._entries: deque[Entry] = deque()
         self._max_entries = max_entries
@@ -90,8 +100,12 @@ class History:
         self._bytes = 0
 
     def append(self, entry: Entry) -> None:
-        self._entries.append(entry)
-        if len(self._entries) > self._max_entries:
+        entries = self._entries
+        entry.added = self._clock()
+        entries.append(entry)
+        if len(entries) > self._max_entries:
+            self._evict()
+        while len(entries) > MIN_ENTRIES and entry.added - entries[0].added > MAX_AGE:
             self._evict()
 
     def grew(self, size: int) -> None:

@@ -1,7 +1,6 @@
-"""The state with which a watch begins: exact for one version, and read in steps.
+"""The initial state of a watch, exact for one version.
 
-Taking a snapshot copies references, which is quick for any number of objects; which of them the watch selects
-is found out while it is sent. Records do not change, so a later look at them finds the same.
+Taking a snapshot only copies references. Records are immutable, so filtering can wait until they are sent.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from apiserver.storage.selection import Selection
 
 
 class Snapshot:
-    """Objects store by store. ``selection`` None: all of them are wanted."""
+    """Objects by store, filtered lazily by ``selection`` (None selects all)."""
 
     __slots__ = ("_parts", "_selection")
 
@@ -24,14 +23,16 @@ class Snapshot:
         self._selection = selection
 
     def steps(self) -> Iterator[tuple[str, Stored] | None]:
-        """The wanted objects as (store, object), and None for each that is not wanted: one look each."""
+        """Yield (store, object) for each matching object, and None for the others so that the caller can
+        pause.
+        """
         wants = None if self._selection is None else self._selection.wants
         for name, objects in self._parts:
             for stored in objects:
                 yield (name, stored) if wants is None or wants(stored.record) else None
 
     def release(self) -> None:
-        """It has been sent. A watch lasts for hours, and would keep every version that it began with."""
+        """Drop the objects once sent; otherwise a watch would keep old versions alive for hours."""
         self._parts = ()
 
     def __iter__(self) -> Iterator[tuple[str, Stored]]:

@@ -1,8 +1,8 @@
-"""The sending half of a watch: from a watcher's queue to a chunked HTTP answer.
+"""Send a watcher's queued events as a chunked HTTP response.
 
-One coroutine per watch. It encodes what is due, joins it up to a bound, and writes it in one go; a client
-that does not read makes the write wait, and what comes meanwhile queues up in the watcher until its bound
-closes it. All streams of a process share the event loop by `apiserver.pace.Turns`.
+One coroutine per watch encodes events and writes them in bounded batches. If the client stops reading, events
+queue up until the watcher's limit closes the watch. Streams share the event loop through
+`runtime.pace.WatchScheduler`.
 """
 
 from __future__ import annotations
@@ -14,46 +14,45 @@ from typing import Protocol
 
 from aiohttp import HttpVersion11, web
 
-from apiserver.connections.tls import offering
-from apiserver.pace import Turns
+from apiserver.connections.tls import direct_writer
 from apiserver.request import Context
 from apiserver.responses.framecache import SharedFrames
-from apiserver.responses.incremental import Long, Makers
-from apiserver.watch.broadcast import Audiences, chunk
-from apiserver.watch.events import EventEncoder, frame_of, long_of
+from apiserver.responses.incremental import EncodingRunner, Long
+from apiserver.watch.broadcast import WatcherGroups, chunk
+from apiserver.watch.events import EventEncoder, encode_event, incremental_encoding
 from apiserver.watch.snapshot import Snapshot
 from apiserver.watch.watcher import Watcher
+from runtime.pace import WatchScheduler
 
 _log = logging.getLogger(__name__)
 
 JOIN_BYTES = 16 * 1024
-"""Frames are joined up to about this size before they are written: a TLS record. Whatever is written at once
-is memory for as long as the connection lives: OpenSSL's buffers do not shrink, and there are thousands."""
+"""Frames are batched up to about one TLS record. Larger writes would permanently grow OpenSSL's buffers, on
+each of thousands of connections."""
 
 PIECE_BYTES = 256 * 1024
 """A frame that is longer is written in pieces of this size."""
 
 STUCK_SECONDS = 30.0
-"""A write that no byte of which can go out for so long ends the watch: what queues up behind it is memory."""
+"""A write that is blocked for this long ends the watch, to free its queued events."""
 
 
 class Source(Protocol):
-    """What the streams of a process share: apiserver.stores."""
+    """The shared state that streams use from apiserver.stores."""
 
-    audiences: Audiences
+    audiences: WatcherGroups
     frames: SharedFrames
-    makers: Makers
-    turns: Turns
+    makers: EncodingRunner
+    turns: WatchScheduler
 
     def unwatch(self, watcher: Watcher) -> None: ...
 
 
 class Sender:
-    """Turns a snapshot and then what is due to a watcher into bytes, and hands them to ``write``.
+    """Encodes a snapshot and then a watcher's events, and passes the bytes to ``write``.
 
-    ``offer`` takes a chunk without waiting; it returns False, and has not taken it, where it cannot do so at
-    the moment. With it, a stream that keeps up is served without its coroutine: see
-    `apiserver.watch.broadcast`.
+    ``offer`` sends a chunk without waiting, or returns False. It lets `apiserver.watch.broadcast` serve an
+    up-to-date stream without waking its coroutine.
     """
 
     def __init__(
@@ -76,14 +75,14 @@ class Sender:
         self._size = 0
 
     async def send_initial(self, snapshot: Snapshot, first: Iterable[bytes]) -> None:
-        """``first`` are frames to be sent after the snapshot: the bookmark, and markers."""
+        """Send the snapshot, then the frames in ``first`` (markers and the bookmark)."""
         with self._frames:
             initial, due = self._encoder.initial, self._turns.due
             for step in snapshot.steps():
                 frame = b"" if step is None else initial(*step)
                 if isinstance(frame, Long):
                     frame = await self._makers.text(frame, True)
-                if self._size + len(frame) < JOIN_BYTES and not due():  # nearly all: nothing to wait for
+                if self._size + len(frame) < JOIN_BYTES and not due():  # fast path: no await
                     self._buffer.append(frame)
                     self._size += len(frame)
                 else:
@@ -94,13 +93,13 @@ class Sender:
         await self._flush()
 
     async def send_changes(self) -> None:
-        """Returns when the watcher is closed."""
+        """Send events until the watcher is closed."""
         watcher, offer = self._watcher, self._offer
         audience = self._audiences.of(watcher, self._encoder) if offer is not None else None
         while not watcher.closed:
             while (due := watcher.take()) is not None:
-                long = long_of(self._encoder, due)
-                frame = await self._makers.text(long, False) if long else frame_of(self._encoder, due)
+                long = incremental_encoding(self._encoder, due)
+                frame = await self._makers.text(long, False) if long else encode_event(self._encoder, due)
                 await self._add(frame, initial=False)
             await self._flush()
             if watcher.is_behind:
@@ -124,14 +123,14 @@ class Sender:
             if self._size >= JOIN_BYTES:
                 await self._flush()
         if self._turns.due():
-            await self._turns.rest(initial)
+            await self._turns.yield_to_loop(initial)
 
     async def _write_long(self, frame: bytes, initial: bool) -> None:
-        """Piece by piece: what is handed to TLS at once is encrypted, and kept, at once."""
+        """Write a long frame in pieces, because TLS encrypts and buffers each write whole."""
         for start in range(0, len(frame), PIECE_BYTES):
             await self._write(frame[start : start + PIECE_BYTES])
             if self._turns.due():
-                await self._turns.rest(initial)
+                await self._turns.yield_to_loop(initial)
 
     async def _flush(self) -> None:
         if self._size:
@@ -143,7 +142,7 @@ class Sender:
 
 
 class WatchStream:
-    """Sends an initial state and then everything that the watcher has due, as an HTTP answer."""
+    """Sends the initial state and then the watcher's events as an HTTP response."""
 
     def __init__(self, ctx: Context, stores: Source, watcher: Watcher, encoder: EventEncoder) -> None:
         self._ctx = ctx
@@ -162,8 +161,8 @@ class WatchStream:
         try:
             await response.prepare(self._ctx.http)
             transport = self._ctx.http.transport
-            offer = offering(transport) if is_chunked and transport is not None else None
-            # No attribute: connection and all would be a circle, and stay until the collector comes.
+            offer = direct_writer(transport) if is_chunked and transport is not None else None
+            # Keep this local: as an attribute it would form a reference cycle that holds the connection.
             sender = Sender(self._stores, self._watcher, self._encoder, self._write, offer)
             async with asyncio.timeout(timeout):
                 await sender.send_initial(snapshot, first)
@@ -173,7 +172,7 @@ class WatchStream:
         except ConnectionError:
             if self._watcher.closed:
                 _log.info("watch %s ended: %s", self._ctx.info.path, self._watcher.closed)
-            return response  # the client has left, or was sent away
+            return response  # the client disconnected or was dropped
         finally:
             self._stores.unwatch(self._watcher)
         if self._watcher.closed:

@@ -1,10 +1,8 @@
-"""One watch: the changes that are due to it, between the stores that offer them and the stream that sends
-them.
+"""The queue of one watch's pending events, between the stores and its stream.
 
-A watcher holds references to history entries, not bytes: they are encoded when the stream is ready to send,
-and then once for all. It is bounded, by the number of events and by the bytes of those that have left the
-history and live only for it; when a client is too slow for a bound, the watch ends, because a stream that
-skips an event corrupts whoever replays it.
+A watcher holds history entries, which are encoded once for all watches when first sent. The queue is limited
+by event count and by the bytes of entries already evicted from the history. Exceeding a limit ends the watch,
+because skipping an event would corrupt the client's cache.
 """
 
 from __future__ import annotations
@@ -15,15 +13,15 @@ from collections.abc import Callable
 
 import msgspec
 
-from apiserver.pace import Turns
 from apiserver.storage.selection import Selection
 from apiserver.watch.history import Entry
+from runtime.pace import WatchScheduler
 
 ADDED, MODIFIED, DELETED, BOOKMARK, MARKER = "ADDED", "MODIFIED", "DELETED", "BOOKMARK", "MARKER"
 
 
 class Marker(msgspec.Struct, frozen=True):
-    """Everything that follows from this Pod has been sent."""
+    """Signals that all changes caused by this Pod have been sent."""
 
     namespace: str
     name: str
@@ -35,7 +33,7 @@ Due = tuple[str, Entry | int | Marker]
 
 
 class Interest:
-    """What a watch is about, and what a change means to it. Equal where the watches want the same."""
+    """A watch's filter, which maps changes to event types. Identical watches have equal filters."""
 
     __slots__ = ("_all", "_node", "bookmarks", "markers", "selection")
 
@@ -43,14 +41,14 @@ class Interest:
         self.selection = selection
         self.bookmarks = bookmarks
         self.markers = markers
-        # Most watches are of all that a node may see, which takes no call to find out.
+        # Fast path: most watches select only a node.
         node = selection.node
         is_plain = selection in (Selection(node=node), Selection(namespace="", node=node))
         self._node = node if is_plain else ""
         self._all = is_plain and not node
 
     def event(self, entry: Entry) -> str:
-        """ADDED, MODIFIED or DELETED, or nothing."""
+        """Return the change's event type for this watch: ADDED, MODIFIED, DELETED or ""."""
         old, new, node = entry.old, entry.new, self._node
         if self._all:
             before, after = old is not None, new is not None
@@ -78,7 +76,7 @@ class Interest:
 
 
 class Watcher:
-    """Registered with Stores.watch, drained by one stream."""
+    """One watch's event queue: registered with Stores.watch and drained by one stream."""
 
     __slots__ = (
         "_kept",
@@ -92,7 +90,7 @@ class Watcher:
         "closed",
         "interest",
         "names",
-        "told",
+        "next_event",
         "turns",
     )
 
@@ -108,16 +106,16 @@ class Watcher:
     ) -> None:
         self.interest = Interest(selection, bookmarks, markers)
         self.names: tuple[str, ...] = ()  # of the stores that it is registered with
-        self.closed = ""  # why, once it is
-        self.told = -1  # see apiserver.watch.broadcast; negative while it is in none
+        self.closed = ""  # the reason, once closed
+        self.next_event = -1  # position in its WatcherGroup; negative outside one
         self._pending: deque[Due] = deque()
         self._limit = limit
         self._limit_bytes = limit_bytes
-        self._weighed = 0  # events in front that were looked at: how many bytes they keep
+        self._weighed = 0  # leading events whose size is counted in _kept
         self._kept = 0
         self._wake = asyncio.Event()
         self._woken = False  # whether the event is set, or about to be
-        self.turns: Turns | None = None  # of those stores
+        self.turns: WatchScheduler | None = None  # set by Stores.watch
         self._on_close = on_close  # ends a stream that hangs in a write
 
     @property
@@ -126,11 +124,11 @@ class Watcher:
 
     @property
     def is_behind(self) -> bool:
-        """Whether something is due."""
+        """Whether any event is pending."""
         return bool(self._pending)
 
     def offer(self, entry: Entry) -> None:
-        """Queues the event that the change means to this watch, if it means any."""
+        """Queue an event if the change matches this watch."""
         event = self.interest.event(entry)
         if event:
             self.queue((event, entry))
@@ -145,7 +143,7 @@ class Watcher:
         self.queue((MARKER, marker))
 
     def queue(self, due: Due) -> None:
-        """What is due to this watch, whoever found that out."""
+        """Queue an event, or close the watch if that exceeds a limit."""
         if self.closed:
             return
         if len(self._pending) >= self._limit:
@@ -163,7 +161,10 @@ class Watcher:
                 self._wake.set()
 
     def _bears(self) -> bool:
-        """Weighs what has left the history since the last look; False: it was too much."""
+        """Check the memory held by queued events that have left the shared history.
+
+        If it exceeds the limit, close the watch and return False.
+        """
         pending = self._pending
         while self._weighed < len(pending):
             what = pending[self._weighed][1]
@@ -187,7 +188,7 @@ class Watcher:
                 self._on_close()
 
     async def wait(self) -> None:
-        """Returns once something is due or the watch is closed."""
+        """Wait until an event is pending or the watch is closed."""
         await self._wake.wait()
 
     def take(self) -> Due | None:

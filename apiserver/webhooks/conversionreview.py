@@ -1,7 +1,6 @@
-"""The text of a ConversionReview, and of its answer: pure, so that a process of its own can do it.
+"""Process a ConversionReview as a pure function of bytes, so that it can run in a subprocess.
 
-A review is never decoded whole: object by object, each no longer than kube-apiserver takes one, so that
-memory does not grow with what stands in it.
+Objects are decoded one at a time, each within kube-apiserver's size limit, to bound memory use.
 """
 
 from __future__ import annotations
@@ -18,12 +17,11 @@ from runtime import yamltext
 
 _log = logging.getLogger(__name__)
 
-MAX_OBJECT: Final = 3 * 1024 * 1024  # bytes of one object, as kube-apiserver takes it from its clients
+MAX_OBJECT: Final = 3 * 1024 * 1024  # bytes; kube-apiserver's limit for one object
 VERSIONS: Final = ("apiextensions.k8s.io/v1", "apiextensions.k8s.io/v1beta1")
 
 Converter = Callable[[Object, str], Object]
-"""(object, desired apiVersion) -> converted object; it may change the one it is given. It can be pickled: a
-function of a module, or an object that is made of such."""
+"""(object, desired apiVersion) -> converted object. It may modify its argument, and must be picklable."""
 
 
 class ConversionError(Exception):
@@ -31,16 +29,16 @@ class ConversionError(Exception):
 
 
 class Unreadable(ValueError):
-    """The body is no ConversionReview."""
+    """The body is not a valid ConversionReview."""
 
 
 def unexpected_versions(source: str, target: str) -> ConversionError:
-    """For a converter that is asked for a pair of versions which it does not have."""
+    """Return the error for an unsupported pair of versions."""
     return ConversionError(f'unexpected conversion fromVersion "{source}" to toVersion "{target}"')
 
 
 def convert_review(body: bytes, converter: Converter, *, is_yaml: bool = False) -> bytes:
-    """The answer to a review, as JSON. Raises Unreadable."""
+    """Convert a review's objects and return the JSON response. Raises Unreadable."""
     review = _decode(body, is_yaml)
     request = _members(review.get("request", _NULL))
     if request is None:
@@ -54,13 +52,13 @@ def convert_review(body: bytes, converter: Converter, *, is_yaml: bool = False) 
     except ConversionError as error:
         response["result"] = {"metadata": {}, "status": "Failure", "message": str(error)}
     except msgspec.MsgspecError as error:
-        # What was only passed over before: the review is no JSON after all.
+        # A part that was skipped earlier is invalid JSON.
         raise Unreadable(f"couldn't get version/kind; json parse error: {error}") from None
     except MemoryError:
         raise
     except Exception as error:
         _log.exception("Objects could not be converted")
-        message = f"the objects could not be converted, which is a fault here: {error!r}"
+        message = f"the objects could not be converted because of an internal error: {error!r}"
         response["result"] = {"metadata": {}, "status": "Failure", "message": message}
     return msgspec.json.encode(
         {
@@ -106,7 +104,7 @@ def _is_null(raw: msgspec.Raw) -> bool:
 
 
 def _members(raw: bytes | msgspec.Raw) -> Members | None:
-    """The members of a JSON object, unread; None for any other value."""
+    """Split a JSON object into its undecoded fields. Return None if the value is not an object."""
     try:
         return _MEMBERS.decode(raw)
     except msgspec.ValidationError:
@@ -114,7 +112,7 @@ def _members(raw: bytes | msgspec.Raw) -> Members | None:
 
 
 def _value(raw: msgspec.Raw) -> Any:
-    """A value that is short, or None."""
+    """Decode a short value; return None for a long one."""
     return msgspec.json.decode(raw) if len(memoryview(raw)) <= _LONGEST else None
 
 
@@ -122,7 +120,7 @@ _LONGEST: Final = 4096
 
 
 def _decode(body: bytes, is_yaml: bool) -> dict[str, Any]:
-    """The members of the review, of which apiVersion is read."""
+    """Check the review's kind and return its top-level fields, with only apiVersion decoded."""
     try:
         text = msgspec.json.encode(yamltext.load(body)) if is_yaml else body
         review = _members(text)

@@ -1,16 +1,14 @@
-"""Fair shares for those who send reviews to webhooks. The paths are open to all, and kube-apiserver, which
-must not be kept waiting, shows no credentials there.
+"""Share memory and CPU fairly among webhook clients.
 
-It is known all the same: through aggregation it comes from the same address, with the front proxy's
-certificate. Requests from such addresses go first, and no stranger holds up their work. Among strangers
-whoever holds the most memory gives way, and whoever has had the least work done is next. Who shares an
-address, such as the Pods of a node that translates theirs, shares its part.
+Webhook paths are unauthenticated, but kube-apiserver must not wait. It is recognized by its address, from
+which it also sends aggregated requests with the front proxy certificate. Such known addresses have priority
+and their own worker. Among the others, the one holding the most memory is evicted first, and the one with the
+least work time runs next. Clients behind one address, such as SNATed Pods, share its quota.
 """
 
 from __future__ import annotations
 
 import asyncio
-import gc
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
@@ -22,22 +20,23 @@ from aiohttp import web
 
 from apiserver.connections.limits import source
 from apiserver.errors import too_many_requests
+from runtime import garbage
 
 TOTAL: Final = 128 * 1024 * 1024
-LEAST: Final = 64 * 1024  # bytes that a review is counted with at least
+LEAST: Final = 64 * 1024  # minimum bytes charged per review
 PATIENCE: Final = 5.0  # seconds: as long as kube-apiserver waits for our webhooks
-ARRIVAL: Final = 15.0  # seconds in which a body has to be there
-_REMEMBERED: Final = 1024  # addresses whose work is remembered
+ARRIVAL: Final = 15.0  # seconds allowed for receiving the body
+_REMEMBERED: Final = 1024  # most addresses whose work time is tracked
 
 T = TypeVar("T")
 
 
 class Worker:
-    """Long work, one piece at a time: next is whoever has had the least of it."""
+    """Runs long jobs one at a time, preferring the address that has used the least time."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._seconds: dict[str, float] = {}  # of work, by who wanted it
+        self._seconds: dict[str, float] = {}  # work time by address
         self._waiting: dict[asyncio.Future[None], str] = {}  # oldest first
         self._busy = False
 
@@ -52,7 +51,7 @@ class Worker:
                 if waiter in self._waiting:
                     del self._waiting[waiter]
                 else:
-                    self._next()  # the turn had come
+                    self._next()  # pass on the slot that was already granted
                 raise
         self._busy = True
         began = self._clock()
@@ -74,8 +73,8 @@ class Worker:
 
 
 @dataclass(slots=True, eq=False)
-class Stay:
-    """A review from its head to its answer."""
+class Reservation:
+    """A review's memory reservation, from its request headers to its response."""
 
     who: str
     known: bool
@@ -86,16 +85,17 @@ class Stay:
 
     @asynccontextmanager
     async def turn(self) -> AsyncIterator[None]:
-        """The time for long work; from its beginning on nobody is sent away."""
+        """Acquire the worker for a long job. The request can then no longer be evicted to free memory."""
         async with self.worker.turn(self.who):
             self.working = True
             yield
 
     async def in_thread(self, function: Callable[..., T], *arguments: object) -> T:
-        """Long work that holds memory: the turn is over when the thread is done, though nobody may wait any
-        more."""
+        """Run a job in a thread. Holds the worker until the thread ends, even if cancelled, to
+        bound memory.
+        """
         async with self.turn():
-            work = asyncio.ensure_future(asyncio.to_thread(_uncollected, function, *arguments))
+            work = asyncio.ensure_future(asyncio.to_thread(_call_without_gc, function, *arguments))
             try:
                 return await asyncio.shield(work)
             except asyncio.CancelledError:
@@ -103,43 +103,40 @@ class Stay:
                 raise
 
 
-def _uncollected(function: Callable[..., T], *arguments: object) -> T:
-    # The collector would walk through 100,000 new lists again and again, find nothing, and hold the event
-    # loop for it: decoding 3 MiB takes half as long without.
-    collecting = gc.isenabled()
-    gc.disable()
-    try:
+def _call_without_gc(function: Callable[..., T], *arguments: object) -> T:
+    # The collector would repeatedly scan 100,000 new lists and block the event loop. Decoding 3 MiB is twice
+    # as fast without it.
+    with garbage.paused():
         return function(*arguments)
-    finally:
-        if collecting:
-            gc.enable()
 
 
-class Holding:
-    """Room for the bodies: ``async with holding.room(request, limit) as stay: …``.
+class BodyBudget:
+    """Limits the total memory of review bodies: ``async with budget.room(request, limit) as stay: …``.
 
-    ``known`` says whether an address is that of a front proxy."""
+    ``known`` returns whether an address belongs to a front proxy.
+    """
 
     def __init__(self, total: int = TOTAL, patience: float = PATIENCE) -> None:
         self.known: Callable[[str], bool] = lambda address: False
         self._total = total
         self._patience = patience
         self._workers = {True: Worker(), False: Worker()}
-        self._stays: dict[Stay, None] = {}  # oldest first
+        self._stays: dict[Reservation, None] = {}  # oldest first
         self._held: Counter[str] = Counter()  # bytes by source address
-        self._waiting: dict[asyncio.Future[None], Stay] = {}
+        self._waiting: dict[asyncio.Future[None], Reservation] = {}
         self.held = 0
 
     @asynccontextmanager
-    async def room(self, request: web.BaseRequest, limit: int) -> AsyncIterator[Stay]:
-        """Room for the body, of the length that its head says or of ``limit`` where it says none. To be
-        entered before it is read, and left when it is needed no more. Raises 429: nothing gets free, or
-        somebody else has a better claim."""
+    async def room(self, request: web.BaseRequest, limit: int) -> AsyncIterator[Reservation]:
+        """Reserve memory before reading a body: its Content-Length, or ``limit`` without one.
+
+        Raises 429 if no memory is freed in time, or if another request evicts this one.
+        """
         size = limit if request.content_length is None else min(request.content_length, limit)
         transport = request.transport
         who = source(transport.get_extra_info("peername") if transport is not None else None)
         known = self.known(who)
-        stay = Stay(who, known, max(size, LEAST), self._workers[known])
+        stay = Reservation(who, known, max(size, LEAST), self._workers[known])
         try:
             async with asyncio.timeout(self._patience):
                 while not self._make_room(stay):
@@ -158,13 +155,13 @@ class Holding:
         finally:
             self._leave(stay)
 
-    def _count(self, stay: Stay, size: int) -> None:
+    def _count(self, stay: Reservation, size: int) -> None:
         self.held += size
         self._held[stay.who] += size
         if not self._held[stay.who]:
             del self._held[stay.who]
 
-    def _make_room(self, stay: Stay) -> bool:
+    def _make_room(self, stay: Reservation) -> bool:
         while self.held + stay.size > self._total:
             victim = self._victim(stay)
             if victim is None:
@@ -173,29 +170,31 @@ class Holding:
             self._leave(victim)
         return True
 
-    def _victim(self, stay: Stay) -> Stay | None:
-        """Whoever gives way: a stranger whose address holds the most, if it is more than the newcomer's would
-        hold; to a known caller every stranger gives way."""
+    def _victim(self, stay: Reservation) -> Reservation | None:
+        """Choose a webhook request to abort to free memory, from the untrusted address that holds the most.
+
+        A request from another untrusted address may displace it only if that address would still hold less.
+        """
         strangers = [one for one in reversed(self._stays) if not one.known and not one.working]
         most = max(strangers, key=lambda one: self._held[one.who], default=None)
         if most is None or stay.known or self._held[most.who] > self._held[stay.who] + stay.size:
             return most
         return None
 
-    def _leave(self, stay: Stay) -> None:
+    def _leave(self, stay: Reservation) -> None:
         if stay not in self._stays:
             return
         del self._stays[stay]
         self._count(stay, -stay.size)
-        # All look again, those with the best claim first.
+        # Wake all waiters in priority order.
         for waiter in sorted(self._waiting, key=lambda one: self._claim(self._waiting[one])):
             if not waiter.done():
                 waiter.set_result(None)
 
-    def _claim(self, stay: Stay) -> tuple[bool, int]:
+    def _claim(self, stay: Reservation) -> tuple[bool, int]:
         return not stay.known, self._held[stay.who]
 
-    async def _change(self, stay: Stay) -> None:
+    async def _change(self, stay: Reservation) -> None:
         waiter = asyncio.get_running_loop().create_future()
         self._waiting[waiter] = stay
         try:

@@ -1,8 +1,7 @@
-"""How much stands in a JSON text, before anybody decodes it.
+"""Estimate the number of values in JSON text without decoding it.
 
-A decoder gives the interpreter back when it is done with the whole text, in whichever thread it runs. What it
-takes goes by the number of values: a megabyte of one text is nothing, a megabyte of ``[]`` is half a million
-lists.
+A decoder holds the GIL until it finishes, even in a thread. Its time depends on the number of values: a
+one-megabyte string is cheap, but a megabyte of ``[]`` is half a million lists.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ _FEW: Final = 4096  # bytes in which there is no need to count
 
 
 def dense(text: bytes, values: int) -> bool:
-    """Whether there may be more values than that: commas and brackets in texts count as well."""
+    """Whether the text may have more than ``values`` values. Commas and brackets in strings count too."""
     if len(text) <= min(_FEW, values):
         return False
     found = 0

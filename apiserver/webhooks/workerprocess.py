@@ -1,45 +1,43 @@
-"""Pure work on bytes in a process of its own: whatever strangers send, it holds no event loop, and its memory
-and time are bounded.
+"""Run a pure function on untrusted bytes in a subprocess, with memory and time limits.
 
-    answer = await apart(functools.partial(convert_review, converter=convert), body)
+    answer = await run_in_subprocess(functools.partial(convert_review, converter=convert), body)
 
-The function is pickled. A fresh interpreter takes a tenth of a second to start, so short work is done in
-place.
+The function is pickled. Starting the interpreter takes 0.1 s, so use this only for long jobs.
 """
 
 from __future__ import annotations
 
 import asyncio
-import gc
 import os
 import pickle
-import resource
 import sys
 from collections.abc import Callable
 from contextlib import suppress
 from typing import IO, Final
 
-from runtime import interpreter
+from runtime import garbage, interpreter, worker
 
 MEMORY: Final = 512 * 1024 * 1024
 CPU_SECONDS: Final = 5
 SECONDS: Final = 30.0  # on a busy machine; kube-apiserver waits no longer for a conversion
-_REFUSED: Final = 3  # exit status: what the function says of its input is in the answer
+_REFUSED: Final = 3  # exit status: the function raised ValueError, whose text is the output
 
 Work = Callable[[bytes], bytes]
 
 
 class TooCostly(Exception):
-    """The work needed more memory or time than it may have."""
+    """The job exceeded its memory or time limit."""
 
 
-async def apart(work: Work, data: bytes, memory: int = MEMORY, cpu_seconds: int = CPU_SECONDS) -> bytes:
-    """``work(data)``. Raises ValueError with the text of one that ``work`` raises, and TooCostly."""
+async def run_in_subprocess(
+    work: Work, data: bytes, memory: int = MEMORY, cpu_seconds: int = CPU_SECONDS
+) -> bytes:
+    """Return ``work(data)``, computed in a subprocess. Raises its ValueError, or TooCostly."""
     with _file("given") as given, _file("answer") as answer:
-        # Long texts go through files in memory: writing and reading them holds no event loop either.
+        # Pass the data through in-memory files, using a thread to avoid blocking the event loop.
         await asyncio.to_thread(_write, given, pickle.dumps(work), data)
         process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", __name__, str(memory), str(cpu_seconds), stdin=given, stdout=answer,
+            *worker.command(__name__), str(memory), str(cpu_seconds), stdin=given, stdout=answer,
             env=interpreter.environment(),
         )  # fmt: skip
         try:
@@ -61,39 +59,34 @@ async def apart(work: Work, data: bytes, memory: int = MEMORY, cpu_seconds: int 
 
 
 def _file(name: str) -> IO[bytes]:
-    return open(os.memfd_create(name), "w+b", buffering=0)
+    return open(os.memfd_create(name), "w+b")
 
 
 def _write(file: IO[bytes], *parts: bytes) -> None:
     for part in parts:
-        view = memoryview(part)
-        while view:
-            view = view[file.write(view) :]
+        worker.send_bytes(file, part)
     file.seek(0)
 
 
 def _read(file: IO[bytes]) -> bytes:
     file.seek(0)
-    return file.read()
+    return worker.receive_bytes(file)
 
 
 def _main(memory: int, cpu_seconds: int) -> int:
-    resource.setrlimit(resource.RLIMIT_AS, (memory, memory))
-    resource.setrlimit(resource.RLIMIT_CPU, (cpu_seconds, cpu_seconds))
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    gc.disable()
-    work: Work = pickle.load(sys.stdin.buffer)  # noqa: S301 - the parent has written it
+    worker.limit_resources(memory, cpu_seconds)
+    garbage.disable()
+    work: Work = pickle.loads(worker.receive_bytes(sys.stdin.buffer))  # noqa: S301 - the parent has written it
     try:
-        answer, status = work(sys.stdin.buffer.read()), 0
+        answer, status = work(worker.receive_bytes(sys.stdin.buffer)), 0
     except ValueError as error:
         answer, status = str(error).encode("utf-8", "replace"), _REFUSED
     except MemoryError:
         return 1
-    sys.stdout.buffer.write(answer)
-    sys.stdout.flush()
+    worker.send_bytes(sys.stdout.buffer, answer)
     return status
 
 
 if __name__ == "__main__":
-    # The end of the process frees everything at once; taking a million objects apart first takes a second.
+    # Skip interpreter cleanup: freeing a million objects takes a second.
     os._exit(_main(*map(int, sys.argv[1:])))

@@ -17,7 +17,7 @@ from apiserver import conversion
 from apiserver.conversion import Conversion
 from apiserver.parsing.bodylimits import MAX_BODY
 from apiserver.webhooks.conversionreview import convert_review
-from apiserver.webhooks.workerprocess import apart
+from apiserver.webhooks.workerprocess import run_in_subprocess
 from tests.apiserver.conftest import Serve, bare_server
 from tests.apiserver.webhooks.work import MIB, rename, tell_where
 
@@ -132,7 +132,9 @@ def test_a_review_takes_little_more_memory_than_its_text() -> None:
 
 
 async def test_what_costs_too_much_is_refused(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(conversion, "apart", functools.partial(apart, memory=100 * MIB))
+    monkeypatch.setattr(
+        conversion, "run_in_subprocess", functools.partial(run_in_subprocess, memory=100 * MIB)
+    )
     status, text, _ = await convert(serve, review(*["{}"] * 2_000_000))
     assert status == 400
     assert "more time or memory than objects of its size can" in text

@@ -11,7 +11,7 @@ from hyperframe.frame import DataFrame, Frame, PingFrame
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.cni.plugin import frame, header
+from agent.core.cni.plugin import frame, header
 from apiserver import grpcconnection
 from apiserver.grpcconnection import MAX_MESSAGE, GRPCConnection, Unary
 
@@ -23,13 +23,16 @@ MESSAGE = b"\0\0\0\0\2hi"
 @pytest.fixture
 async def server(tmp_path):
     seen = SimpleNamespace(path=tmp_path / "s", taken=[], refused=[], ends=asyncio.Queue())
+    seen.busy = asyncio.Lock()  # a test holds it to make the handlers wait
 
     class Many:
         async def take(self, messages):
-            seen.taken += messages
+            async with seen.busy:
+                seen.taken += messages
 
         async def answer(self):
-            return b"done"
+            async with seen.busy:
+                return b"done"
 
     async def echo(request):
         return request
@@ -67,6 +70,38 @@ async def test_calls_of_any_size_share_a_connection(server):
         bytes([number]) * size for number, size in enumerate([0, 1, 16_379, 70_000] * 5 + [MAX_MESSAGE])
     ]
     assert await asyncio.gather(*map(server.channel.unary_unary("/t/Echo"), requests)) == requests
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "taken"),
+    [
+        (frame(0, 0, 1, MESSAGE), frame(0, 1, 1, b"\0\0\0\0\1!"), [b"hi", b"!"]),
+        (frame(0, 1, 1, b""), b"", []),
+    ],
+    ids=["taking messages", "answering"],
+)
+async def test_pings_are_answered_while_a_handler_runs(server, first, later, taken):
+    reader, writer = await asyncio.open_unix_connection(server.path)
+    async with asyncio.timeout(60):
+        async with server.busy:
+            for data, payload in (CALL + first, b"ping one"), (later, b"ping two"):
+                writer.write(data + frame(6, 0, 0, payload))
+                await reader.readuntil(frame(6, 1, 0, payload))
+        writer.write_eof()
+        rest = await reader.read()
+    writer.close()
+    assert (b"done" in rest, b"ping" in rest, server.taken) == (True, False, taken)
+
+
+async def test_reading_ahead_of_a_handler_is_bounded(server):
+    _, writer = await asyncio.open_unix_connection(server.path)
+    async with server.busy:
+        writer.write(CALL + frame(0, 0, 1, MESSAGE) + frame(99, 0, 0, bytes(1 << 14)) * 1024)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(writer.drain(), 1)
+        assert writer.transport.get_write_buffer_size() > 8 << 20
+        writer.transport.abort()
+    await server.ends.get()
 
 
 async def test_messages_of_a_stream_arrive_in_order(server):

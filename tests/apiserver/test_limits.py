@@ -92,6 +92,7 @@ async def alive(session: aiohttp.ClientSession) -> bool:
         b"GET / HTTP/1.1\r\nHost: x\r\nAccept: " + b",;=q=;q=x," * 100 + b"\r\n\r\n",
     ],
 )
+@pytest.mark.usefixtures("steady_clock")
 async def test_malformed_requests(serve: Serve, data: bytes) -> None:
     server, _ = make_cluster()
     server.authenticators.append(StaticTokens({"secret": User("root")}))
@@ -102,6 +103,7 @@ async def test_malformed_requests(serve: Serve, data: bytes) -> None:
     assert await alive(session)
 
 
+@pytest.mark.usefixtures("steady_clock")
 @settings(
     max_examples=15,
     deadline=None,
@@ -121,6 +123,7 @@ async def test_random_bytes(serve: Serve, seed: int) -> None:
     assert await alive(session)
 
 
+@pytest.mark.usefixtures("steady_clock")
 async def test_a_head_that_does_not_come_is_not_waited_for(serve: Serve) -> None:
     session = await serve(make_cluster()[0], QUICK)
     loop = asyncio.get_running_loop()
@@ -131,6 +134,7 @@ async def test_a_head_that_does_not_come_is_not_waited_for(serve: Serve) -> None
     assert await alive(session)
 
 
+@pytest.mark.usefixtures("steady_clock")
 async def test_bodies_beyond_the_limit_are_refused(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     session = await serve(make_cluster()[0])
     too_much = b'{"data":{"a":"' + b"x" * bodylimits.MAX_BODY + b'"}}'
@@ -176,6 +180,7 @@ async def test_a_compressed_body_is_refused_and_never_inflated(
     assert await alive(session)
 
 
+@pytest.mark.usefixtures("steady_clock")
 async def test_tls_noise_and_stalled_handshakes_delay_nobody() -> None:
     server, _ = make_cluster()
     tls = ServingTLS(self_signed("test", ["127.0.0.1"]))
@@ -240,7 +245,7 @@ async def test_an_address_that_is_taken_is_told_in_a_sentence() -> None:
 
 
 def test_the_limits_are_those_that_are_promised() -> None:
-    """docs/compatibility.md, "API server limits"."""
+    """docs/compatibility-api.md, "API server limits"."""
     assert asdict(Limits()) == {
         "handshake_seconds": 10,
         "head_seconds": 10,
@@ -252,6 +257,7 @@ def test_the_limits_are_those_that_are_promised() -> None:
         "connections_per_peer": 5_000,
         "handshakes": 2_048,
         "handshakes_per_peer": 256,
+        "queue_seconds": 7,
     }
     assert (bodylimits.MAX_BODY, bodylimits.BODY_SECONDS, stream.STUCK_SECONDS) == (3 * 1024 * 1024, 60, 30)
     assert (inflight.READ_ONLY, inflight.MUTATING) == (400, 200)

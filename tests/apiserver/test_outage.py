@@ -50,6 +50,7 @@ async def who(tokens: BearerTokens, token: str) -> str | None:
 
 
 @pytest.mark.parametrize("away", AWAY, ids=["503", "broken", "silent"])
+@pytest.mark.usefixtures("steady_clock")
 async def test_a_token_that_was_good_stays_good_while_nobody_can_be_asked(away: Exception | float) -> None:
     reviewers = Reviewers()
     tokens = BearerTokens(reviewers.token, EXPIRED, timeout=0.1)
@@ -103,6 +104,7 @@ async def test_while_reviewers_are_silent_nobody_waits_for_long(monkeypatch: pyt
         assert (await access.authorize(User("alice"), info)).allowed
 
 
+@pytest.mark.usefixtures("steady_clock")
 async def test_a_late_answer_counts_from_then_on(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(authorization, "PATIENCE", 0.01)
     answers, asked = [Decision(True), Decision(False)], asyncio.Event()
@@ -132,6 +134,7 @@ async def test_the_patience_with_a_token_ends() -> None:
 
 
 @pytest.mark.parametrize("away", AWAY, ids=["503", "broken", "silent"])
+@pytest.mark.usefixtures("steady_clock")
 async def test_what_was_allowed_stays_allowed_while_nobody_can_be_asked(away: Exception | float) -> None:
     reviewers = Reviewers()
     access = ReviewedAccess(reviewers.access, EXPIRED, timeout=0.1)
@@ -153,3 +156,29 @@ async def test_the_patience_with_a_decision_ends() -> None:
     reviewers.away = unavailable("away")
     with pytest.raises(StatusError):
         await access.authorize(User("alice"), info)
+
+
+async def test_all_of_5000_agents_keep_their_access_during_an_outage() -> None:
+    away = False
+
+    async def review_token(token: str) -> User:
+        if away:
+            raise unavailable("away")
+        return User("agent", extra={"node": [token]})
+
+    async def review_access(user: User, info: RequestInfo) -> Decision:
+        if away:
+            raise unavailable("away")
+        return Decision(True, "")
+
+    tokens, access = BearerTokens(review_token, timeout=600), ReviewedAccess(review_access, timeout=600)
+
+    async def connect(node: int) -> None:
+        user = await tokens.user_of(str(node))
+        for path in ("/agentwatch", "/agentreports", "/statistics"):
+            assert (await access.authorize(user, RequestInfo(path, "get"))).allowed
+
+    for node in range(5000):
+        await connect(node)
+    away = True
+    await connect(0)  # the oldest entries

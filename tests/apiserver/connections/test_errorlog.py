@@ -12,7 +12,7 @@ import aiohttp
 import pytest
 
 from apiserver.certificates import ServingTLS
-from apiserver.connections.errorlog import Complaints
+from apiserver.connections.errorlog import ClientErrorLogger
 from apiserver.issuing import self_signed
 from apiserver.listener import Listener
 from apiserver.server import ApiServer
@@ -81,7 +81,7 @@ async def test_random_bytes_leave_a_short_log_and_a_server(
 
 
 def test_one_line_now_and_then_counts_what_was_not_said(caplog: pytest.LogCaptureFixture) -> None:
-    complaints = Complaints(logging.getLogger("t"), every=1000)
+    complaints = ClientErrorLogger(logging.getLogger("t"), every=1000)
     refused = aiohttp.http_exceptions.BadHttpMessage("Bad\x1b[31m line:\nmore")
     for _ in range(5):
         complaints.exception("Error handling request from %s", "192.0.2.1", exc_info=refused)
@@ -95,7 +95,7 @@ def test_one_line_now_and_then_counts_what_was_not_said(caplog: pytest.LogCaptur
 
 
 def test_faults_of_our_own_keep_their_tracebacks(caplog: pytest.LogCaptureFixture) -> None:
-    complaints = Complaints(logging.getLogger("t"))
+    complaints = ClientErrorLogger(logging.getLogger("t"))
     for _ in range(2):
         complaints.exception("Unhandled exception", exc_info=ZeroDivisionError("ours"))
     assert [record.exc_info is not None for record in caplog.records] == [True, True]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+import subprocess
 import tarfile
 import threading
 from collections.abc import AsyncIterator, Callable
@@ -77,6 +78,13 @@ async def test_a_bundle_holds_its_members_and_what_every_process_can_tell(make: 
 
 
 async def test_a_program_that_does_not_end_is_ended(make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+    run = subprocess.run
+
+    def run_with_limit(command: tuple[str, ...], timeout: float, **options: Any) -> object:
+        """Under load, even echo can exceed the short limit."""
+        return run(command, timeout=None if command[0] == "echo" else timeout, **options)
+
+    monkeypatch.setattr(subprocess, "run", run_with_limit)
     monkeypatch.setattr(archive, "COMMAND_SECONDS", 0.05)
     bundles = make(flows=archive.output(("sleep", "60"), ("echo", "next")))
     bundles.collect()
@@ -152,7 +160,7 @@ def test_of_a_compressed_log_the_beginning_can_be_read(
     assert (tmp_path / "out").read_text() == "1234"
 
 
-@pytest.mark.parametrize(("text", "seconds"), [("1h30m", 5400), ("1.5s", 1.5), ("20ms", 0.02)])
+@pytest.mark.parametrize(("text", "seconds"), [("1h30m", 5400), ("1.5s", 1.5), ("20ms", 0.02), ("0", 0)])
 def test_durations(text: str, seconds: float) -> None:
     assert duration(text) == pytest.approx(seconds)
 

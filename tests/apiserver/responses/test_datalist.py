@@ -10,12 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apiserver import pace
 from apiserver.endpoints import FunctionEndpoint, Functions
 from apiserver.responses import indenting, render
 from controller.api import stats
 from controller.api.resources import NETWORK_POLICY_STATS as INFO
 from controller.statistics.counters import Statistics
+from runtime import pace
 from tests.apiserver.conftest import bare_server
 
 PATH = "/apis/stats.antrea.io/v1alpha1/networkpolicystats"

@@ -12,14 +12,14 @@ from apis.controlplane.json import SLICE
 from apis.controlplane.records import JOINED_AT_ONCE, AddressGroupRecord, FixedMembers, GroupDelta, Member
 from apis.controlplane.wire import delimited, member_field
 from apis.record import Change, Media
-from apiserver.pace import Turns
-from apiserver.responses.incremental import Long, Makers
+from apiserver.responses.incremental import EncodingRunner, Long
 from apiserver.storage.selection import Selection
 from apiserver.stores import Stores
 from apiserver.watch import stream as stream_module
 from apiserver.watch.events import BodyEncoder
 from apiserver.watch.stream import Sender
 from apiserver.watch.watcher import Watcher
+from runtime.pace import WatchScheduler
 from tests.apiserver.records import controlplane_info
 
 MEMBERS = 3000
@@ -95,9 +95,9 @@ async def test_a_text_is_made_once_and_anew_when_its_maker_leaves() -> None:
         made["key"] = b"text"
         return made["key"]
 
-    turns = Turns()
+    turns = WatchScheduler()
     turns.due = lambda: True  # type: ignore[method-assign]
-    makers = Makers(turns)
+    makers = EncodingRunner(turns)
 
     def wanted() -> asyncio.Task[bytes]:
         long = Long("key", lambda: made.get("key"), lambda: make(50))
@@ -140,13 +140,13 @@ async def test_streams_send_long_frames_in_pieces_and_in_order(
 
     tasks = [asyncio.create_task(run(*each)) for each in zip(watchers, sent, strict=True)]
     async with asyncio.timeout(60):
-        while any(watcher.told < 0 for watcher in watchers):
+        while any(watcher.next_event < 0 for watcher in watchers):
             await asyncio.sleep(0.01)
         before = len(b"".join(sent[0]))
         delta = GroupDelta("g", False, (), tuple(Member("", each) for each in found[1:]))
         stores.publish([Change(STORE, old, new, delta)])
         stores.publish([Change(STORE, new, None)])
-        while len(b"".join(sent[0])) == before or any(watcher.told < 0 for watcher in watchers):
+        while len(b"".join(sent[0])) == before or any(watcher.next_event < 0 for watcher in watchers):
             await asyncio.sleep(0.01)
     for watcher in watchers:
         watcher.close("the test is over")

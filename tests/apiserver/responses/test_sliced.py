@@ -12,11 +12,11 @@ import yaml
 
 from apis.controlplane.records import AppliedToGroupRecord, FixedMembers
 from apis.record import Change, Media
-from apiserver import pace
 from apiserver.endpoints import StoreEndpoint
 from apiserver.responses import render
 from apiserver.server import ApiServer
 from controller.api.resources import ADDRESS_GROUPS, APPLIED_TO_GROUPS
+from runtime import pace
 from tests.apiserver.conftest import Serve, bare_server
 from tests.apiserver.responses.test_incremental import STORE, members, record
 

@@ -15,13 +15,13 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from apis.record import Change
-from apiserver import pace
 from apiserver.storage.selection import Selection
 from apiserver.stores import Stores
 from apiserver.watch import broadcast as audience_module
-from apiserver.watch.broadcast import Audience, chunk
+from apiserver.watch.broadcast import WatcherGroup, chunk
 from apiserver.watch.history import Entry
 from apiserver.watch.watcher import Marker, Watcher
+from runtime import pace
 from tests.apiserver.watch.test_checker import Thing
 
 LONG = 100  # the value of a thing whose text is too long to be sent in one go
@@ -72,7 +72,7 @@ class Stream:
     """What apiserver.watch.stream.Sender does, without its coroutine: `run` is when that has its turn."""
 
     watcher: Watcher
-    audience: Audience
+    audience: WatcherGroup
     encoder: Any = field(default_factory=Encoder)
     takes: bool = True
     received: bytes = b""
@@ -212,7 +212,7 @@ def test_streams_are_alike_if_they_ask_for_the_same_in_the_same_form() -> None:
     stores = Stores()
     encoder: Any = Encoder()
 
-    def audience(bookmarks: bool = False, **selection: Any) -> Audience | None:
+    def audience(bookmarks: bool = False, **selection: Any) -> WatcherGroup | None:
         watcher = Watcher(Selection(**selection), bookmarks=bookmarks)
         stores.watch(["groups"], watcher.selection, None, watcher)
         return stores.audiences.of(watcher, encoder)
@@ -242,7 +242,7 @@ def test_a_resource_that_comes_back_is_heard_by_those_who_come_then(monkeypatch:
         audiences.append(audience)
         return watcher
 
-    audiences: list[Audience] = []
+    audiences: list[WatcherGroup] = []
     old = come()
     stores.drop("groups")
     assert old.closed
@@ -259,7 +259,7 @@ async def test_a_fault_in_one_turn_is_not_the_end_of_all_streams() -> None:
     def fail() -> None:
         raise OSError
 
-    turns, woken = pace.Turns(), asyncio.Event()
+    turns, woken = pace.WatchScheduler(), asyncio.Event()
     turns.wake(fail)
     turns.wake(woken.set)
     await asyncio.wait_for(woken.wait(), 60)

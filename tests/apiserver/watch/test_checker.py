@@ -17,7 +17,6 @@ from hypothesis import strategies as st
 
 from apis.labels import parse
 from apis.record import Change, Media
-from apiserver import pace
 from apiserver.errors import StatusError
 from apiserver.storage import resourceversions as versions
 from apiserver.storage.resourceversions import Versions
@@ -25,6 +24,7 @@ from apiserver.storage.selection import Selection
 from apiserver.stores import Key, Stores
 from apiserver.watch.history import Entry
 from apiserver.watch.watcher import ADDED, DELETED, MODIFIED, Watcher
+from runtime import pace
 
 STORES = ("groups", "policies")
 NODES = ("n1", "n2", "n3")

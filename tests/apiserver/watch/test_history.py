@@ -1,8 +1,8 @@
-"""The history's bound in bytes counts what is in it, and nothing else."""
+"""The watch history is limited by the size and the age of its entries."""
 
 from __future__ import annotations
 
-from apiserver.watch.history import FRAME_OVERHEAD, Entry, History
+from apiserver.watch.history import FRAME_OVERHEAD, MAX_AGE, MIN_ENTRIES, Entry, History
 
 FRAME = bytes(1000 - FRAME_OVERHEAD)
 
@@ -36,3 +36,16 @@ def test_a_frame_that_two_watches_have_made_counts_once():
     for _ in range(2):
         entry.keep("json", FRAME)
     assert length_with_a_frame_each(history, 2) == 5
+
+
+def test_old_entries_expire_down_to_the_minimum():
+    now = 0.0
+    history = History(0, 8192, 5000, clock=lambda: now)
+    for version in range(1, 3000):
+        appended(history, version)
+    now = MAX_AGE
+    appended(history, 3000)
+    assert (len(history), history.floor) == (3000, 0)
+    now += 1
+    appended(history, 3001)
+    assert (len(history), history.floor) == (MIN_ENTRIES, 3001 - MIN_ENTRIES)

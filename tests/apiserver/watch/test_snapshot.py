@@ -12,13 +12,13 @@ import pytest
 
 from apis.labels import parse
 from apis.record import Change, Media
-from apiserver.pace import Turns
 from apiserver.responses.framecache import SharedFrames
 from apiserver.storage.selection import Selection
 from apiserver.stores import Stores
 from apiserver.watch.events import BodyEncoder
 from apiserver.watch.stream import Sender
 from apiserver.watch.watcher import Watcher
+from runtime.pace import WatchScheduler
 from tests.apiserver.records import GroupDelta, GroupRecord, controlplane_info, pod
 
 
@@ -153,17 +153,17 @@ async def test_who_comes_during_a_batch_sees_all_of_it() -> None:
 
 
 async def test_an_initial_state_is_finished_before_the_next_begins_and_changes_go_first() -> None:
-    turns = Turns()
+    turns = WatchScheduler()
     order: list[str] = []
 
     async def joining(name: str) -> None:
         await turns.begin()
         for part in range(3):
             order.append(f"{name}{part}")
-            await turns.rest(initial=True)
+            await turns.yield_to_loop(initial=True)
 
     async def changed() -> None:
-        await turns.rest(initial=False)
+        await turns.yield_to_loop(initial=False)
         order.append("change")
 
     tasks = [asyncio.create_task(joining(name)) for name in "abcdef"]
@@ -175,7 +175,7 @@ async def test_an_initial_state_is_finished_before_the_next_begins_and_changes_g
 
 
 async def test_streams_that_are_woken_together_share_one_slice() -> None:
-    turns = Turns()
+    turns = WatchScheduler()
     events = [asyncio.Event() for _ in range(64)]
 
     async def work(event: asyncio.Event) -> None:

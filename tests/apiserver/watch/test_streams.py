@@ -228,7 +228,13 @@ async def test_the_multiplexed_watch_resumes_where_it_was(serve: Serve) -> None:
 
 @pytest.mark.parametrize(
     ("query", "status"),
-    [("", 400), ("?nodeName=n1&resourceVersion=12", 410), ("?nodeName=n1&resourceVersion=zz", 410)],
+    [
+        ("", 400),
+        ("?nodeName=n1&resourceVersion=12", 410),
+        ("?nodeName=n1&resourceVersion=zz", 410),
+        ("?nodeName=n1&beatFactor=0", 400),
+        ("?nodeName=n1&beatFactor=x", 400),
+    ],
 )
 async def test_the_multiplexed_watch_refuses(serve: Serve, query: str, status: int) -> None:
     session = await serve(make_server())
@@ -350,3 +356,21 @@ async def test_a_client_of_http_1_0_gets_events_without_chunks(serve: Serve) -> 
     publish(server, "addressgroups", None, group("g", "addressgroups"))
     assert json.loads(await reader.readline())["type"] == "ADDED"
     writer.close()
+
+
+async def test_a_beat_factor_makes_heartbeats_rarer(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    server, reminded = make_server(), asyncio.Queue[str]()
+    watch = AgentWatch(server.stores, [controlplane_info(plural) for plural in ORDER])
+    server.path("/agentwatch", watch.serve)
+    monkeypatch.setattr("apiserver.agentwatch.BEAT", 0)
+    monkeypatch.setattr(server.stores, "remind", reminded.put_nowait)
+    session = await serve(server)
+    async with (
+        session.get("/agentwatch?nodeName=n1&beats=1"),
+        session.get("/agentwatch?nodeName=n2&beats=1&beatFactor=10"),
+    ):
+        task = asyncio.create_task(watch.beat())
+        nodes = [await reminded.get() for _ in range(33)]
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+    assert (nodes.count("n1"), nodes.count("n2")) == (30, 3)

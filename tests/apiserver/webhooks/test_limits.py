@@ -13,7 +13,7 @@ import pytest
 from apiserver import admission
 from apiserver.admission import ALLOWED, Admission, AdmissionRequest, Verdict
 from apiserver.server import ApiServer
-from apiserver.webhooks.limits import Holding, Worker
+from apiserver.webhooks.limits import BodyBudget, Worker
 from tests.apiserver.conftest import Serve, bare_server
 
 KIB = 1024
@@ -31,7 +31,7 @@ def endpoint(session: aiohttp.ClientSession) -> tuple[str, int]:
 
 def reviewing(handler: admission.Handler = lambda _: ALLOWED, **holding: float) -> ApiServer:
     server = bare_server()
-    server.holding = Holding(total=400 * KIB, **holding)  # type: ignore[arg-type]
+    server.holding = BodyBudget(total=400 * KIB, **holding)  # type: ignore[arg-type]
     Admission(server).path("/validate/x", handler)
     return server
 

@@ -7,24 +7,24 @@ import os
 
 import pytest
 
-from apiserver.webhooks.workerprocess import TooCostly, apart
+from apiserver.webhooks.workerprocess import TooCostly, run_in_subprocess
 from tests.apiserver.webhooks.work import MIB, end_at_once, fill_memory, never_end, refuse, reverse
 
 
 async def test_the_answer_comes_back() -> None:
     data = os.urandom(3 * MIB)
-    assert await apart(reverse, data) == data[::-1]
+    assert await run_in_subprocess(reverse, data) == data[::-1]
 
 
 async def test_what_is_refused_is_told() -> None:
     with pytest.raises(ValueError, match="ümlaut is no good"):
-        await apart(refuse, "ümlaut".encode())
+        await run_in_subprocess(refuse, "ümlaut".encode())
 
 
 @pytest.mark.parametrize("work", [fill_memory, never_end, end_at_once])
 async def test_what_costs_too_much_is_ended(work: object) -> None:
     with pytest.raises(TooCostly):
-        await apart(work, b"", memory=150 * MIB, cpu_seconds=1)  # type: ignore[arg-type]
+        await run_in_subprocess(work, b"", memory=150 * MIB, cpu_seconds=1)  # type: ignore[arg-type]
 
 
 async def test_nobody_who_leaves_leaves_a_process_behind() -> None:
@@ -37,7 +37,7 @@ async def test_nobody_who_leaves_leaves_a_process_behind() -> None:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(asyncio, "create_subprocess_exec", noted)
-        task = asyncio.create_task(apart(never_end, b""))
+        task = asyncio.create_task(run_in_subprocess(never_end, b""))
         async with asyncio.timeout(60):
             while not started:
                 await asyncio.sleep(0.01)
