@@ -1,6 +1,8 @@
-"""The process on a node. Its parts are joined in agent.main."""
+"""antrea-agent, which runs on each Node. The entry point is agent.main."""
 
 import os
+
+import compat  # noqa: F401  # keeps the names of released versions importable
 
 # gRPC reads this when it is imported. Its handlers for fork get in the way of programs that the agent starts
 # (and log a line for each); the agent never forks a copy of itself.

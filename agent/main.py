@@ -1,25 +1,25 @@
-"""antrea-agent: policies and pods of one node, in Open vSwitch.
+"""antrea-agent: programs Open vSwitch for the Pods and policies of one Node.
 
-    Node object ─▶ bridge, gateway, tunnel ─▶ flows of the node
-    controller ──▶ policies ───────────────▶ flows of the rules ──▶ one difference ──▶ OVS
-    CNI, OVSDB ──▶ pod interfaces ─────────▶ flows of the pods
+    Node object ─▶ bridge, gateway, tunnel ─▶ Node flows
+    controller ──▶ policies ───────────────▶ rule flows ──▶ one diff ──▶ OVS
+    CNI, OVSDB ──▶ Pod interfaces ─────────▶ Pod flows
     Node objects ▶ peers ──────────────────▶ flows and routes to the peers
 
-``agent/shared.py`` makes what all features share, ``agent/features.py`` lists them, ``agent/feature.py``
-says what one is.
+``agent/assembly.py`` builds the shared components, ``agent/registry.py`` lists the features, and
+``agent/core/feature.py`` defines their lifecycle.
 
-A restart finds what was known on the disk and in OVSDB, makes the flows that follow from it, and sends only
-what differs: nothing, if nothing has changed. Neither the Kubernetes API nor the controller has to be there.
+After a restart, the agent computes its flows from the state on disk and in OVSDB, and sends only the
+differences. It needs neither the Kubernetes API nor the controller for that.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
+from agent.assembly import build_agent
 from agent.config import Settings
-from agent.feature import Features
-from agent.features import FEATURES, load
-from agent.shared import share
+from agent.core.feature import Features
+from agent.registry import FEATURES, load
 from runtime import command, log
 from runtime.tasks import Supervisor
 
@@ -27,14 +27,19 @@ logger = log.get("agent")
 
 
 async def serve(supervisor: Supervisor, settings: Settings) -> None:
-    """Build everything, start it, return; the supervisor keeps it running."""
-    agent = await share(supervisor, settings)
+    """Build and start the agent, then return. The supervisor keeps its tasks running."""
+    agent = await build_agent(supervisor, settings)
     features = Features(FEATURES, agent)
     await agent.waiting.listen()
     await features.restore()
+    # Flows with other table numbers cannot be kept, so their replacements must be in the first bundle.
+    renumbering = not settings.external and await agent.switch.has_other_layout()
+    if renumbering:
+        agent.services.start(supervisor)
+        await features.start_early(supervisor)
     await agent.switch.synchronize(if_empty=features.switch_is_empty)
     agent.switch.start(supervisor)
-    if not settings.external:
+    if not settings.external and not renumbering:
         agent.services.start(supervisor)
     features.start(supervisor)
     logger.info("antrea-agent of node %s is ready", agent.node.name)

@@ -1,9 +1,8 @@
-"""An interpreter that needs nothing of the machine: for the CNI plugin, which starts on the host.
+"""Bundle a self-contained Python interpreter for the CNI plugin.
 
-The container runtime starts the plugin outside of every container, where there may be no Python or another
-one. So the interpreter goes along, in a directory beside the plugin: its binary, the shared libraries that it
-is linked with, the loader for these, and the few modules of the standard library that the plugin imports.
-``START`` is how a program there is started, from within the directory.
+The container runtime runs the plugin on the host, which may have no suitable Python. A directory next to the
+plugin therefore holds the interpreter, its shared libraries, the dynamic loader, and the standard library
+modules that the plugin imports. ``START`` is the command that runs a program from within that directory.
 """
 
 from __future__ import annotations
@@ -29,12 +28,12 @@ class BundleError(Exception):
 
 
 def interpreter() -> Path:
-    """The binary behind the virtual environment."""
+    """Return the path of the real Python executable that the virtual environment links to."""
     return Path(os.path.realpath(getattr(sys, "_base_executable", None) or sys.executable))
 
 
 def _loader(binary: Path) -> Path:
-    """The loader that an executable names in its program headers (ELF-64, PT_INTERP). Raises BundleError."""
+    """Return the dynamic loader that an ELF-64 executable names in PT_INTERP. Raises BundleError."""
     data = binary.read_bytes()
     if data[:6] != b"\x7fELF\x02\x01":
         raise BundleError(f"{binary} is no executable of a 64-bit little-endian machine")
@@ -51,9 +50,9 @@ def _loader(binary: Path) -> Path:
 
 
 def _libraries(binary: Path) -> tuple[Path, list[Path]]:
-    """The loader that the binary asks for, and the libraries that it finds. Raises BundleError."""
+    """Return the binary's dynamic loader and shared libraries. Raises BundleError."""
     loader = _loader(binary)
-    # ldd is a script that asks the loader just this, and needs a shell for it.
+    # This is what ldd does, but ldd needs a shell.
     done = subprocess.run([str(loader), "--list", str(binary)], capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise BundleError(f"{loader} does not understand {binary}: {done.stderr.strip()}")
@@ -76,11 +75,11 @@ def _modules(python: Path) -> tuple[Path, list[Path]]:
 
 
 def write(directory: Path, programs: Mapping[str, Path]) -> None:
-    """Make the bundle at ``directory``, in place of an older one, with these programs, compiled. Raises
-    BundleError and OSError.
+    """Create or replace the interpreter bundle in ``directory``, and compile ``programs`` into it.
 
-    A plugin that is running keeps the files that it has open; one that starts in the instant of the change
-    is started again by kubelet."""
+    A running plugin keeps its open files. If one starts during the swap and fails, kubelet retries. Raises
+    BundleError and OSError.
+    """
     python = interpreter()
     loader, libraries = _libraries(python)
     library, modules = _modules(python)
@@ -99,7 +98,7 @@ def write(directory: Path, programs: Mapping[str, Path]) -> None:
         for path in modules:
             target = home / path.relative_to(library)
             target.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy2(path, target)  # with its time: the compiled file names it
+            shutil.copy2(path, target)  # keep the mtime, which the .pyc file records
         for name, source in programs.items():
             py_compile.compile(
                 str(source), str(aside / name), name, doraise=True,

@@ -1,8 +1,7 @@
-"""Plugins of the CNI project that the configuration names beside ours, and that a host may have already.
+"""Install the standard CNI plugins that the configuration uses, unless the host has its own.
 
-What is there and works is left alone, whoever put it there: it may be newer than the image's, and other
-configurations may count on it. The image replaces only what an earlier image has brought, which the bundle's
-directory remembers, and what does not work.
+A working plugin from another source is kept: it may be newer, and other configurations may depend on it. Only
+broken plugins and those installed by an earlier image (recorded in the bundle's directory) are replaced.
 """
 
 from __future__ import annotations
@@ -14,23 +13,24 @@ import subprocess
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
-from agent.container.files import replace_file
+from agent.host.files import replace_file
 
-PATIENCE = 10.0  # seconds for a plugin to say its versions
+PATIENCE = 10.0  # seconds for a plugin to respond to VERSION
 
 
 class MissingPlugin(Exception):
-    """Neither the host nor the image has one; the text says what to do."""
+    """A required plugin is on neither the host nor the image."""
 
 
 def install(
     names: Collection[str], source: Path, directory: Path, ours: Mapping[str, str], version: str
 ) -> tuple[dict[str, str], list[str]]:
-    """Put the plugins of ``source`` into ``directory`` where that is ours to do.
+    """Copy plugins from ``source`` to ``directory``, keeping the host's own working plugins.
 
-    ``ours`` has the digests of those that an earlier image has installed; returned are those of now, and a
-    sentence about each that is the host's own. ``version`` is the configuration's, which a plugin has to
-    know; empty for any. Raises MissingPlugin and OSError."""
+    ``ours`` holds the digests of plugins that an earlier image installed. ``version`` is the required CNI
+    version, or empty. Returns the new digests and a message for each of the host's own plugins. Raises
+    MissingPlugin, OSError.
+    """
     installed: dict[str, str] = {}
     remarks = []
     for name in names:
@@ -45,7 +45,7 @@ def install(
                 "SKIP_CNI_BINARIES where the host has it"
             )
         content = (source / name).read_bytes()
-        if theirs and present != content and (problem := what_is_wrong(path, version)) is None:
+        if theirs and present != content and (problem := diagnose_plugin(path, version)) is None:
             remarks.append(f"{path} is the host's own and stays")
             continue
         if theirs and present != content:
@@ -55,10 +55,11 @@ def install(
     return installed, remarks
 
 
-def what_is_wrong(plugin: Path, version: str) -> str | None:
-    """Why a plugin is of no use for a configuration of this version; None if nothing is known against it.
+def diagnose_plugin(plugin: Path, version: str) -> str | None:
+    """Return why a plugin is unusable for this CNI version, or None if no problem is known.
 
-    One that is linked with the host's libraries may not run here, in a container, and says nothing then."""
+    A plugin linked against host libraries may not run in this container; that does not count as a problem.
+    """
     try:
         done = subprocess.run(
             [str(plugin)], input=b"{}", env={"CNI_COMMAND": "VERSION"}, capture_output=True,

@@ -1,7 +1,7 @@
-"""install_cni: the plugin and its configuration onto the host, the kernel's module, the run directory.
+"""install_cni: install the CNI plugin and configuration, load the kernel module, create the run directory.
 
-It runs in the Pod's first container, with the host's directories mounted below /host. The configuration goes
-last: when it is there, the container runtime takes the node's network for ready.
+It runs in the init container, with the host's directories mounted under /host. The configuration is written
+last, because the container runtime then considers the Node's network ready.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from pathlib import Path
 
 import click
 
-from agent.cni import plugin
 from agent.container import bundle, hostplugins, launcher
-from agent.container.files import CONFIGURATIONS, CONFLIST, replace_file
+from agent.core.cni import plugin
+from agent.host.files import CONFIGURATIONS, CONFLIST, replace_file
 
 PLUGIN = "antrea"
 BUNDLE = "antrea.d"
@@ -30,11 +30,11 @@ PROGRAM = "antrea-cni.pyc"  # in the bundle: the plugin proper
 
 
 class InstallError(Exception):
-    """Something is not installed; the text says what and why."""
+    """An installation step failed."""
 
 
 def install_plugin(directory: Path) -> None:
-    """Raises bundle.BundleError and OSError."""
+    """Install the antrea plugin's bundle and launcher. Raises bundle.BundleError, OSError."""
     bundle.write(directory / BUNDLE, {PROGRAM: Path(plugin.__file__)})
     start = [*bundle.START, PROGRAM]
     script = f'#!/bin/sh\ncd "${{0%/*}}/{BUNDLE}" && exec ./{" ".join(start)}\n'
@@ -42,12 +42,11 @@ def install_plugin(directory: Path) -> None:
 
 
 def install_plugins(source: Path, directory: Path, skip: set[str], version: str) -> None:
-    """Ours, and those of the CNI project that the configuration names. Raises hostplugins.MissingPlugin,
-    bundle.BundleError and OSError."""
-    memory = directory / BUNDLE / "installed.json"  # digests of what images have brought, by name
+    """Install antrea and the standard CNI plugins. Raises MissingPlugin, BundleError, OSError."""
+    memory = directory / BUNDLE / "installed.json"  # digests of the plugins that images installed
     try:
-        before = json.loads(memory.read_bytes())
-    except (FileNotFoundError, ValueError):
+        before = dict(json.loads(memory.read_bytes()))
+    except (FileNotFoundError, ValueError, TypeError, RecursionError):
         before = {}
     others = [name for name in OTHERS if name not in skip]
     installed, remarks = hostplugins.install(others, source, directory, before, version)
@@ -58,7 +57,7 @@ def install_plugins(source: Path, directory: Path, skip: set[str], version: str)
 
 
 def load_module(name: str) -> str | None:
-    """Load a kernel module unless it is there; why it cannot be, or None."""
+    """Load a kernel module if needed. Return an error message, or None on success."""
     if Path("/sys/module", name).exists():
         return None
     modprobe = shutil.which("modprobe") or shutil.which("modprobe", path="/usr/sbin:/sbin")
@@ -69,7 +68,9 @@ def load_module(name: str) -> str | None:
 
 
 def has_datapath() -> bool:
-    """Built into the kernel, it is not in /sys/module, and modprobe knows of it only from /lib/modules."""
+    """Probe for the OVS kernel datapath over netlink. If built in, it is absent from /sys/module, and
+    modprobe finds it only through /lib/modules.
+    """
     from pyroute2 import GenericNetlinkSocket, NetlinkError
     from pyroute2.netlink import genlmsg
 
@@ -106,12 +107,12 @@ def command(host: str, conflist: str, plugins: str, chained: bool, when_ready: b
 
 
 def file_mode() -> int:
-    """Of configurations. Raises ValueError."""
+    """Return the mode for CNI configuration files. Raises ValueError."""
     return int(os.environ.get("CONFIG_FILE_MODE") or "644", 8)
 
 
 def cni_version(conflist: Path) -> str:
-    """That a configuration is written in; empty if it does not say. Raises OSError and ValueError."""
+    """Return a configuration's cniVersion, or an empty string. Raises OSError, ValueError."""
     document = json.loads(conflist.read_bytes())
     return str(document.get("cniVersion") or "") if isinstance(document, dict) else ""
 
@@ -136,8 +137,8 @@ def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path, wh
     if conflist is not None:
         replace_file(target, conflist.read_bytes(), mode)
     if when_ready and not (run_dir / AGENT_RAN).exists():
-        (configurations / CONFLIST).unlink(missing_ok=True)  # of the time before a reboot
-    # Runtimes take the first file by name: that of another traffic mode must not stay.
+        (configurations / CONFLIST).unlink(missing_ok=True)  # left from before a reboot
+    # Runtimes use the first file by name, so remove those of other traffic modes.
     for name in (*OLDER, CONFLIST if conflist is None else CHAINED):
         (configurations / name).unlink(missing_ok=True)
     click.echo(f"installed {binaries / PLUGIN}" + (f" and {target}" if conflist else ""))

@@ -1,9 +1,8 @@
-"""install_cni_chaining: puts the plugin ``antrea`` behind the one that gives pods their network, the primary
-(trafficEncapMode networkPolicyOnly).
+"""install_cni_chaining: chain ``antrea`` after the primary CNI plugin (trafficEncapMode networkPolicyOnly).
 
-The configuration of the primary stays as it is. A copy with ``antrea`` at its end goes into a file that
-container runtimes read first (05-antrea.conflist, Antrea v2.7). The primary may write its own anew, for
-example at an update: ``--monitor`` follows it, and puts back what somebody has changed in the copy.
+The primary's configuration is not modified. A copy with ``antrea`` appended goes into a file that runtimes
+read first (05-antrea.conflist, Antrea v2.7). ``--monitor`` updates the copy when the primary rewrites its
+configuration, and reverts other changes to the copy.
 """
 
 from __future__ import annotations
@@ -16,32 +15,30 @@ from typing import Any
 
 import click
 
-from agent.container.files import replace_file
-from agent.container.install_cni import CHAINED, CONFLIST, PLUGIN, file_mode
+from agent.container.install_cni import CHAINED, PLUGIN, file_mode
+from agent.host.files import CONFLIST, replace_file
 from runtime import log, process
 from runtime.tasks import Supervisor
 
 logger = log.get("agent.container.cni")
 
-LOOK_SECONDS = 1.0  # between looks at the directory, which has a handful of small files
+LOOK_SECONDS = 1.0  # between polls of the directory, which has only a few small files
 _SUFFIXES = (".conf", ".conflist", ".json")  # those that container runtimes read
 
 
 def chain(primary: Any) -> dict[str, Any]:
-    """A configuration, of a list of plugins or of a single one, with ``antrea`` behind its plugins.
-
-    Raises ValueError for what is neither."""
+    """Return a conflist or single-plugin configuration with ``antrea`` appended. Raises ValueError."""
     if not isinstance(primary, dict):
         raise ValueError("it is no JSON object")
     if "plugins" in primary:
         whole, plugins = primary, primary["plugins"]
-    else:  # a file of the older kind is one plugin's
+    else:  # the older single-plugin format
         whole = {key: primary[key] for key in ("cniVersion", "name") if key in primary}
         plugins = [{key: value for key, value in primary.items() if key not in whole}]
     if not isinstance(plugins, list) or not all(isinstance(one, dict) and one.get("type") for one in plugins):
         raise ValueError("it has something else than plugins with a type")
     others = [
-        # In this mode Azure's plugin hangs pods on a bridge of its own (Antrea v2.7 changes it as well).
+        # In bridge mode, Azure's plugin attaches Pods to its own bridge (Antrea v2.7 also changes this).
         {**plugin, "mode": "transparent"} if plugin.get("mode") == "bridge" else plugin
         for plugin in plugins
         if plugin["type"] != PLUGIN
@@ -52,27 +49,28 @@ def chain(primary: Any) -> dict[str, Any]:
 
 
 class Chaining:
-    """Keeps the copy in ``directory`` in step with the primary's configuration."""
+    """Keeps the chained configuration in ``directory`` in sync with the primary plugin's."""
 
     def __init__(self, directory: Path, mode: int) -> None:
         self._directory, self._mode = directory, mode
         self._complaint = ""
 
     def reconcile(self) -> bool:
-        """Whether the copy is as it should be. What stands in the way is logged once, and an earlier copy
-        stays: a file may be half written, and a primary that is being replaced comes back."""
+        """Update the chained configuration and return whether that succeeded. A problem is logged once and
+        the old copy stays, because the primary's file may be half written or temporarily missing.
+        """
         complaint = ""
         try:
             complaint = self._follow()
         except OSError as error:
             complaint = str(error)
         if complaint and complaint != self._complaint:
-            logger.warning("The plugin %s cannot be put behind another one yet: %s", PLUGIN, complaint)
+            logger.warning("The plugin %s cannot be chained yet: %s", PLUGIN, complaint)
         self._complaint = complaint
         return not complaint
 
     def _follow(self) -> str:
-        """What stands in the way; empty if nothing. Raises OSError."""
+        """Write the chained configuration. Return a problem, or an empty string. Raises OSError."""
         # Without Antrea runtimes would take the first by name.
         primary = min(
             (
@@ -89,12 +87,12 @@ class Chaining:
             )
         try:
             wanted = json.dumps(chain(json.loads(primary.read_bytes())), indent=2).encode() + b"\n"
-        except ValueError as error:
+        except (ValueError, RecursionError) as error:
             return f"{primary} cannot be used: {error}"
         copy = self._directory / CHAINED
         if not copy.exists() or copy.read_bytes() != wanted:
             replace_file(copy, wanted, self._mode)
-            logger.info("%s has the plugins of %s, and %s behind them", copy, primary.name, PLUGIN)
+            logger.info("Wrote %s with the plugins of %s, followed by %s", copy, primary.name, PLUGIN)
         if primary.name < CHAINED:
             return f"container runtimes read {primary} before {copy.name}. Give it a name that comes later"
         return ""

@@ -1,9 +1,8 @@
-"""The executable that a container runtime starts: no more than it takes to get the bundled interpreter going.
+"""Generate the minimal executable that the container runtime calls to start the bundled interpreter.
 
-A host may have neither a shell nor the loader that an executable of ours would name (Talos, Bottlerocket). So
-this one needs the kernel alone: an ELF file of some 600 bytes that goes to the directory beside it, whatever
-the path, and becomes the program there. It is written here instruction by instruction, because a compiler
-would be one more thing that the image has to be made with.
+A host may have no shell and no usable dynamic loader (Talos, Bottlerocket). This static ELF file of about 600
+bytes needs only the kernel: it changes to the bundle's directory next to itself and executes the interpreter.
+It is assembled by hand so that building the image needs no compiler.
 """
 
 from __future__ import annotations
@@ -15,20 +14,23 @@ import struct
 _BASE = 0x400000  # where the kernel puts the file in memory
 _HEADERS = 64 + 2 * 56  # of the file, and of its two segments
 
-# Numbers of Linux on x86-64.
+# Linux system call numbers on x86-64.
 _WRITE, _EXECVE, _EXIT, _CHDIR, _READLINK = 1, 59, 60, 80, 89
 
 
 def executable(directory: str, arguments: list[str]) -> bytes | None:
-    """Starts ``arguments`` in ``directory``, which lies beside the executable: the first is the program, and
-    paths are relative. None for machines that this module does not know."""
+    """Return an executable that runs the command ``arguments`` in its sibling ``directory``. Paths are
+    relative to that directory. Returns None on unsupported architectures.
+    """
     if platform.machine() != "x86_64":
         return None
     return _file(*_program(directory, arguments))
 
 
 def _program(directory: str, arguments: list[str]) -> tuple[bytes, bytes]:
-    """Constants, which begin behind the headers, and the instructions behind them."""
+    """Return the constant data, which follows the ELF headers, and the machine code, which follows
+    the data.
+    """
     failure = {
         "cniVersion": "0.3.0",
         "code": 5,  # IO failure
@@ -39,7 +41,7 @@ def _program(directory: str, arguments: list[str]) -> tuple[bytes, bytes]:
     constants = bytearray()
 
     def constant(value: bytes) -> int:
-        """Its address."""
+        """Append a constant and return its address."""
         constants.extend(value)
         return _BASE + _HEADERS + len(constants) - len(value)
 
@@ -68,7 +70,7 @@ def _program(directory: str, arguments: list[str]) -> tuple[bytes, bytes]:
         + _call(_CHDIR)
         + _edi(pointers[0])
         + _esi(argv)
-        + b"\x48\x8b\x0c\x24"  # mov rcx, [rsp]: the number of arguments, behind which is the environment
+        + b"\x48\x8b\x0c\x24"  # mov rcx, [rsp]: argc; the environment follows argv
         + b"\x48\x8d\x54\xcc\x10"  # lea rdx, [rsp+rcx*8+16]
         + _call(_EXECVE)  # returns only if it fails
     )
@@ -97,8 +99,7 @@ def _call(number: int) -> bytes:
 
 
 def _file(constants: bytes, instructions: bytes) -> bytes:
-    """Both as an ELF executable: one segment that can be read and executed, and a stack that can be neither
-    executed nor is asked to be."""
+    """Build an ELF executable with one read-execute segment and a non-executable stack."""
     size = _HEADERS + len(constants) + len(instructions)
     header = struct.pack(
         "<16sHHIQQQIHHHHHH",

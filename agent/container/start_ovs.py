@@ -1,11 +1,8 @@
-"""start_ovs: ovsdb-server and ovs-vswitchd of a node, kept running until the container is stopped.
+"""start_ovs: run ovsdb-server and ovs-vswitchd as foreground children, and restart either if it dies.
 
-Both are children of this process, in the foreground: one that dies is started again, and its successor finds
-what the other one needs. With the kernel's datapath vswitchd is told at every start to wait
-(``flow-restore-wait``) until the agent has put the flows back: what the kernel forwards meanwhile stays as it
-was. On SIGTERM the daemons
-leave the datapath as it is, so that established connections outlive an update of the Pod. While another
-container still runs them, this one waits for its turn.
+With the kernel datapath, vswitchd always starts with ``flow-restore-wait``, so the kernel keeps forwarding as
+before until the agent has restored the flows. On SIGTERM the daemons leave the datapath intact, so
+established connections survive a Pod update. If another container still runs the daemons, this one waits.
 """
 
 from __future__ import annotations
@@ -22,7 +19,7 @@ from pathlib import Path
 
 import click
 
-from agent.container.turn import TRUCE, Turn
+from agent.container.ovs_handover import TRUCE, OVSHandover
 from runtime import log, process
 from runtime.child import Child, ProcessSpec
 from runtime.errors import ConfigurationError
@@ -32,11 +29,11 @@ logger = log.get("agent.container.ovs")
 
 SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
 PATIENCE = 30.0  # seconds for ovsdb-server to open its socket
-CHECK_SECONDS = 60.0  # between looks at the size of the log files
+CHECK_SECONDS = 60.0  # between checks of the log files' sizes
 
 
 def _tool(*arguments: str) -> str:
-    """What a program of Open vSwitch prints. Raises ConfigurationError with its complaint."""
+    """Run an OVS tool and return its output. Raises ConfigurationError with its error message."""
     try:
         done = subprocess.run(arguments, capture_output=True, text=True, timeout=PATIENCE, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:
@@ -47,7 +44,7 @@ def _tool(*arguments: str) -> str:
 
 
 def is_ready(path: Path, schema: str) -> bool:
-    """Whether the database can be used as it is. It may be in use."""
+    """Return whether the database exists with the current schema. Safe to call while it is in use."""
     try:
         return path.exists() and _tool("ovsdb-tool", "needs-conversion", str(path), schema) == "no"
     except ConfigurationError:
@@ -55,9 +52,10 @@ def is_ready(path: Path, schema: str) -> bool:
 
 
 def prepare_database(path: Path, schema: str) -> None:
-    """A database of the present schema: made, converted, or begun anew where the file is damaged.
+    """Create the database, convert it to the current schema, or recreate it if it is corrupt.
 
-    Nothing in it is lost for good: the agent writes bridge and ports again. Raises ConfigurationError."""
+    The agent recreates the bridge and ports, so nothing is permanently lost. Raises ConfigurationError.
+    """
     if path.exists():
         try:
             if _tool("ovsdb-tool", "needs-conversion", str(path), schema) == "yes":
@@ -66,14 +64,14 @@ def prepare_database(path: Path, schema: str) -> None:
             return
         except ConfigurationError as error:
             aside = path.with_name(f"{path.name}.damaged-{int(time.time())}")
-            logger.error("The database %s is kept as %s and begun anew: %s", path, aside, error)
+            logger.error("Moving the damaged database %s to %s and recreating it: %s", path, aside, error)
             os.replace(path, aside)
     path.with_name(f".{path.name}.~lock~").unlink(missing_ok=True)
     _tool("ovsdb-tool", "create", str(path), schema)
 
 
 class Daemons:
-    """The two daemons and their places. ``log_megabytes`` and ``log_files`` bound each log."""
+    """Supervises ovsdb-server and ovs-vswitchd. ``log_megabytes`` and ``log_files`` limit each log."""
 
     def __init__(
         self,
@@ -88,7 +86,7 @@ class Daemons:
         self._userspace = userspace
         self._log_bytes, self._log_files = log_megabytes << 20, max(2, log_files)
         self.socket = run_dir / "db.sock"
-        self._turn = Turn(run_dir)
+        self._turn = OVSHandover(run_dir)
         environment = {**os.environ, "OVS_RUNDIR": str(run_dir), "OVS_LOGDIR": str(log_dir)}
         wait = [*self._vsctl(), "set", "Open_vSwitch", ".", "other_config:flow-restore-wait=true"]
         switch = self._daemon("ovs-vswitchd", f"unix:{self.socket}")
@@ -116,7 +114,7 @@ class Daemons:
         )
 
     def _vsctl(self) -> list[str]:
-        """It tries again: ovsdb-server's socket is there a moment before anybody listens on it."""
+        """Return the ovs-vsctl command prefix. It retries: the socket appears before the server listens."""
         return ["ovs-vsctl", "--timeout=15", "--retry", f"--db=unix:{self.socket}", "--no-wait"]
 
     def _daemon(self, name: str, *arguments: str) -> list[str]:
@@ -127,7 +125,7 @@ class Daemons:
         ]  # fmt: skip
 
     async def start(self) -> None:
-        """Raises ConfigurationError when the daemons cannot be started."""
+        """Start both OVS daemons once no other container runs them. Raises ConfigurationError."""
         for directory in (self.run_dir, self.log_dir):
             directory.mkdir(parents=True, exist_ok=True)
         for name in ("ovsdb-server", "ovs-vswitchd", "ovs-vsctl", "ovsdb-tool"):
@@ -155,7 +153,9 @@ class Daemons:
         await asyncio.to_thread(self._describe)
 
     async def give_way(self) -> None:
-        """Never returns; cancel it. Whoever takes the directory over without waiting gets it."""
+        """Stop the daemons whenever another container takes over, then wait to restart. Runs until
+        cancelled.
+        """
         while True:
             await self._turn.lost()
             logger.warning("Another container has taken Open vSwitch over in %s", self.run_dir)
@@ -164,11 +164,11 @@ class Daemons:
             await self.start()
 
     def _describe(self) -> None:
-        """Who this switch is: an id for ever, the host's name, the version that runs."""
+        """Record a permanent system ID, the hostname and the OVS version in OVSDB."""
         vsctl = self._vsctl()
         known = _tool(*vsctl, "--if-exists", "get", "Open_vSwitch", ".", "external_ids:system-id")
         version = _tool("ovs-vswitchd", "--version").splitlines()[0].split()[-1]
-        if self._userspace:  # it may have been otherwise
+        if self._userspace:  # the kernel datapath may have been in use before
             _tool(*vsctl, "remove", "Open_vSwitch", ".", "other_config", "flow-restore-wait")
         _tool(
             *vsctl, "set", "Open_vSwitch", ".", f"external_ids:hostname={os.uname().nodename}",
@@ -176,13 +176,13 @@ class Daemons:
         )  # fmt: skip
 
     async def keep_logs_small(self) -> None:
-        """Never returns; cancel it."""
+        """Rotate the logs periodically until cancelled."""
         while True:
             await asyncio.sleep(CHECK_SECONDS)
             await asyncio.to_thread(self.rotate)
 
     def rotate(self) -> None:
-        """Move logs aside that have grown too large; the daemons open new ones."""
+        """Rotate oversized logs and make the daemons reopen them."""
         for name in ("ovsdb-server", "ovs-vswitchd"):
             path = self.log_dir / f"{name}.log"
             try:
@@ -196,10 +196,10 @@ class Daemons:
                 control = self.run_dir / f"{name}.{(self.run_dir / f'{name}.pid').read_text().strip()}.ctl"
                 _tool("ovs-appctl", "-t", str(control), "vlog/reopen")
             except (OSError, ConfigurationError) as error:
-                logger.warning("The log %s cannot be moved aside: %s", path, error)
+                logger.warning("Failed to rotate the log %s: %s", path, error)
 
     async def stop(self) -> None:
-        """vswitchd first, while its database answers. SIGTERM leaves the kernel's flows where they are."""
+        """Stop vswitchd, then its database, and release the lock. The kernel's flows stay in place."""
         await self.switch.stop()
         await self.database.stop()
         self._turn.give_back()

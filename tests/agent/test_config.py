@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from agent import config, features
-from agent.model import TrafficMode
-from agent.proxy.options import Options
+from agent import config, registry
+from agent.features.proxy.options import Options
+from agent.net.model import TrafficMode
 from runtime.errors import ConfigurationError
 from tests.agent.pipeline.nodes import NODE1
 
 # Every key of upstream's antrea-agent.conf (Antrea v2.7), with a value of the right type.
 UPSTREAM = """
-featureGates: {AntreaPolicy: true, TrafficControl: true}
+featureGates: {AntreaPolicy: true, NFTablesHostNetworkMode: true}
 cniSocket: /var/run/antrea/cni.sock
 clientConnection: {kubeconfig: /k, acceptContentTypes: a, contentType: b, qps: 5, burst: 10}
 antreaClientConnection: {kubeconfig: ""}
@@ -79,17 +79,18 @@ hostNetworkMode: iptables
 def load(tmp_path: Path, text: str) -> config.Settings:
     path = tmp_path / "agent.conf"
     path.write_text(text)
-    return features.load(str(path))
+    return registry.load(str(path))
 
 
 def test_every_key_of_upstream_is_known(tmp_path: Path) -> None:
     settings = load(tmp_path, UPSTREAM)
     assert settings.config.client_connection.kubeconfig == "/k"
-    keys, gates = settings.notes
+    (keys,) = settings.notes  # every gate has an effect
     assert "no effect" in keys
-    assert "multicast" in keys
+    assert "qps" in keys
+    assert "multicast" not in keys
     assert "ovsBridge" not in keys
-    assert "TrafficControl" in gates
+    assert "hostNetwork" not in keys
 
 
 def test_an_empty_file_means_the_defaults(tmp_path: Path) -> None:
@@ -159,8 +160,7 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
-        ("apiPrt: 1", "'apiPrt', which is not known"),
-        ("antreaProxy: {prxyAll: true}", "'antreaProxy.prxyAll', which is not known"),
+        ("externalNode: {policyBypassRules: [{prt: 22}]}", "unknown field `prt`"),
         ("podCIDRs: 10.10.0.0/16;10.20.0.0/16", "podCIDRs"),
         ("apiPort: many", "apiPort in"),
         ("apiPort: 70000", "apiPort in"),
@@ -178,6 +178,7 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
             "nothing of an external node is encrypted",
         ),
         ("apiAddress: localhost", "write an IP address"),
+        ("newPodsWithoutController: open", "Wait or Start"),
         ("policyWaitTimeout: 0", "above 0"),
         ("egress: {exceptCIDRs: [10.0.0.0/8, 10.0.0.1]}", "Egress Except CIDR 10.0.0.1 is invalid"),
         ("egress: {exceptCIDRs: [10.0.0.0/33]}", "Egress Except CIDR 10.0.0.0/33 is invalid"),
@@ -195,7 +196,6 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
             "it needs trafficEncapMode encap",
         ),
         ("antreaProxy: {nodePortAddresses: [192.0.2.1]}", "write CIDRs"),
-        ("featureGates: {NoSuchGate: true}", "'NoSuchGate'"),
         ("apiPort: 1\napiPort: 2", "twice"),
         ("[", "not valid YAML"),
     ],
@@ -272,3 +272,32 @@ def test_a_file_of_ones_own_cannot_turn_an_overlays_encryption_off(tmp_path: Pat
     monkeypatch.setenv("ANTREA_REQUIRE_ENCRYPTION", "wireGuard")
     with pytest.raises(ConfigurationError, match="write wireGuard, or use an overlay without encryption"):
         load(tmp_path, "")
+
+
+def test_unknown_keys_and_gates_are_ignored_with_a_warning(tmp_path: Path) -> None:
+    text = "{apiPort: 7, newSection: {a: 1}, antreaProxy: {prxyAll: true}, featureGates: {Egres: false}}"
+    settings = load(tmp_path, text)
+    assert settings.config.api_port == 7
+    assert settings.gates.enabled("Egress")
+    section, key, gate = settings.notes
+    assert "'newSection', which is not known and is ignored" in section
+    assert re.search(r"'antreaProxy.prxyAll'.*did you mean antreaProxy.proxyAll\?", key)
+    assert re.search(r"'Egres'.*is ignored.*did you mean Egress\?", gate)
+
+
+def test_host_network_mode(tmp_path: Path) -> None:
+    for text in ("iptables", "NFTables\nfeatureGates: {NFTablesHostNetworkMode: true}"):
+        assert load(tmp_path, f"hostNetworkMode: {text}").notes == ()
+    for mode, remedy in (
+        ("ebpf", "write iptables or nftables"),
+        ("nftables", "gate NFTablesHostNetworkMode"),
+    ):
+        with pytest.raises(ConfigurationError, match=remedy):
+            load(tmp_path, f"hostNetworkMode: {mode}")
+
+
+@pytest.mark.parametrize("mode", TrafficMode)
+def test_host_network_acceleration_is_the_default_in_routed_modes(tmp_path: Path, mode: TrafficMode) -> None:
+    text, is_enabled = f"trafficEncapMode: {mode.value}\n", registry.HostNetworkAcceleration.is_enabled
+    assert is_enabled(load(tmp_path, text)) == (mode.value in ("noEncap", "hybrid"))
+    assert not is_enabled(load(tmp_path, text + "hostNetworkAcceleration: {enable: false}"))

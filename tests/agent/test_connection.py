@@ -7,10 +7,10 @@ import asyncio
 import pytest
 from aiohttp import web
 
-from agent import connection as connection_module
-from agent.connection import ControllerConnection, FixedController
-from agent.policies.stream import Item
-from agent.policies.watch import Watcher
+from agent.core import connection as connection_module
+from agent.core.connection import ControllerConnection, FixedController
+from agent.core.policies.stream import Item
+from agent.core.policies.watch import Watcher
 from client.controller import Rotation
 from client.endpoint import Endpoint
 from client.errors import ConnectionFailed
@@ -122,3 +122,14 @@ async def test_a_controller_that_cannot_serve_is_left_for_another(status: int | 
     await asyncio.gather(task, return_exceptions=True)
     await connection.close()
     await runner.cleanup()
+
+
+async def test_a_client_that_is_being_closed_is_not_returned(monkeypatch: pytest.MonkeyPatch) -> None:
+    connection = ControllerConnection(Locator(Endpoint("http://127.0.0.1:1"), Endpoint("http://127.0.0.1:2")))
+    returned = []
+
+    async def close() -> None:
+        returned.append(await connection.current())
+
+    monkeypatch.setattr(await connection.connect(), "close", close)
+    assert [await connection.connect()] == returned

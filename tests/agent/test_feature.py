@@ -20,7 +20,7 @@ def flows(node: Node) -> str:  # noqa: F811
 def test_a_feature_brings_its_flows_answers_figures_and_its_end(node: Node) -> None:  # noqa: F811
     node.command = [sys.executable, "-m", "tests.agent.greeting"]
     settings = yaml.safe_load(node.config.read_text())
-    node.config.write_text(yaml.safe_dump({**settings, "featureGates": {"TrafficControl": True}}))
+    node.config.write_text(yaml.safe_dump({**settings, "featureGates": {"NFTablesHostNetworkMode": True}}))
     log = node.start()
     assert "no effect" not in log
     assert "priority=7 " in flows(node)
@@ -36,4 +36,7 @@ def test_a_feature_brings_its_flows_answers_figures_and_its_end(node: Node) -> N
     while left.exists():
         assert time.monotonic() < deadline
         time.sleep(0.05)
-    assert "greetings" not in node.get("metrics")
+    metrics = node.get("metrics")
+    assert "greetings" not in metrics
+    for name in ("conntrack_max_connection_count", "ovs_flow_ops_count", "ovs_meter_packet_dropped_count"):
+        assert f"\nantrea_agent_{name}" in metrics, "upstream exports it with the default feature gates"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.cni import plugin
+from agent.core.cni import plugin
 from tests.agent.test_process import Node, mods
 from tests.agent.test_soak import Pods
 from tests.support.smalldisk import SmallDisk, small_disk

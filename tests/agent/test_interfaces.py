@@ -8,8 +8,8 @@ from dataclasses import replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.interfaces import InterfaceChange, InterfaceStore
-from agent.model import PodInterface
+from agent.core.interfaces import InterfaceChange, InterfaceStore
+from agent.net.model import PodInterface
 
 
 def interface(

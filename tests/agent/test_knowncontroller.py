@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.knowncontroller import KnownController
+from agent.core.knowncontroller import KnownController
 from apiserver.issuing import create_authority
-from client.controller import Whereabouts
+from client.controller import ControllerLocation
 
 CA = create_authority("antrea-ca").certificate.decode()
-KNOWN = Whereabouts(CA, ("10.0.0.1:10349", "[fd00::1]:10349"))
+KNOWN = ControllerLocation(CA, ("10.0.0.1:10349", "[fd00::1]:10349"))
 
 
 def test_what_was_saved_is_loaded_by_the_next_process(tmp_path: Path) -> None:
@@ -64,7 +64,7 @@ def test_a_spoilt_file_is_named_and_ignored(
 def test_what_a_newer_agent_has_added_is_passed_over(tmp_path: Path) -> None:
     path = tmp_path / "controller.json"
     path.write_bytes(document(more=1))
-    assert KnownController(path, "kube-system").load() == Whereabouts(CA, ("10.0.0.1:1",))
+    assert KnownController(path, "kube-system").load() == ControllerLocation(CA, ("10.0.0.1:1",))
 
 
 def test_a_place_that_cannot_be_written_is_named(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

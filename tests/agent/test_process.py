@@ -20,9 +20,9 @@ from typing import Any
 import pytest
 import yaml
 
-from agent.policies.disk import PolicyDisk
-from agent.policies.objects import Kind
-from agent.policies.stream import Put, decode
+from agent.core.policies.disk import PolicyDisk
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import Put, decode
 from tests.agent.policies.support import group_message, policy_message
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.patience import end_within
@@ -68,6 +68,7 @@ class Node:
                     "ovsRunDir": str(self.ovs.run_dir),
                     "hostProcPathPrefix": "",
                     "nodeName": "n1",
+                    "newPodsWithoutController": "Start",  # this node has no controller and no Kubernetes API
                     "runDir": str(self.run_dir),
                     "cniDataDir": str(self.directory / "cni"),
                 }
@@ -303,7 +304,7 @@ def test_an_agent_waits_for_the_device_to_other_nodes(node: Node) -> None:
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
-        ("apiPrt: 1", "'apiPrt', which is not known"),
+        ("apiPort: many", "The value of apiPort"),
         ("clientConnection: {kubeconfig: /no/such/file}", "/no/such/file"),
     ],
 )

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from unittest import mock
 
-from agent.feature import Feature, Features
-from agent.pipeline.client import ProgrammerError
+from agent.core.feature import Feature, Features
+from agent.datapath.pipeline.client import ProgrammerError
 from runtime.tasks import Supervisor
 
 
@@ -14,10 +14,10 @@ async def test_features_hear_of_the_removal_though_the_switch_was_away():
     moments, done = [], asyncio.Event()
 
     class Noting(Feature):
-        def forget(self):
+        def drop_stale_state(self):
             moments.append("forget")
 
-        async def removed(self):
+        async def after_prune(self):
             moments.append("removed")
             done.set()
 

@@ -24,7 +24,7 @@ from typing import Any
 
 import pytest
 
-from agent.cni import plugin
+from agent.core.cni import plugin
 from tests.agent.test_process import Node
 from tests.support.ovs import Namespace
 from tests.support.patience import stretched

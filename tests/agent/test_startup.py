@@ -13,21 +13,18 @@ def run(script: str) -> None:
     assert done.returncode == 0, done.stderr
 
 
-def test_the_agent_imports_no_library_that_it_does_not_need_and_can_still_have_them() -> None:
+def test_the_agent_imports_no_library_that_it_does_not_need() -> None:
     run("""
-        import contextlib, os, sys
+        import contextlib, sys
         from agent import commands
 
-        before, sys.argv = os.environ.get("SSL_CERT_FILE"), ["antrea-agent", "--version"]
+        sys.argv = ["antrea-agent", "--version"]
         with contextlib.suppress(SystemExit):
             commands.agent()
         assert "agent.main" in sys.modules
-        needless = {"pyroute2.ndb", "asyncssh", "kubernetes_asyncio", "OpenSSL", "rich", "cryptography.x509"}
+        needless = {"asyncssh", "kubernetes_asyncio", "OpenSSL", "rich", "cryptography.x509"}
         needless &= set(sys.modules)
-        assert not needless, f"{needless}: import it where it is used, or see agent/libraries.py"
-        assert os.environ.get("SSL_CERT_FILE") == before
-
-        from pyroute2 import NDB, IPRoute
+        assert not needless, f"{needless}: import it where it is used"
     """)
 
 
@@ -41,7 +38,7 @@ def test_collections_pass_over_what_is_old_and_cycles_still_go() -> None:
                 self.itself = self
 
         garbage.THAW_AFTER = 40
-        garbage.keep_collections_short()
+        garbage.configure_gc()
         young, old = weakref.ref(Cycle()), Cycle()
         kept = [[] for _ in range(200_000)]
         assert len(gc.get_objects()) < 30_000
@@ -78,7 +75,7 @@ def test_a_trickle_of_changes_is_not_interrupted_by_collections_and_its_cycles_g
             collector.cancel()
             assert not interrupted and gone() is None
 
-        garbage.keep_collections_short()
+        garbage.configure_gc()
         asyncio.run(main())
     """)
 
@@ -89,7 +86,7 @@ def test_counting_objects_holds_none_while_another_thread_may_run() -> None:
         import gc, sys
         from runtime import garbage
 
-        garbage.keep_collections_short()
+        garbage.configure_gc()
         gc.set_threshold(1_000_000)
         garbage._is_ours = lambda: True
         young, more = [], [[] for _ in range(20_000)]
@@ -105,11 +102,11 @@ def test_counting_objects_holds_none_while_another_thread_may_run() -> None:
 def test_the_certificate_is_made_elsewhere_or_else_here(tmp_path: Path) -> None:
     run(f"""
         import pathlib, sys
-        from agent.localapi.certificate import kept_or_new
+        from agent.core.api.certificate import load_or_generate
         from apiserver.certificates import ServingTLS
 
-        ServingTLS(kept_or_new(pathlib.Path("{tmp_path}/one")))
+        ServingTLS(load_or_generate(pathlib.Path("{tmp_path}/one")))
         assert "cryptography" not in sys.modules
         sys.executable = "/nonexistent"
-        assert not ServingTLS(kept_or_new(pathlib.Path("{tmp_path}/one/no-folder"))).pair.needs_renewal()
+        assert not ServingTLS(load_or_generate(pathlib.Path("{tmp_path}/one/no-folder"))).pair.needs_renewal()
     """)

@@ -10,17 +10,17 @@ from pathlib import Path
 
 import pytest
 
-from agent.cni.ipam import HostLocalIPAM
-from agent.egress.marks import Marks
-from agent.knowncontroller import KnownController
-from agent.knownnode import _read as read_node
-from agent.ovs.ports import Port, pod_interface
-from agent.pipeline.client import ConjunctionIds, GroupNumbers
-from agent.pipeline.cookies import load_round
-from agent.pipeline.priorities import Precedence, RulePriorities
-from agent.policies.disk import PolicyDisk
-from agent.policies.objects import Kind
-from agent.policies.stream import Put
+from agent.core.cni.ipam import HostLocalIPAM
+from agent.core.knowncontroller import KnownController
+from agent.core.nodes.knownnode import _read as read_node
+from agent.core.policies.disk import PolicyDisk
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import Put
+from agent.datapath.ovs.ports import Port, pod_interface
+from agent.datapath.pipeline.client import ConjunctionIds, GroupNumbers
+from agent.datapath.pipeline.cookies import load_round
+from agent.datapath.pipeline.priorities import Precedence, RulePriorities
+from agent.features.egress.marks import Marks
 
 RECORDED = Path(__file__).parents[1] / "data" / "state-v1" / "node"
 LAYOUT = "36496c90e000cd5a"

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from agent.model import RemoteNode, TrafficMode
-from agent.traffic import Path, next_hop, path_to
+from agent.net.model import RemoteNode, TrafficMode
+from agent.net.traffic import Path, next_hop, path_to
 from tests.agent.pipeline.nodes import DUAL, ip, network
 
 ENCAP, NO_ENCAP, HYBRID = TrafficMode.ENCAP, TrafficMode.NO_ENCAP, TrafficMode.HYBRID

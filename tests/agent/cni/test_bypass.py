@@ -20,8 +20,8 @@ from dataclasses import dataclass, replace
 import pytest
 from pyroute2 import IPRoute
 
-from agent.cni import veth
-from agent.nodes.hostrules import ruleset
+from agent.host import veth
+from agent.host.hostrules import ruleset
 from tests.agent.nodes.test_hostrules import CONFIG
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from agent.cni import conflist
+from agent.core.cni import conflist
 
 
 class Node:

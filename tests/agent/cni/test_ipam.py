@@ -16,8 +16,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.cni import ipam as module
-from agent.cni.ipam import HostLocalIPAM, NoFreeAddress
+from agent.core.cni import ipam as module
+from agent.core.cni.ipam import HostLocalIPAM, NoFreeAddress
 from tests.support.smalldisk import small_disk
 
 V4 = ipaddress.ip_network("10.77.1.0/29")  # pods: .2 to .6
@@ -285,3 +285,11 @@ def test_the_module_uses_only_the_writes_that_the_kill_test_knows() -> None:
     source = Path(module.__file__ or "").read_text()
     for name in ("write_text", "write_bytes", "os.rename", "symlink", "truncate", "os.open(self.directory /"):
         assert source.count(name) == (1 if name.startswith("os.open") else 0), name
+
+
+def test_usage_counts_each_cidr(tmp_path: Path) -> None:
+    ipam = HostLocalIPAM(tmp_path, [V4, V6])
+    for container in "abc":
+        ipam.allocate(container)
+    ipam.release("b")
+    assert ipam.usage() == [("10.77.1.0/29", 2, 5), ("fd00::/125", 2, 6)]

@@ -20,9 +20,9 @@ from typing import Any
 
 import pytest
 
-from agent.cni import plugin
-from agent.cni.naming import host_interface_name
-from agent.cni.server import SERVICE
+from agent.core.cni import plugin
+from agent.core.cni.naming import host_interface_name
+from agent.core.cni.server import SERVICE
 from tests.support.forked import MINI_AGENT, Forked
 from tests.support.ovs import Namespace, OpenVSwitch, run, unique
 from tests.support.patience import end_within, stretched

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from agent.cni.locks import KeyedLocks
+from agent.core.cni.locks import KeyedLocks
 
 
 async def test_one_after_another_and_side_by_side() -> None:

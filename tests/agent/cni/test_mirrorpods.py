@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from agent.cni.errors import TRY_AGAIN_LATER, CNIError
-from agent.cni.inheritance import gone
-from agent.cni.mirrorpods import MirrorPods
-from agent.cni.pods import LocalPod
-from agent.cni.requests import NetworkConfig, Request
-from agent.model import PodInterface
+from agent.core.cni.errors import TRY_AGAIN_LATER, CNIError
+from agent.core.cni.mirrorpods import MirrorPods
+from agent.core.cni.pods import LocalPod
+from agent.core.cni.recovery import gone
+from agent.core.cni.requests import NetworkConfig, Request
+from agent.net.model import PodInterface
 from client.endpoint import Endpoint
 from client.rest import RestClient
 

@@ -15,22 +15,22 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from agent.cni.attach import PodAttacher
-from agent.cni.chained import ChainedAttacher
-from agent.cni.errors import CNIError
-from agent.cni.feature import Pods
-from agent.cni.ipam import HostLocalIPAM
-from agent.cni.naming import suffix
-from agent.cni.readiness import NoPolicies
-from agent.cni.requests import NetworkConfig, Request
-from agent.cni.server import CNIServer
-from agent.interfaces import InterfaceStore
-from agent.model import TrafficMode
-from agent.nodes.netlink import Netlink
-from agent.ovs.bridge import OVSBridge
-from agent.ovs.database import Database, DatabaseError
-from agent.pipeline.pod_connectivity import PodConnectivity
-from agent.pipeline.programmer import FlowProgrammer
+from agent.core.cni.attach import PodAttacher
+from agent.core.cni.chained import ChainedAttacher
+from agent.core.cni.errors import CNIError
+from agent.core.cni.ipam import HostLocalIPAM
+from agent.core.cni.naming import suffix
+from agent.core.cni.readiness import NoPolicies
+from agent.core.cni.requests import NetworkConfig, Request
+from agent.core.cni.server import CNIServer
+from agent.core.interfaces import InterfaceStore
+from agent.datapath.ovs.bridge import OVSBridge
+from agent.datapath.ovs.database import Database, DatabaseError
+from agent.datapath.pipeline.pod_connectivity import PodConnectivity
+from agent.datapath.pipeline.programmer import FlowProgrammer
+from agent.features.pods.feature import Pods
+from agent.host.netlink import Netlink
+from agent.net.model import TrafficMode
 from runtime.tasks import Supervisor
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, OpenVSwitch, unique

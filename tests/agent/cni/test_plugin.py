@@ -21,9 +21,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.cni import plugin
-from agent.cni import v1beta1_pb2 as pb
-from agent.cni.server import SERVICE
+from agent.core.cni import plugin
+from agent.core.cni import v1beta1_pb2 as pb
+from agent.core.cni.server import SERVICE
 from tests.support.patience import stretched
 
 CONFIG = {"cniVersion": "1.0.0", "name": "antrea", "type": "antrea", "ipam": {"type": "host-local"}}

@@ -10,12 +10,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.cni import v1beta1_pb2 as pb
-from agent.cni.errors import CNIError
-from agent.cni.naming import host_interface_name
-from agent.cni.previous import previous_result
-from agent.cni.requests import SUPPORTED_VERSIONS, Request, decode_request
-from agent.cni.results import Attachment, add_result
+from agent.core.cni import v1beta1_pb2 as pb
+from agent.core.cni.errors import CNIError
+from agent.core.cni.naming import host_interface_name
+from agent.core.cni.previous import previous_result
+from agent.core.cni.requests import SUPPORTED_VERSIONS, Request, decode_request
+from agent.core.cni.results import Attachment, add_result
 
 CONFIG: dict[str, Any] = {
     "cniVersion": "1.0.0",

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from agent.container.install_cni import install_plugin
-from agent.pipeline.cookies import ROUND_FILE
+from agent.datapath.pipeline.cookies import ROUND_FILE
 from tests.support.patience import stretched
 
 ROOT = Path(__file__).parents[3]

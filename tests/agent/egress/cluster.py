@@ -19,7 +19,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from agent.cni import plugin
+from agent.core.cni import plugin
 from tests.agent.nodes.test_lab import LabNode, node_object, prepare_underlay
 from tests.support.ovs import Namespace, OpenVSwitch, unique
 from tests.support.patience import stretched

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from agent.egress import refusals
-from agent.egress.model import Bandwidth, Subnet
-from agent.nodes.objects import EGRESS_LIMIT_ANNOTATION, REFUSED_ANNOTATION
+from agent.core.nodes.objects import EGRESS_LIMIT_ANNOTATION, REFUSED_ANNOTATION
+from agent.features.egress import unassignable_ips
+from agent.features.egress.model import Bandwidth, Subnet
 from tests.agent.egress.world import LOST, NAMES, OWN, World
 
 POOLED = {"egressIP": "1.1.1.1", "externalIPPool": "pool"}  # node1 has it, else node2
@@ -105,6 +105,17 @@ async def test_without_a_node_for_the_address_pods_have_their_nodes() -> None:
     [condition] = world.objects["e"]["status"]["conditions"]
     assert condition["message"] == "Failed to assign the IP to EgressNode: no Node available"
     assert sum("e" in board.reports for board in world.boards.values()) == 1  # one agent is elected to say so
+
+
+@pytest.mark.parametrize(("lost", "falls_back"), [(["node2"], True), (["node2", "node3"], False)])
+async def test_only_a_majority_concludes_that_a_pool_has_no_node(lost: list[str], falls_back: bool) -> None:
+    world = await world_with(POOLED)
+    await world.node("node2", 2, {"role": "egress"})
+    await world.pool(nodeSelector={"matchLabels": {"role": "egress"}})
+    await world.settle()
+    await world.lose(*lost)
+    await world.settle()
+    assert (world.leaves()[0] == OWN) == falls_back
 
 
 async def test_a_node_keeps_its_own_address_whatever_a_pool_says() -> None:
@@ -325,7 +336,7 @@ async def test_what_a_node_cannot_have_another_has(monkeypatch: pytest.MonkeyPat
     await world.settle()
     assert (world.holders("1.1.1.1"), world.ever()) == (["node2"], {"1.1.1.1"})
 
-    monkeypatch.setattr(refusals, "RETRY", 0.0)
+    monkeypatch.setattr(unassignable_ips, "RETRY", 0.0)
     await world.settle()
     assert world.holders("1.1.1.1") == ["node2"]
     world.hosts["node1"].refused.clear()
@@ -447,7 +458,7 @@ async def test_the_address_of_a_failed_pass_goes_without_the_switch(monkeypatch:
     world = await half_done(monkeypatch, TimeoutError())
     world.hosts["node1"].broken = True
     await world.node("node1", 1, annotations={EGRESS_LIMIT_ANNOTATION: "0"})
-    world.controllers["node1"].look_at_host()  # as after every failure
+    world.controllers["node1"].resync_host()  # as after every failure
     with pytest.raises(ConnectionError):
         await world.controllers["node1"].reconcile()
     assert world.holders("1.1.1.1") == []
@@ -525,6 +536,28 @@ async def test_before_the_first_pass_selected_pods_can_be_held_back() -> None:
     await world.egress("e", POOLED, **EVERYWHERE)
     world.controllers["node1"].hold_back()
     assert world.hosts["node1"].held == ["pod1"]
+
+
+async def test_after_the_first_pass_no_pod_is_held_back() -> None:
+    world = await world_with(POOLED)
+    world.controllers["node1"].hold_back()
+    assert world.hosts["node1"].held == []
+
+
+async def test_a_node_that_rejoins_releases_addresses_before_it_announces_the_rest() -> None:
+    world = await world_with(POOLED)
+    await world.lose("node1", "node3")
+    await world.settle()
+    assert "node2" in world.holders("1.1.1.1")
+    world.gossip.alive = frozenset(NAMES)
+    await world.lose()
+    holders: asyncio.Future[list[str]] = asyncio.Future()
+    controller = world.controllers["node2"]
+    controller.after_next_pass(lambda: holders.set_result(world.holders("1.1.1.1")))
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(controller.run())
+        assert await holders == ["node1"]
+        running.cancel()
 
 
 async def test_who_stays_alone_begins_all_the_same_and_a_failure_is_repaired() -> None:

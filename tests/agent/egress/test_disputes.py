@@ -9,9 +9,9 @@ from typing import Any
 
 import msgspec
 
-from agent.egress import status
-from agent.egress.inputs import Egress, read_egress
-from agent.egress.status import Report, Reporter
+from agent.features.egress import status
+from agent.features.egress.inputs import Egress, read_egress
+from agent.features.egress.status import Report, Reporter
 from client.table import Table
 from client.watch import WatchFrame
 from tests.agent.egress.world import raw
@@ -52,12 +52,12 @@ class Api:
 
 
 @asynccontextmanager
-async def reporting(api: Api, name: str, hears_most: bool, clock: list[float]) -> AsyncIterator[Reporter]:
+async def reporting(api: Api, name: str, sees_majority: bool, clock: list[float]) -> AsyncIterator[Reporter]:
     reporter = Reporter(
         api,  # type: ignore[arg-type]
         name,
         await api.table(),
-        lambda: hears_most,
+        lambda: sees_majority,
         lambda: clock[0],
     )
     task = asyncio.create_task(reporter.run())

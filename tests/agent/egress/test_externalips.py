@@ -14,13 +14,13 @@ from typing import Any
 import pytest
 
 from agent import config
-from agent.egress.externalips import ExternalIPs
-from agent.egress.parts import Datapath
-from agent.localapi.answers import Refused
-from agent.model import IPAddress
-from agent.nodes.controller import NodeController
-from agent.nodes.objects import NodeFacts
-from agent.services.watches import ServiceWatches
+from agent.core.api.handlers import HandlerError
+from agent.core.nodes.controller import NodeController
+from agent.core.nodes.objects import NodeFacts
+from agent.core.services.watches import ServiceWatches
+from agent.features.egress.externalips import ExternalIPs
+from agent.features.egress.parts import Datapath
+from agent.net.model import IPAddress
 from client import kubeconfig
 from client.endpoint import Endpoint, bearer
 from client.reflector import Reflector
@@ -290,7 +290,7 @@ async def test_a_service_is_answered_for(agent: Agent) -> None:
     ]
     assert await rows({"name": "l", "namespace": "shop"}) == [local]
     assert await rows({"namespace": "none"}) is None
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(HandlerError) as refused:
         await rows({"name": "none"})
     assert refused.value.status == 404
 

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from agent.egress.inputs import MOST_KBPS, read_egress, read_key, read_pool
-from agent.egress.model import Bandwidth, Subnet
-from agent.egress.services import Service, with_external_ip
-from agent.services.objects import read_service
+from agent.core.services.objects import read_service
+from agent.features.egress.inputs import MOST_KBPS, read_egress, read_key, read_pool
+from agent.features.egress.model import Bandwidth, Subnet
+from agent.features.egress.services import Service, with_external_ip
 from tests.agent.egress.world import raw
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from agent.egress import leftovers
-from agent.egress.crossing import Crossing
-from agent.egress.model import LocalIP, Subnet
-from agent.egress.snat import SourceNAT
-from agent.hostips import EgressRoutes, HostAddresses
-from agent.nodes.netlink import Netlink
+from agent.features.egress import cleanup
+from agent.features.egress.hostips import EgressRoutes, HostAddresses
+from agent.features.egress.model import LocalIP, Subnet
+from agent.features.egress.snat import SourceNAT
+from agent.host.mac_mark import MACMark
+from agent.host.netlink import Netlink
 from tests.agent.hostips.segment import Segment, ip, node_config
 from tests.support.podnet import inside
 
@@ -41,19 +41,19 @@ def state(host):
 
 
 async def test_addresses_rules_and_routes_go(host, netlink):
-    before, crossing = state(host), Crossing(NODE)
+    before, crossing = state(host), MACMark(NODE)
     local = LocalIP(ip=ip("198.51.100.7"), mark=1, subnet=SUBNET)
     await HostAddresses(netlink, NODE).apply({local.ip: SUBNET})
     await SourceNAT(NODE, crossing, netlink).apply([local])
     await crossing.apply([1])
     await EgressRoutes(netlink, NODE, crossing.rule_match).apply([local])
     assert all(now != then for now, then in zip(state(host), before, strict=True))
-    await leftovers.remove(netlink, NODE)
+    await cleanup.remove(netlink, NODE)
     assert state(host) == before
 
 
 async def test_where_there_never_was_one_its_routing_tables_are_left_to_others(host, netlink):
     host.run("ip", "route", "add", "default", "via", "192.0.2.9", "table", "101")
     before = state(host)
-    await leftovers.remove(netlink, NODE)
+    await cleanup.remove(netlink, NODE)
     assert state(host) == before

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.egress.placement import NO_NODE, Claim, Place, place
-from agent.egress.ring import Ring
+from agent.features.egress.placement import NO_NODE, Claim, Placement, place
+from agent.features.egress.ring import Ring
 
 A = Claim("egressA", "1.1.1.1", "pool", "2026-01-01T00:00:00Z")
 B = Claim("egressB", "1.1.1.11", "pool", "2026-01-01T00:00:01Z")
@@ -54,7 +54,7 @@ def test_of_the_same_age_the_first_by_name_is_the_older() -> None:
 
 def test_without_its_pool_an_address_has_no_place() -> None:
     result = place([A], {}, lambda node: 1)
-    assert result == {"egressA": Place(problem="the ExternalIPPool pool does not exist")}
+    assert result == {"egressA": Placement(problem="the ExternalIPPool pool does not exist")}
 
 
 NODES = [f"node{number}" for number in range(6)]
@@ -77,13 +77,13 @@ def test_the_rule_word_by_word(
 ) -> None:
     """A node is left out if it would have more different addresses than its limit; the ring chooses."""
     rings = {pool: Ring.of(members) for pool, members in pools.items()}
-    expected: dict[str, Place] = {}
+    expected: dict[str, Placement] = {}
     on: dict[str, set[str]] = {node: set() for node in NODES}
     for claim in sorted(wanted, key=lambda claim: (claim.created, claim.name)):
         fits = [
             node for node in rings[claim.pool].walk(claim.ip) if len(on[node] | {claim.ip}) <= limits[node]
         ]
-        expected[claim.name] = Place(fits[0]) if fits else Place(problem=NO_NODE)
+        expected[claim.name] = Placement(fits[0]) if fits else Placement(problem=NO_NODE)
         if fits:
             on[fits[0]].add(claim.ip)
     assert place(wanted, rings, limits.__getitem__) == expected

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from agent.egress.pools import EVERYBODY, Pools
-from agent.egress.ring import Ring
+from agent.features.egress.pools import ALL_NODES, Pools
+from agent.features.egress.ring import Ring
 from tests.agent.egress.world import NAMES, World
 
 
@@ -23,15 +23,15 @@ async def test_members() -> None:
     pools = Pools("node1", world.pools, world.nodes, world.gossip)
     await world.pool("all")
     await world.pool("some", nodeSelector={"matchExpressions": [{"key": "x", "operator": "Exists"}]})
-    assert await members(pools) == {"all": "123", "some": "", EVERYBODY: "123"}
+    assert await members(pools) == {"all": "123", "some": "", ALL_NODES: "123"}
     await world.node("node2", 2, {"x": ""})
     await world.node("node3", 3, {"x": ""})
-    assert await members(pools) == {"all": "123", "some": "23", EVERYBODY: "123"}
+    assert await members(pools) == {"all": "123", "some": "23", ALL_NODES: "123"}
     await world.node("node3", 3, {"x": "", "kubernetes.io/os": "windows"})
-    assert await members(pools) == {"all": "12", "some": "2", EVERYBODY: "12"}
+    assert await members(pools) == {"all": "12", "some": "2", ALL_NODES: "12"}
     await world.lose("node2")
     await world.delete(world.pools, "all")
-    assert await members(pools) == {"some": "", EVERYBODY: "1"}
+    assert await members(pools) == {"some": "", ALL_NODES: "1"}
     assert {name: str(ip) for name, ip in world.gossip.peers.items()} == {"node2": "192.0.2.2"}
 
 
@@ -39,7 +39,9 @@ async def test_of_two_halves_one_counts_as_most() -> None:
     world = World()
     await world.begin()
     await world.node("node4", 4)
-    hears_most = {name: Pools(name, world.pools, world.nodes, world.gossip).hears_most for name in NAMES}
+    sees_majority = {
+        name: Pools(name, world.pools, world.nodes, world.gossip).sees_majority for name in NAMES
+    }
     for alive, most in (
         ("1234", True),
         ("234", True),
@@ -49,7 +51,7 @@ async def test_of_two_halves_one_counts_as_most() -> None:
         ("", False),
     ):
         world.gossip.alive = frozenset(f"node{number}" for number in alive)
-        assert [hears() for hears in hears_most.values()] == [most] * 3, alive
+        assert [hears() for hears in sees_majority.values()] == [most] * 3, alive
 
 
 async def test_a_ring_that_nothing_has_happened_to_is_the_same() -> None:

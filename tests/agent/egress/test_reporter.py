@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from agent.egress import status
-from agent.egress.inputs import read_egress
-from agent.egress.status import Report, Reporter
+from agent.features.egress import status
+from agent.features.egress.inputs import read_egress
+from agent.features.egress.status import Report, Reporter
 from client.errors import ApiError
 from client.table import Table
 from runtime.backoff import Backoff

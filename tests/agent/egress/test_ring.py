@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.egress.ring import Ring
+from agent.features.egress.ring import Ring
 
 TENS = [f"10.1.1.{last}" for last in range(10)]
 

@@ -11,12 +11,12 @@ from dataclasses import replace
 
 import pytest
 
-from agent.egress import snat
-from agent.egress.crossing import Crossing
-from agent.egress.model import LocalIP, Subnet
-from agent.egress.snat import SourceNAT
-from agent.model import IPAddress
-from agent.nodes.netlink import Netlink
+from agent.features.egress import snat
+from agent.features.egress.model import LocalIP, Subnet
+from agent.features.egress.snat import SourceNAT
+from agent.host.mac_mark import MACMark
+from agent.host.netlink import Netlink
+from agent.net.model import IPAddress
 from tests.agent.egress.test_controller import POOLED, world_with
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, unique
@@ -34,7 +34,7 @@ ELSEWHERE = [
 
 
 def source_nat(fully_random: bool = False) -> SourceNAT:
-    return SourceNAT(NODE1, Crossing(NODE1), Netlink(), fully_random=fully_random)
+    return SourceNAT(NODE1, MACMark(NODE1), Netlink(), fully_random=fully_random)
 
 
 def test_each_mark_gets_its_address_and_others_are_dropped() -> None:
@@ -69,7 +69,7 @@ def test_source_ports_that_nobody_can_guess() -> None:
 
 def test_a_policy_route_knows_packets_by_the_same_mark_on_both_datapaths() -> None:
     for userspace in (True, False):
-        crossing = Crossing(replace(NODE1, userspace_datapath=userspace))
+        crossing = MACMark(replace(NODE1, userspace_datapath=userspace))
         assert crossing.rule_match(17) == {"fwmark": 17, "fwmask": 0xFF}
 
 
@@ -80,10 +80,10 @@ def test_nft_takes_the_rules(userspace: bool) -> None:
     code = f"""
 import asyncio
 from dataclasses import replace
-from agent.egress.crossing import Crossing
+from agent.host.mac_mark import MACMark
 from tests.agent.egress.test_rules import ELSEWHERE, IPS, NODE1, source_nat
 async def run():
-    crossing, nat = Crossing(replace(NODE1, userspace_datapath={userspace})), source_nat(True)
+    crossing, nat = MACMark(replace(NODE1, userspace_datapath={userspace})), source_nat(True)
     for ips in (IPS + ELSEWHERE, IPS[:1], IPS[:1]):
         await nat.apply(ips)
         await crossing.apply([local.mark for local in ips])
@@ -139,9 +139,9 @@ async def test_connections_that_could_not_be_forgotten_are_tried_again_for_a_whi
             raise OSError("No buffer space available")
         return 0
 
-    monkeypatch.setattr(snat, "forget_connections", forget)
+    monkeypatch.setattr(snat, "flush_snat_connections", forget)
     netlink = Netlink()
-    nat = SourceNAT(NODE1, Crossing(NODE1), netlink)
+    nat = SourceNAT(NODE1, MACMark(NODE1), netlink)
     nat.again = pauses.append
     with Namespace(unique("aoeg")) as namespace, inside(namespace.path):
         try:
@@ -160,9 +160,9 @@ async def test_connections_that_could_not_be_forgotten_are_tried_again_for_a_whi
 def test_connections_of_one_address_are_forgotten() -> None:
     code = """
 import ipaddress
-from agent.egress.connections import forget_connections
+from agent.features.egress.connections import flush_snat_connections
 ips = [ipaddress.ip_address(ip) for ip in ("192.0.2.1", "192.0.2.9", "2001:db8::1")]
-print(forget_connections(ips), forget_connections(ips))
+print(flush_snat_connections(ips), flush_snat_connections(ips))
 """
     with Namespace(unique("aoeg")) as namespace:
         # The kernel follows connections where a rule asks for them.

@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.egress.inputs import Egress, read_egress
-from agent.egress.status import Report
+from agent.features.egress.inputs import Egress, read_egress
+from agent.features.egress.status import Report
 from tests.agent.egress.world import raw
 
 ASSIGNED = Report("n1", "1.1.1.1", managed=True)

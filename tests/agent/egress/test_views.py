@@ -6,10 +6,10 @@ from pathlib import Path
 
 import msgspec
 
-from agent.egress import views
-from agent.egress.pools import Pools
-from agent.egress.services import ServiceController
-from agent.services.endpoints import EndpointSlices
+from agent.core.services.endpoints import EndpointSlices
+from agent.features.egress import views
+from agent.features.egress.pools import Pools
+from agent.features.egress.services import ServiceController
 from client.endpoint import Endpoint
 from client.rest import RestClient
 from tests.agent.egress.world import Addresses, World

@@ -13,20 +13,20 @@ from typing import Any
 
 import msgspec
 
-from agent.egress.controller import EgressController
-from agent.egress.exceptions import Exceptions
-from agent.egress.inputs import Egress, Pool, read_egress, read_pool
-from agent.egress.model import LocalIP, PodEgress, Subnet
-from agent.egress.parts import Datapath
-from agent.egress.pools import Pools
-from agent.egress.refusals import Refusals
-from agent.egress.services import with_external_ip
-from agent.egress.status import Report
-from agent.interfaces import InterfaceStore
-from agent.model import IPAddress, IPNetwork, PodInterface
-from agent.nodes.controller import NodeController
-from agent.services.clusterips import ClusterIPs
-from agent.services.objects import Service, read_service
+from agent.core.interfaces import InterfaceStore
+from agent.core.nodes.controller import NodeController
+from agent.core.services.clusterips import ClusterIPs
+from agent.core.services.objects import Service, read_service
+from agent.features.egress.controller import EgressController
+from agent.features.egress.exceptions import ExceptCIDRs
+from agent.features.egress.inputs import Egress, Pool, read_egress, read_pool
+from agent.features.egress.model import LocalIP, PodEgress, Subnet
+from agent.features.egress.parts import Datapath
+from agent.features.egress.pools import Pools
+from agent.features.egress.services import with_external_ip
+from agent.features.egress.status import Report
+from agent.features.egress.unassignable_ips import UnassignableIPReporter
+from agent.net.model import IPAddress, IPNetwork, PodInterface
 from client.table import Table
 from client.watch import WatchFrame
 from tests.agent.pipeline.nodes import NODE1
@@ -229,18 +229,18 @@ class World:
         self.services: Table[Service] = Table("Service", read_service)
         self.cluster_ips.follow(self.services)
         self.load_balancers = self.services.part(with_external_ip)
-        self.refusals: dict[str, Refusals] = {}
+        self.refusals: dict[str, UnassignableIPReporter] = {}
         self.controllers = {name: self.controller(name) for name in NAMES}
 
     def controller(self, name: str) -> EgressController:
         host = self.hosts[name]
         pools = Pools(name, self.pools, self.nodes, self.gossip)
-        self.refusals[name] = Refusals(None, name, lambda: pools.refused, Addresses(host))  # type: ignore[arg-type]
+        self.refusals[name] = UnassignableIPReporter(None, name, lambda: pools.refused, Addresses(host))  # type: ignore[arg-type]
         return EgressController(
             name,
             self.egresses,
             pools,
-            Exceptions(self.excepted, self.nodes, self.load_balancers, self.cluster_ips),
+            ExceptCIDRs(self.excepted, self.nodes, self.load_balancers, self.cluster_ips),
             self.groups[name],
             self.interfaces[name],
             Datapath(

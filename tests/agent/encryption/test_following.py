@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from agent import config
-from agent.encryption import feature, guard
-from agent.encryption.feature import Encryption
-from agent.nodes.controller import NodeController
-from agent.nodes.netlink import Netlink
+from agent.core.nodes.controller import NodeController
+from agent.features.encryption import feature, guard
+from agent.features.encryption.feature import Encryption
+from agent.host.netlink import Netlink
 from client.watch import WatchFrame
 from tests.agent.nodes.test_controller import controller, event
 from tests.agent.nodes.test_host_state import until
@@ -53,7 +53,7 @@ async def guarding(host: Namespace, directory: Path) -> AsyncIterator[NodeContro
     agent: Any = SimpleNamespace(settings=settings, node=NODE1, conditions=[], host=netlink, nodes=nodes)
     await nodes.list_finished()
     await nodes.events([event("other", FIRST)])
-    running = asyncio.create_task(Keyless(agent)._keep_guard())
+    running = asyncio.create_task(Keyless(agent)._guard_loop.run())
     try:
         await netlink.watch.start()
         await until(lambda: FIRST in rules(host))

@@ -8,9 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from agent.encryption.guard import REMEMBERED, TABLE, UNENCRYPTED, NodeAddresses, PodCIDRs, Tunnels, ruleset
-from agent.nodes.nft import Table
-from agent.nodes.objects import NodeFacts
+from agent.core.nodes.objects import NodeFacts
+from agent.features.encryption.guard import (
+    REMEMBERED,
+    TABLE,
+    UNENCRYPTED,
+    NodeAddresses,
+    PodCIDRs,
+    Tunnels,
+    ruleset,
+)
+from agent.host.nft import Table
 from tests.support.ovs import Namespace, unique
 
 ONE, TWO = ip_network("10.10.1.0/24"), ip_network("fd00:10:10:2::/64")

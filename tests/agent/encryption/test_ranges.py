@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from agent.encryption.ranges import PodRanges
+from agent.features.encryption.ranges import PodRanges
 from client import kubeconfig
 from client.rest import RestClient
 from lab import apply, pods

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.encryption.status import NEGOTIATING, Problem, Status
+from agent.features.encryption.status import NEGOTIATING, Problem, Status
 from antctl.checks.encryption import problems
 from antctl.checks.results import Unclear
 

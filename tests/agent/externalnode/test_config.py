@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from agent.features import load
+from agent.registry import load
 from lab.nodes.external import DEPLOY
 from runtime.errors import ConfigurationError
 
@@ -47,4 +47,11 @@ def test_a_wrong_bypass_rule_is_named(tmp_path: Path, change: dict[str, Any], ke
     path, section = tmp_path / "conf", json.dumps({"policyBypassRules": [SSH, SSH | change]})
     path.write_text(f"nodeType: externalNode\nfeatureGates: {{ExternalNode: true}}\nexternalNode: {section}")
     with pytest.raises(ConfigurationError, match=rf"policyBypassRules\[1\]\.{key}"):
+        load(str(path))
+
+
+def test_protected_tables_are_refused(tmp_path: Path) -> None:
+    path = tmp_path / "conf"
+    path.write_text("nodeType: externalNode\nfeatureGates: {ExternalNode: true}\nprotectNFTables: true")
+    with pytest.raises(ConfigurationError, match=r"protectNFTables.*not supported with nodeType"):
         load(str(path))

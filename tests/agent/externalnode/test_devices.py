@@ -6,9 +6,9 @@ from ipaddress import ip_address
 
 import pytest
 
-from agent.externalnode.devices import Device, choose
-from agent.externalnode.redirect import chains
-from agent.nodes.nft import NftError
+from agent.features.externalnode.devices import Device, choose
+from agent.features.externalnode.redirect import chains
+from agent.host.nft import NftError
 
 DEVICES = [
     Device(f"eth{n}", n, f"02:00:00:00:00:0{n}", 1500, frozenset({ip_address(f"192.0.2.{n}")}))

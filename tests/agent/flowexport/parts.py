@@ -8,16 +8,16 @@ import socket
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from agent.flowexport.backlog import Backlog
-from agent.flowexport.connection import Connection
-from agent.flowexport.describing import Describer
-from agent.flowexport.figures import Losses
-from agent.flowexport.history import Pods, Rules
-from agent.flowexport.kernel import SETTINGS
-from agent.flowexport.places import Places
-from agent.flowexport.tracker import Tracker
-from agent.nodes.gateway import write_settings
-from agent.pipeline import registers as r
+from agent.datapath.pipeline import registers as r
+from agent.features.flowexport.backlog import Backlog
+from agent.features.flowexport.connection import Connection
+from agent.features.flowexport.describing import Describer
+from agent.features.flowexport.history import Pods, Rules
+from agent.features.flowexport.kernel import SETTINGS
+from agent.features.flowexport.metrics import Losses
+from agent.features.flowexport.places import AddressClassifier
+from agent.features.flowexport.tracker import Tracker
+from agent.host.gateway import write_settings
 from apis.flow.record import Flow
 from runtime.metrics import REGISTRY
 from tests.agent.pipeline.nodes import NODE1
@@ -43,7 +43,7 @@ def dropped(reason: str) -> float:
 
 class Parts:
     def __init__(self, active: float = 1, idle: float = 3600) -> None:
-        self.pods, self.places, self.losses = Pods(), Places(NODE1), Losses()
+        self.pods, self.places, self.losses = Pods(), AddressClassifier(NODE1), Losses()
         self.pods.begin(packed(POD), ("shop", "web-6d4b75cb6d-x7k2p", ""), 0)
         self.tracker = Tracker(Describer("node-1", self.pods, self.places), Rules())
         self.backlog = Backlog(active, idle, (), self.losses)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.flowexport.config import split_address
-from agent.flowexport.targets import configured, observation_domain
+from agent.config.flowexport import split_address
+from agent.features.flowexport.targets import configured, observation_domain
 from runtime.errors import ConfigurationError
 from tests.agent.test_config import load
 

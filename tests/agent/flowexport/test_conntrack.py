@@ -12,15 +12,16 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from agent.flowexport import flows, kernel
-from agent.flowexport.counters import Counters
-from agent.flowexport.kernel import KernelConntrack, Lookups
-from agent.flowexport.userspace import UserspaceConntrack
-from agent.nodes import conntrack
-from agent.nodes.gateway import write_settings
-from agent.pipeline import registers as r
-from agent.pipeline import unixctl
-from agent.pipeline.cookies import Category
+from agent.datapath.pipeline import registers as r
+from agent.datapath.pipeline import unixctl
+from agent.datapath.pipeline.cookies import Category
+from agent.features.flowexport import flows, kernel
+from agent.features.flowexport.counters import Counters
+from agent.features.flowexport.kernel import KernelConntrack, Lookups
+from agent.features.flowexport.userspace import UserspaceConntrack
+from agent.host import conntrack
+from agent.host.gateway import write_settings
+from agent.host.netlink_framing import headers
 from apis.flow.record import EndReason
 from tests.agent.flowexport.parts import POD, Parts, packed, send, tracked_namespace
 from tests.agent.pipeline.enforcing import running_agent, three_pods
@@ -65,7 +66,9 @@ def test_the_order_of_a_dump_does_not_matter() -> None:
 
     def messages() -> list[bytes]:
         with conntrack.connect() as sock:
-            return sorted(each for data in conntrack.dump(sock) for each in conntrack._split(data))
+            return sorted(
+                data[at : at + header[0]] for data in conntrack.dump(sock) for at, header in headers(data)
+            )
 
     async def follow(polls: list[tuple[list[tuple[int, int]], bool]]) -> None:
         table = KernelConntrack(Parts().tracker, Lookups())
@@ -167,7 +170,7 @@ async def test_userspace_counts_as_many_as_it_may(
             parts.pods.begin(packed(a.ip(4)), ("x", "a", ""), 0)
             counters = Counters(programmer, most=1)
             counters.want(True)
-            programmer.want(
+            programmer.set_flows(
                 "export", list(flows.static(programmer.builder(Category.FLOW_EXPORT), False, True))
             )
             await programmer.commit()

@@ -15,10 +15,10 @@ from typing import Any
 import grpc
 import pytest
 
-from agent.flowexport import backlog
-from agent.flowexport.destination import Destination
-from agent.flowexport.targets import Dialer, read_destination
-from agent.services.watches import ServiceWatches
+from agent.core.services.watches import ServiceWatches
+from agent.features.flowexport import backlog
+from agent.features.flowexport.destination import Destination
+from agent.features.flowexport.targets import Dialer, read_destination
 from apis.flow import protobuf
 from apis.flow.ipfix.decoder import Decoder
 from client import kubeconfig
@@ -165,7 +165,7 @@ async def test_a_collector_that_was_away_gets_what_there_was_room_for(
             await until(lambda: "cannot be reached" in destination.problem)
             for port in range(2, 11):
                 parts.tracker.end(parts.open(port))
-            parts.losses.tell()
+            parts.losses.log_pending()
             assert "has dropped 7 records" in caplog.text
             async with collecting(held.getsockname()[1]) as collector:
                 await until(lambda: ports(collector) == [1, 2, 3] and not destination.problem)

@@ -10,9 +10,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from agent.flowexport.http.mirror import ANNOTATION, Mirror
-from agent.interfaces import InterfaceStore
-from agent.pipeline.programmer import FlowProgrammer, ProgrammerError
+from agent.core.interfaces import InterfaceStore
+from agent.datapath.pipeline.programmer import FlowProgrammer, ProgrammerError
+from agent.features.flowexport.http.mirror import ANNOTATION, Mirror
 from client.watch import WatchFrame
 from runtime.tasks import Supervisor
 from tests.agent.nodes.test_host_state import until

@@ -11,17 +11,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.flowexport import backlog, denied
-from agent.flowexport.connection import Connection, Way, reverse
-from agent.flowexport.describing import Describer
-from agent.flowexport.history import Rules
-from agent.flowexport.http import requests
-from agent.model import Direction, OFPort, PolicyReference, PolicyRule
-from agent.nodes.objects import NodeFacts
-from agent.openflow.codec.events import PacketIn
-from agent.packets.frame import frame
-from agent.pipeline.tables import Layout
-from agent.services.objects import read_service
+from agent.core.nodes.objects import NodeFacts
+from agent.core.providers import UsedEgress
+from agent.core.services.objects import read_service
+from agent.datapath.openflow.codec.events import PacketIn
+from agent.datapath.pipeline.tables import Layout
+from agent.features.flowexport import backlog, denied
+from agent.features.flowexport.connection import Connection, Way, reverse
+from agent.features.flowexport.describing import Describer
+from agent.features.flowexport.history import Rules
+from agent.features.flowexport.http import requests
+from agent.net.frame import frame
+from agent.net.model import Direction, OFPort, PolicyReference, PolicyRule
 from apis.flow.record import EndReason, FlowType
 from tests.agent.flowexport.parts import POD, Parts, dropped, packed
 from tests.agent.pipeline.nodes import NODE1
@@ -39,6 +40,28 @@ def test_a_connection_is_told_when_active_when_idle_and_when_it_ends() -> None:
             )
         told += [(second, flow.flow_end_reason, flow.packet_delta_count) for flow in parts.due()]
     assert told == [(2, ACTIVE, 3), (5, ACTIVE, 3), (10, IDLE, 0), (21, END, 15)]
+
+
+@pytest.mark.parametrize("closes", range(1, 7))
+def test_the_final_record_has_the_last_packets_whenever_the_connection_closes(closes: int) -> None:
+    parts, flows = Parts(active=3), []
+    connection = parts.open(1)
+    for second in range(12):
+        if second <= closes:
+            state = "TIME_WAIT" if second == closes else "ESTABLISHED"
+            parts.tracker.update(connection, (second + 1, 60, 0, 0), state)
+        flows += parts.due()
+    (last,) = [flow for flow in flows if flow.tcp_state == "TIME_WAIT"]
+    assert (last.flow_end_reason, last.packet_delta_count) == (END, closes % 3 + 1)
+
+
+def test_a_closed_connection_that_keeps_counting_is_still_exported() -> None:
+    parts, exported = Parts(active=3), []
+    connection = parts.open(1)
+    for second in range(10):
+        parts.tracker.update(connection, (second + 1, 60, 0, 0), "CLOSE")
+        exported += [(second, flow.flow_end_reason) for flow in parts.due()]
+    assert exported == [(4, ACTIVE), (9, ACTIVE)]
 
 
 @given(st.lists(st.integers(0, 3)), st.integers(1, 5), st.integers(1, 5))
@@ -132,6 +155,27 @@ async def test_what_kube_proxy_balances_is_one_flow_with_its_service() -> None:
     assert describer.describe(first, None, None) is None
     flow = describer.describe(second, None, None, from_host=True)
     assert (flow.destination_ip, flow.destination_service_port_name) == ("10.9.0.7", "x/db")
+
+
+async def test_kube_proxys_masquerading_to_a_local_pod_is_the_proxy_snat() -> None:
+    parts, gateway = await cluster(), str(NODE1.gateway_ips[0])
+    connection = between(gateway, POD)
+    ways = (6, packed("192.0.2.9"), 5000, packed("192.0.2.1"), 30080), reverse(connection.asked)
+    describer = Describer("node-1", parts.pods, parts.places, dict.fromkeys(ways, ways).get)
+    flow = describer.describe(connection, None, None, from_host=True)
+    assert (flow.source_ip, flow.source_transport_port) == ("192.0.2.9", 5000)
+    assert (flow.proxy_snat_ip, flow.proxy_snat_port) == (gateway, 999)
+
+
+@pytest.mark.parametrize(
+    ("destination", "named"), [("192.0.2.9", True), ("192.0.2.2", True), ("10.9.0.7", False)]
+)
+async def test_the_egress_is_named_for_external_hosts_and_nodes(destination: str, named: bool) -> None:
+    parts, egress = await cluster(), ("web", "192.0.2.100", "far", "uid")
+    describer = Describer("node-1", parts.pods, parts.places, egress=lambda *_: UsedEgress(*egress))
+    flow = describer.describe(between(POD, destination), None, None)
+    fields = flow.egress_name, flow.egress_ip, flow.egress_node_name, flow.egress_uid
+    assert fields == (egress if named else ("",) * 4)
 
 
 def event(number: int, port: int = 1, **http: str) -> bytes:

@@ -10,9 +10,9 @@ import itertools
 
 import uvloop
 
-from agent.egress.model import LocalIP, Subnet
-from agent.hostips import EgressRoutes, HostAddresses
-from agent.nodes.netlink import Netlink
+from agent.features.egress.hostips import EgressRoutes, HostAddresses
+from agent.features.egress.model import LocalIP, Subnet
+from agent.host.netlink import Netlink
 from tests.agent.hostips.segment import ip, node_config
 from tests.agent.hostips.test_routes import fwmark
 

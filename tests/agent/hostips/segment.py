@@ -16,10 +16,10 @@ from contextlib import asynccontextmanager
 from types import TracebackType
 from typing import Any
 
-from agent.egress.model import Subnet
-from agent.hostips import HostAddresses
-from agent.model import IPAddress, NodeConfig
-from agent.nodes.netlink import Netlink
+from agent.features.egress.hostips import HostAddresses
+from agent.features.egress.model import Subnet
+from agent.host.netlink import Netlink
+from agent.net.model import IPAddress, NodeConfig
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
 

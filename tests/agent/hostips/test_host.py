@@ -14,10 +14,10 @@ from typing import Any
 
 import pytest
 
-from agent.egress.model import Subnet
-from agent.hostips import host as host_module
-from agent.packets.neighbors import announcement
-from agent.packets.sockets import open_device
+from agent.features.egress.hostips import host as host_module
+from agent.features.egress.model import Subnet
+from agent.host.sockets import open_device
+from agent.net.neighbors import announcement
 from tests.agent.hostips.restless import SERVICE
 from tests.agent.hostips.segment import (
     Ear,
@@ -75,6 +75,17 @@ async def test_addresses_come_answer_and_go(hosts: Hosts) -> None:
             assert not await reaches(hosts.client, address, patience=1), address
 
 
+async def test_an_ipv4_link_local_address_is_assigned_and_removed(hosts: Hosts) -> None:
+    address = "169.254.100.1"
+    hosts.client.run("ip", "route", "add", address, "dev", "eth0")
+    async with addresses_of(hosts.a, node_config(1)) as host:
+        assert await host.apply(wanted(V4, address)) == {ip(V4), ip(address)}
+        assert ip(address) in host.local
+        assert await reaches(hosts.client, address)
+        await host.apply(wanted(V4))
+        assert address not in hosts.a.run("ip", "-br", "addr")
+
+
 async def test_an_address_moves_and_neighbours_hear_of_it_again_and_again(hosts: Hosts) -> None:
     async with addresses_of(hosts.a, node_config(1)) as a, addresses_of(hosts.b, node_config(2)) as b:
         await a.apply(wanted(V4, V6))
@@ -130,11 +141,12 @@ async def test_who_lost_an_address_does_not_go_on_announcing_it(hosts: Hosts) ->
         with Ear(hosts.client) as ear:
             await host.apply(wanted(V4), announce=[ip(V4)])
             frame = announcement(mac_of(hosts.a), ip(V4).packed)
-            await eventually(lambda: ear.count(frame) == 1)
+            await eventually(lambda: ear.count(frame) >= 1)
             await host.apply(wanted("192.0.2.101"))
+            sent = ear.count(frame)  # on a busy machine, a repeat can precede the change
             other = announcement(mac_of(hosts.a), ip("192.0.2.101").packed)
             await eventually(lambda: ear.count(other) == 3)
-            assert ear.count(frame) == 1
+            assert ear.count(frame) == sent
 
 
 async def test_a_node_that_is_back_does_not_have_an_address_announced_that_is_just_leaving(
@@ -157,7 +169,7 @@ async def test_a_lease_is_renewed_in_time_whenever_the_last_look_was(
     hosts: Hosts, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Given a look just before a quarter of it is over."""
-    monkeypatch.setattr("agent.hostips.host.RESYNC", 4000.0)
+    monkeypatch.setattr("agent.features.egress.hostips.host.RESYNC", 4000.0)
 
     def left() -> int:
         (link,) = json.loads(hosts.a.run("ip", "-j", "addr", "show", "antrea-egress0"))

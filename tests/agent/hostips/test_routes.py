@@ -14,9 +14,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.egress.model import LocalIP, Subnet
-from agent.hostips import EgressRoutes
-from agent.hostips.routes import TABLES, assign_tables, routes_of
+from agent.features.egress.hostips import EgressRoutes
+from agent.features.egress.hostips.routes import TABLES, assign_tables, routes_of
+from agent.features.egress.model import LocalIP, Subnet
 from tests.agent.hostips.segment import Segment, ip, netlink_in, node_config
 from tests.support.ovs import Namespace
 from tests.support.podnet import inside

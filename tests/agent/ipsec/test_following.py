@@ -12,10 +12,10 @@ import pytest
 from msgspec.structs import replace
 
 from agent import config
-from agent.ipsec.feature import IPsec
-from agent.ipsec.ports import NODE_NAME, port_name
-from agent.ovs.bridge import OVSBridge
-from agent.ovs.database import Database
+from agent.datapath.ovs.bridge import OVSBridge
+from agent.datapath.ovs.database import Database
+from agent.features.encryption.ipsec.feature import IPsec
+from agent.features.encryption.ipsec.ports import NODE_NAME, port_name
 from tests.agent.packets.test_resolver import until
 from tests.agent.pipeline.nodes import NODE1
 from tests.agent.wireguard.test_peers import node
@@ -61,7 +61,7 @@ async def test_each_other_node_has_a_port_and_its_flow(bridge: OVSBridge, tmp_pa
         found = {port.external_ids[NODE_NAME]: port.options["remote_ip"] for port in ports}
         return found if {port.ofport for port in ports} == flows[-1] else None
 
-    running = asyncio.create_task(IPsec(agent)._configure())
+    running = asyncio.create_task(IPsec(agent)._loop.run())
     try:
         await until(lambda: ends() == {"n2": "192.0.2.2", "n3": "192.0.2.3"})
         del known["n3"]

@@ -1,6 +1,6 @@
 """The names of the ports for other nodes."""
 
-from agent.ipsec.ports import port_name, port_names
+from agent.features.encryption.ipsec.ports import port_name, port_names
 
 
 def test_nodes_with_the_same_hash_get_a_port_each() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from agent.ipsec.psk import VARIABLE, pre_shared_key
+from agent.features.encryption.ipsec.psk import VARIABLE, pre_shared_key
 from runtime.errors import ConfigurationError
 
 

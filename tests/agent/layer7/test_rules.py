@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from agent.layer7.engine import Engine
-from agent.layer7.inspection import MAX_RULES, Inspection, VlanIds
-from agent.layer7.settings import EventLog
-from agent.layer7.suricata import SuricataError, find
-from agent.model import Action, NodeConfig
-from agent.pipeline.client import ConjunctionIds, FlowProgrammer
-from agent.policies import wire
+from agent.core.policies import wire
+from agent.core.suricata.process import SuricataError, check_scripting, close_tenants, find
+from agent.core.suricata.settings import EventLog
+from agent.datapath.pipeline.client import ConjunctionIds, FlowProgrammer
+from agent.features.layer7 import remote, runner
+from agent.features.layer7.engine import Engine
+from agent.features.layer7.inspection import MAX_RULES, Inspection, VlanIds
+from agent.net.model import Action, NodeConfig
 from tests.agent.policies.support import policy_message
 from tests.agent.policies.test_native import ALLOW, EVERYTHING, SERVICE, Node
 
@@ -80,6 +82,17 @@ async def test_suricata_6_is_not_used(tmp_path: Path, monkeypatch: pytest.Monkey
         await find()
 
 
+async def test_an_outdated_suricata_is_reported_and_one_without_luajit_is_not_used(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    (tmp_path / "suricata").write_text("#!/bin/sh\necho This is Suricata version 7.0.9 RELEASE\n")
+    (tmp_path / "suricata").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(SuricataError, match="built without LuaJIT; install Suricata 7"):
+        await check_scripting(await find())
+    assert "Suricata 7.0.9 lacks security fixes" in caplog.text
+
+
 @pytest.mark.parametrize(("limit", "left"), [(30, [10, 10, 10]), (25, [10, 10]), (5, [0])])
 def test_the_oldest_events_go_first(tmp_path: Path, limit: int, left: list[int]) -> None:
     days = [tmp_path / f"eve-2026-01-0{day}.json" for day in (3, 2, 1)]
@@ -87,3 +100,24 @@ def test_the_oldest_events_go_first(tmp_path: Path, limit: int, left: list[int])
         path.write_bytes(bytes(10))
     EventLog(tmp_path, limit).trim()
     assert {path: path.stat().st_size for path in tmp_path.iterdir()} == dict(zip(days, left, strict=False))
+
+
+async def test_the_agent_gives_up_on_a_deleted_runner(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(remote, "RESTART_TIMEOUT", 0.01)
+    monkeypatch.chdir(tmp_path)  # for a short socket path
+    path = tmp_path / runner.SOCKET
+    path.parent.mkdir()
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(runner.SOCKET)
+    assert not await remote.RemoteSuricata(Path("suricata"), tmp_path, tmp_path, 1450).start({})
+    assert not path.exists()
+
+
+def test_tenants_whose_vlan_id_is_free_lose_their_rule(tmp_path: Path) -> None:
+    for vlan in (1, 2):
+        (tmp_path / f"antrea-tenant-{vlan}.yaml").touch()
+        (tmp_path / f"antrea-l7-networkpolicy-{vlan}.rules").write_text('# policy "p"\n')
+    close_tenants(tmp_path, keep={2})
+    assert [path.name for path in tmp_path.glob("*.rules")] == ["antrea-l7-networkpolicy-2.rules"]

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.layer7.signatures import signatures
-from agent.model import L7Protocol
+from agent.core.suricata.signatures import signatures
+from agent.net.model import L7Protocol
 
 TEXT = st.text('";\\\n\r\0|/()#$*,: a1ä\u2028', max_size=20).map("a".__add__)
 

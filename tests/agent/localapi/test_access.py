@@ -10,7 +10,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from agent.localapi.server import LIMITS, LocalServer
+from agent.core.api.server import LIMITS, LocalServer
 from apiserver.request import Context
 from client.endpoint import Endpoint
 from client.rest import RestClient

@@ -8,7 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from agent.localapi.bundles import support_bundles
+from agent.features.localapi.bundles import support_bundles
 
 
 async def test_the_audit_log_with_its_old_files(tmp_path: Path) -> None:

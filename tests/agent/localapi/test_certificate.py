@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.localapi.certificate import kept_or_new
+from agent.core.api.certificate import load_or_generate
 from apiserver.certificates import ServingTLS
 
 DAY = 86400
@@ -21,11 +21,11 @@ DAY = 86400
 )
 def test_it_is_kept_for_a_week(tmp_path: Path, age: int, length: int | None, same: bool) -> None:
     file = tmp_path / "apiserver" / "self-signed.pem"
-    first = kept_or_new(file)
+    first = load_or_generate(file)
     assert file.stat().st_mode & 0o777 == 0o600
     assert b"PRIVATE" not in first.certificate, "that part is published"
     file.write_bytes(file.read_bytes()[:length])
     os.utime(file, (time.time() - age,) * 2)
-    second = ServingTLS(kept_or_new(file)).pair
+    second = ServingTLS(load_or_generate(file)).pair
     assert (second == first) is same
-    assert kept_or_new(file) == second
+    assert load_or_generate(file) == second

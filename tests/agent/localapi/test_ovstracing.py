@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from agent.interfaces import InterfaceStore
-from agent.localapi.answers import Refused
-from agent.localapi.ovstracing import OVSTracing
-from agent.localapi.tracedpeers import PeerFinder
-from agent.ovs.bridge import OVSBridge
-from agent.ovs.database import Database
-from agent.pipeline.client import FlowProgrammer, PodConnectivity
+from agent.core.api.handlers import HandlerError
+from agent.core.interfaces import InterfaceStore
+from agent.datapath.ovs.bridge import OVSBridge
+from agent.datapath.ovs.database import Database
+from agent.datapath.pipeline.client import FlowProgrammer, PodConnectivity
+from agent.features.localapi.ovstracing import OVSTracing
+from agent.features.localapi.tracedpeers import PeerFinder
 from client import kubeconfig
 from client.rest import RestClient
 from tests.lab.api.process import LabApi
@@ -149,13 +149,14 @@ async def test_what_is_traced(query: dict[str, str], flow: str, tracing: OVSTrac
         ({"source": "default/nope"}, 404, "Pod default/nope not found"),
         ({"source": "default/web"}, 404, "Pod default/web not found"),
         ({"source": "default/a,b"}, 404, "Pod default/a,b not found"),
+        ({"destination": "service/default/a"}, 404, "Service not found"),
         ({"destination": "default/nope"}, 404, "Service not found"),
         ({"destination": "default/headless"}, 404, "Service default/headless has no IP address of version 4"),
         ({"source": "10.0.0.1", "addressFamily": "6"}, 404, "10.0.0.1 has no IP address of version 6"),
     ],
 )  # fmt: skip
 async def test_what_is_refused(query: dict[str, str], status: int, text: str, tracing: OVSTracing) -> None:
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(HandlerError) as refused:
         await tracing.answer(query)
     assert refused.value.status == status
     assert re.fullmatch(text, str(refused.value), re.DOTALL)
@@ -163,5 +164,5 @@ async def test_what_is_refused(query: dict[str, str], status: int, text: str, tr
 
 async def test_without_vswitchd(tracing: OVSTracing, tmp_path: Path) -> None:
     blind = OVSTracing(BRIDGE, tmp_path, tracing.node, tracing.peers)
-    with pytest.raises(Refused, match="OVS flow tracing failed"):
+    with pytest.raises(HandlerError, match="OVS flow tracing failed"):
         await blind.answer({})

@@ -15,14 +15,14 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from agent.info import AgentInfo, Sources
-from agent.interfaces import InterfaceStore
-from agent.localapi.paths import LocalPaths
-from agent.localapi.server import LocalServer
-from agent.model import IPAddress, NodeConfig, PodInterface
-from agent.policies.controller import PolicyController
-from agent.policies.objects import Kind
-from agent.policies.stream import decode
+from agent.core.api.server import LocalServer
+from agent.core.interfaces import InterfaceStore
+from agent.core.policies.controller import PolicyController
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import decode
+from agent.features.localapi.info import AgentInfo, Sources
+from agent.features.localapi.paths import LocalPaths
+from agent.net.model import IPAddress, NodeConfig, PodInterface
 from apis.controlplane.v1beta2 import encode_message
 from apiserver.diagnostics.paths import register_diagnostics
 from client.endpoint import Endpoint
@@ -293,6 +293,13 @@ async def test_the_log_level_is_read_and_set(world: World) -> None:
         assert (await world.get("/loglevel")).text == "4\n"
     finally:
         log.set_verbosity(before)
+
+
+async def test_task_stacks_are_the_only_profile(world: World) -> None:
+    index = await world.get("/debug/pprof/")
+    assert (index.status, index.text.split(":")[0]) == (200, "goroutine")
+    assert "test_task_stacks_are_the_only_profile" in (await world.get("/debug/pprof/goroutine")).text
+    assert (await world.get("/debug/pprof/heap")).status == 404
 
 
 async def test_the_token_file_is_for_the_administrator_only(world: World) -> None:

@@ -9,13 +9,14 @@ from pathlib import Path
 import pytest
 
 from agent import config
-from agent.localapi.server import LocalServer
+from agent.core.api.server import LocalServer
 from client.endpoint import Endpoint
 from client.rest import RestClient
 
 TLS12, TLS13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 AES128 = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "ECDHE-ECDSA-AES128-GCM-SHA256"
 AES256 = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "ECDHE-ECDSA-AES256-GCM-SHA384"
+RSA = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "ECDHE-RSA-AES128-GCM-SHA256"
 
 
 async def handshake(port: int, version: ssl.TLSVersion, ciphers: str) -> str | None:
@@ -44,6 +45,8 @@ async def handshake(port: int, version: ssl.TLSVersion, ciphers: str) -> str | N
         (f"tlsCipherSuites: {AES256[0]}", TLS12, AES256[1], "TLSv1.2"),
         (f"tlsCipherSuites: {AES256[0]}", TLS12, AES128[1], None),
         (f"tlsCipherSuites: '{AES256[0]}, {AES128[0]}'", TLS12, AES128[1], "TLSv1.2"),
+        (f"tlsCipherSuites: {RSA[0]},TLS_RSA_WITH_3DES_EDE_CBC_SHA", TLS12, RSA[1], "TLSv1.2"),
+        ("tlsCipherSuites: TLS_RSA_WITH_AES_128_GCM_SHA256", TLS12, "AES128-GCM-SHA256", "TLSv1.2"),
     ],
 )
 async def test_the_local_api_demands_what_the_configuration_says(
@@ -54,7 +57,7 @@ async def test_the_local_api_demands_what_the_configuration_says(
     settings = config.load(str(path))
     assert settings.notes == (), "no key is without effect"
     async with RestClient(Endpoint("http://127.0.0.1:1")) as kube:
-        server = LocalServer(kube, tmp_path / "token", settings.apply_tls)
+        server = LocalServer(kube, tmp_path / "token", settings.apply_tls, settings.tls_key_type)
         _, port = await server.listen("127.0.0.1", 0)
         try:
             assert await handshake(port, version, ciphers) == agreed

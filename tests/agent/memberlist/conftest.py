@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from agent.memberlist import timing
+from agent.features.egress.memberlist import timing
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from agent.memberlist.client import Memberlist
-from agent.model import IPAddress
+from agent.features.egress.memberlist.client import Memberlist
+from agent.net.model import IPAddress
 
 PATIENCE = 20.0  # seconds; this machine may have much else to do
 KEY = bytes(range(32))

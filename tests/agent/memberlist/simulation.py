@@ -8,9 +8,9 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from agent.memberlist import timing
-from agent.memberlist.gossip import Gossip
-from agent.memberlist.messages import Endpoint, Ping
+from agent.features.egress.memberlist import timing
+from agent.features.egress.memberlist.gossip import Gossip
+from agent.features.egress.memberlist.messages import Endpoint, Ping
 
 _EPOCH = 1_800_000_000
 

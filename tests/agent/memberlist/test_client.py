@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.memberlist import sealing, streams, timing
-from agent.memberlist.client import Member
-from agent.memberlist.losses import DROPPED
-from agent.memberlist.messages import Dead, encode
+from agent.features.egress.memberlist import sealing, streams, timing
+from agent.features.egress.memberlist.client import Member
+from agent.features.egress.memberlist.losses import DROPPED
+from agent.features.egress.memberlist.messages import Dead, encode
 from tests.agent.memberlist.nodes import KEY, Nodes, address, nodes, until
 
 
@@ -93,6 +93,7 @@ async def test_who_has_not_the_key_is_not_heard() -> None:
         await ours.agree("node-1", "node-2")
 
 
+@pytest.mark.usefixtures("steady_clock")
 async def test_connections_end_in_time_and_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(streams, "PATIENCE", 1.0)
     async with nodes() as ours:
@@ -135,7 +136,7 @@ async def test_anything_can_be_in_the_file_of_members(tmp_path: Path, content: b
     async with nodes(memory=tmp_path) as ours:
         ours.start("node-1", "node-2")
         await ours.agree()
-    assert (tmp_path / "node-1").read_text().split() == ["node-1", "node-2"]
+    assert (tmp_path / "node-1").read_text().splitlines()[1:] == ["node-1", "node-2"]
 
 
 async def test_a_port_that_is_taken_is_an_error() -> None:

@@ -10,10 +10,10 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from agent.memberlist import exchange, lzw
-from agent.memberlist.exchange import Entry, Measure
-from agent.memberlist.gossip import Gossip
-from agent.memberlist.messages import (
+from agent.features.egress.memberlist import exchange, lzw
+from agent.features.egress.memberlist.exchange import Entry, MessageScanner
+from agent.features.egress.memberlist.gossip import Gossip
+from agent.features.egress.memberlist.messages import (
     Ack,
     Alive,
     Dead,
@@ -30,8 +30,8 @@ from agent.memberlist.messages import (
     octets,
     raw,
 )
-from agent.memberlist.packets import pack, unpack
-from agent.memberlist.sealing import HANDOVER, Seal, Unreadable
+from agent.features.egress.memberlist.packets import pack, unpack
+from agent.features.egress.memberlist.sealing import HANDOVER, Keyring, Unreadable
 from tests.agent.memberlist.nodes import KEY
 
 NUMBERS = st.integers(0, 0xFFFFFFFF)
@@ -120,7 +120,7 @@ ENTRIES = st.lists(
 @given(ENTRIES, st.data())
 def test_a_state_is_read_whatever_pieces_it_comes_in(entries: list[Entry], data: st.DataObject) -> None:
     message = exchange.encode(entries, join=True)
-    measure, cuts = Measure(), sorted(data.draw(st.sets(st.integers(1, len(message) - 1), max_size=5)))
+    measure, cuts = MessageScanner(), sorted(data.draw(st.sets(st.integers(1, len(message) - 1), max_size=5)))
     assert not any(measure.complete(bytearray(message[:cut])) for cut in cuts)
     assert measure.complete(bytearray(message))
     found = exchange.decode(message)
@@ -132,7 +132,7 @@ def test_a_state_is_read_whatever_pieces_it_comes_in(entries: list[Entry], data:
 def test_what_applications_add_to_a_state_is_passed_over() -> None:
     entry = b"\x85\xa4Name\xa1a\xa4Addr\xa4\x0a\x00\x00\x01\xa4Port\x01\xabIncarnation\x07\xa5State\x00"
     message = b"\x06\x83\xa5Nodes\x01\xacUserStateLen\x05\xa4Join\xc3" + entry + b"hello"
-    measure = Measure()
+    measure = MessageScanner()
     assert not measure.complete(message[:-1])
     assert measure.complete(message)
     assert [found.name for found in exchange.decode(message)] == ["a"]
@@ -145,7 +145,7 @@ def test_what_applications_add_to_a_state_is_passed_over() -> None:
 def test_a_malformed_state_is_refused(rest: bytes) -> None:
     message = b"\x06" + rest.removeprefix(b"\x06")
     try:
-        Measure().complete(message)
+        MessageScanner().complete(message)
         exchange.decode(message)
     except Malformed:
         pass
@@ -155,7 +155,7 @@ def test_a_malformed_state_is_refused(rest: bytes) -> None:
 def test_nodes_that_get_a_new_key_in_time_go_on_understanding_one_another(
     late: float, when: float, contents: bytes
 ) -> None:
-    first, last = Seal(), Seal()
+    first, last = Keyring(), Keyring()
     for seal, changed in ((first, 100.0), (last, 100.0 + late)):
         seal.set_key(KEY, 0.0)
         if 100 + when >= changed:
@@ -165,7 +165,7 @@ def test_nodes_that_get_a_new_key_in_time_go_on_understanding_one_another(
 
 
 def test_who_has_only_the_new_key_is_answered_with_it() -> None:
-    old, new = Seal(), Seal()
+    old, new = Keyring(), Keyring()
     old.set_key(KEY, 0.0)
     old.set_key(bytes(16), 100.0)
     new.set_key(bytes(16), 100.0)
@@ -176,7 +176,7 @@ def test_who_has_only_the_new_key_is_answered_with_it() -> None:
 
 
 def test_the_padded_encryption_of_old_versions_is_read() -> None:
-    seal = Seal()
+    seal = Keyring()
     seal.set_key(KEY, 0.0)
     for contents in (b"", b"hello", bytes(16)):
         padding = 16 - len(contents) % 16

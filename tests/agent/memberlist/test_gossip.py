@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.memberlist import timing
+from agent.features.egress.memberlist import timing
 from tests.agent.memberlist.simulation import Network
 
 

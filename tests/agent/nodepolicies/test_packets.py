@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from agent.model import Action, Direction, PolicyRule, Precedence, ServicePort
-from agent.nodepolicies.enforcement import TABLE, NodePolicies, remove_table
-from agent.nodes.netlink import Netlink
+from agent.core.nodepolicies.enforcement import TABLE, NodePolicies, remove_table
+from agent.host.netlink import Netlink
+from agent.net.model import Action, Direction, PolicyRule, Precedence, ServicePort
 from tests.agent.nodepolicies.test_ruleset import of_node
 from tests.agent.policies.support import Datapath
 from tests.support.ovs import Namespace, unique
@@ -224,7 +224,7 @@ async def test_rules_of_pods_go_on_when_the_packet_filter_fails(
 ) -> None:
     pods = Datapath()
     policies = of(pods)
-    monkeypatch.setattr("agent.nodes.nft.shutil.which", lambda *_, **__: None)
+    monkeypatch.setattr("agent.host.nft.shutil.which", lambda *_, **__: None)
     of_pod = replace(into("pod", 0, Action.DROP), on_node=False)
     policies.set(into("node", 0, Action.DROP))
     policies.set(of_pod)

@@ -12,9 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.config import AgentConfig
-from agent.model import Action, Direction, PolicyRule, Precedence, ServicePort, TrafficMode
-from agent.nodepolicies.exceptions import exceptions
-from agent.nodepolicies.ruleset import NEIGHBORS, Ruleset, check, ruleset
+from agent.core.nodepolicies.exceptions import exceptions
+from agent.core.nodepolicies.ruleset import NEIGHBORS, Ruleset, check, ruleset
+from agent.net.model import Action, Direction, PolicyRule, Precedence, ServicePort, TrafficMode
 from tests.agent.pipeline.nodes import rule
 
 IN, OUT = Direction.INGRESS, Direction.EGRESS

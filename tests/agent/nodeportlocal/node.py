@@ -19,11 +19,11 @@ from typing import Any
 import yaml
 
 from agent import config
-from agent.nodeportlocal.annotation import KEY
-from agent.nodeportlocal.feature import NodePortLocal
-from agent.nodeportlocal.objects import ENABLED
-from agent.nodes.controller import NodeController
-from agent.nodes.netlink import Netlink
+from agent.core.nodes.controller import NodeController
+from agent.features.nodeportlocal.annotation import KEY
+from agent.features.nodeportlocal.feature import NodePortLocal
+from agent.features.nodeportlocal.objects import ENABLED
+from agent.host.netlink import Netlink
 from client import kubeconfig
 from client.endpoint import Endpoint, bearer
 from client.reflector import Reflector
@@ -62,10 +62,10 @@ class World:
             supervisor.start("nodes", Reflector(kube, NODES.path(), nodes).run)
             settings = config.load(str(file))
             parts: Any = SimpleNamespace(settings=settings, kube=kube, nodes=nodes, host=netlink)
-            if NodePortLocal.wanted(settings):
+            if NodePortLocal.is_enabled(settings):
                 NodePortLocal(parts).start(supervisor)
             else:
-                supervisor.start("no-node-port-local", lambda: NodePortLocal.tidy(parts))
+                supervisor.start("no-node-port-local", lambda: NodePortLocal.clean_up_disabled(parts))
             try:
                 yield supervisor
             finally:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from agent.nodeportlocal.annotation import Entry, read, write
+from agent.features.nodeportlocal.annotation import Entry, read, write
 
 # Of a dual-stack Service.
 BOTH = (

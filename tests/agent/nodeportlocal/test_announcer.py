@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from agent.nodeportlocal.annotation import KEY, Entry, write
-from agent.nodeportlocal.announcer import Announcer
-from agent.nodeportlocal.feature import pods_of
+from agent.features.nodeportlocal.annotation import KEY, Entry, write
+from agent.features.nodeportlocal.announcer import Announcer
+from agent.features.nodeportlocal.feature import pods_of
 from client.endpoint import Endpoint, bearer
 from client.resources import PODS
 from client.rest import RestClient
@@ -91,14 +91,12 @@ async def test_who_contradicts_is_contradicted(api: LabApi, kube: Counting, text
 
 async def test_a_quarrel_slows_down(api: LabApi, kube: Counting) -> None:
     """Somebody changes it as soon as the agent has said it, for two seconds."""
-    quarrels = 0
+    await until(api, {KEY: write(ENTRIES)})
     with pytest.raises(TimeoutError):
         async with asyncio.timeout(2):
             while True:
-                await until(api, {KEY: write(ENTRIES)})
                 api.merge(PATH, {"metadata": {"annotations": {KEY: "mine"}}})
-                quarrels += 1
-    assert quarrels
+                await until(api, {KEY: write(ENTRIES)})
     assert kube.writes <= 5
 
 

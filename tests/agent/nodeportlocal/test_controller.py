@@ -15,11 +15,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.nodeportlocal import annotation, controller
-from agent.nodeportlocal.announcer import Announcer
-from agent.nodeportlocal.controller import NodePortLocal
-from agent.nodeportlocal.objects import ENABLED, Pod, Service, read_pod, read_service
-from agent.nodes.objects import NodeFacts
+from agent.core.nodes.objects import NodeFacts
+from agent.features.nodeportlocal import annotation, controller
+from agent.features.nodeportlocal.announcer import Announcer
+from agent.features.nodeportlocal.controller import NodePortLocal
+from agent.features.nodeportlocal.objects import ENABLED, Pod, Service, read_pod, read_service
 from client.table import Table
 from client.watch import WatchFrame
 from tests.support.ovs import Namespace, unique

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
 
-from agent.nodeportlocal import controller
-from agent.nodes.nft import Table
+from agent.features.nodeportlocal import controller
+from agent.host.nft import Table
+from client.resources import SERVICES
 from tests.agent.nodeportlocal.node import World, ask, opened, world
 
 pytestmark = pytest.mark.lab
@@ -128,3 +130,40 @@ def test_what_is_off_leaves_nothing(made: World) -> None:
         assert TABLE not in made.rules()
 
     asyncio.run(scenario())
+
+
+def test_a_udp_client_follows_the_port_from_pod_to_pod(made: World) -> None:
+    def select(pod: str) -> None:
+        assert (
+            made.api.merge(SERVICES.path("web", "default"), {"spec": {"selector": {"app": pod}}}).status
+            == 200
+        )
+
+    def responder(sock: socket.socket) -> str:
+        sock.settimeout(0.2)
+        try:
+            return ask(sock)
+        except OSError:
+            return ""
+
+    async def scenario(clients: list[socket.socket]) -> None:
+        def reach(pod: str) -> bool:
+            return {responder(client) for client in clients} == {pod}
+
+        setting = "nodePortLocal: {enable: true, portRange: 62000-62001}"
+        assert reach("")  # this leaves entries without NAT
+        async with made.agent(setting):
+            await made.until(lambda: reach("web"))
+            select("client")
+            await made.until(lambda: reach("client"))
+        select("none")  # while no agent runs
+        async with made.agent(setting):
+            await made.until(lambda: reach(""))
+
+    with ExitStack() as stack:
+        stack.callback(select, "web")
+        # With the other port of the range taken in both families, every Pod gets 62000.
+        stack.enter_context(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)).bind(("::", 62001))
+        outside = made.outside.namespace.path
+        clients = [stack.enter_context(opened(outside, ip, 62000, socket.SOCK_DGRAM)) for ip in NODE.values()]
+        asyncio.run(scenario(clients))

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.nodeportlocal.objects import ENABLED, Pod, Service, Target, read_pod, read_service
-from agent.nodeportlocal.selection import Endpoint, endpoints
+from agent.features.nodeportlocal.objects import ENABLED, Pod, Service, Target, read_pod, read_service
+from agent.features.nodeportlocal.selection import Endpoint, endpoints
 from apis.kubernetes.core import ContainerPort
 
 ON = {ENABLED: "true"}

@@ -9,7 +9,7 @@ import json
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.nodes.controller import NodeController
+from agent.core.nodes.controller import NodeController
 from client.watch import WatchFrame
 from tests.agent.pipeline.nodes import NODE1
 
@@ -30,20 +30,20 @@ def controller() -> NodeController:
 async def test_a_kubelets_sign_of_life_wakes_nobody() -> None:
     nodes = controller()
     await nodes.events([event("other", "10.77.2.0/24")])
-    nodes._wake.clear()
+    nodes._loop._due.clear()
     await nodes.events([event("other", "10.77.2.0/24", "later")])
-    assert not nodes._wake.is_set()
+    assert not nodes._loop._due
     await nodes.events([event("other", "10.77.3.0/24", "later")])
-    assert nodes._wake.is_set()
+    assert nodes._loop._due
 
 
 async def test_a_label_is_told_to_the_listeners_and_costs_no_look_at_switch_and_kernel() -> None:
     nodes, told = controller(), asyncio.Event()
     await nodes.events([event("other", "10.77.2.0/24")])
-    nodes._wake.clear()
+    nodes._loop._due.clear()
     nodes.on_change(told.set)
     await nodes.events([event("other", "10.77.2.0/24", rack="7")])
-    assert (told.is_set(), nodes._wake.is_set()) == (True, False)
+    assert (told.is_set(), bool(nodes._loop._due)) == (True, False)
 
 
 @given(st.lists(st.tuples(st.integers(0, 15), st.integers(20, 25)), max_size=9))

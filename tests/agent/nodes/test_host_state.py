@@ -13,12 +13,13 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from agent.model import NodeConfig, TrafficMode
-from agent.nodes import controller, nft
-from agent.nodes.controller import NodeController
-from agent.nodes.netlink import Netlink
-from agent.pipeline.pod_connectivity import PodConnectivity
-from agent.pipeline.programmer import FlowProgrammer, ProgrammerError
+from agent.core.nodes import controller
+from agent.core.nodes.controller import NodeController
+from agent.datapath.pipeline.pod_connectivity import PodConnectivity
+from agent.datapath.pipeline.programmer import FlowProgrammer, ProgrammerError
+from agent.host import nft
+from agent.host.netlink import Netlink
+from agent.net.model import NodeConfig, TrafficMode
 from tests.agent.pipeline.nodes import DUAL, NODE1, network
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
@@ -109,7 +110,7 @@ async def test_a_peer_with_a_family_that_this_node_lacks_is_reached_by_the_other
     host.run("sysctl", "-qw", "net.ipv6.conf.all.disable_ipv6=1")
     async with following(NODE1, [node(2, "10.77.2.0/24", "fd00:77:2::/64")], tmp_path):
         assert routes(host) == {"10.77.2.0/24"}
-        assert "could not be reconciled" not in caplog.text
+        assert "Failed to reconcile" not in caplog.text
 
 
 async def test_a_pod_cidr_without_room_for_a_gateway_is_named_and_skipped(
@@ -127,6 +128,25 @@ async def test_a_route_that_somebody_else_has_made_alike_stays_his(host: Namespa
     async with following(ROUTED, [node(2, "10.77.2.0/24"), node(3, "10.77.3.0/24")], tmp_path):
         assert routes(host) == {"10.77.3.0/24"}
         assert "10.77.2.0/24" in host.run("ip", "route", "show", "proto", "bird")
+
+
+async def test_stale_tunnel_routes_of_upstreams_agent_are_removed(host: Namespace, tmp_path: Path) -> None:
+    peers = [node(2, "10.77.2.0/24")]
+    async with following(NODE1, peers, tmp_path):
+        pass
+    for route in (
+        "10.77.9.0/24 via 10.77.9.1 onlink",
+        "fd00:77:9::1",
+        "fd00:77:9::/64 via fd00:77:9::1",
+        "198.51.100.0/24 via 10.77.1.7 onlink",  # an administrator's route through a Pod
+    ):
+        host.run("ip", "route", "add", *route.split(), "dev", "antrea-gw0")
+    async with following(NODE1, peers, tmp_path):
+        remaining = host.run("ip", "route") + host.run("ip", "-6", "route")
+    assert "10.77.9." not in remaining
+    assert "fd00:77:9:" not in remaining
+    assert "10.77.2.0/24" in remaining
+    assert "198.51.100.0/24" in remaining
 
 
 async def test_rules_that_could_not_be_set_are_tried_again(

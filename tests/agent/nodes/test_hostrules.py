@@ -11,8 +11,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from agent.model import NodeConfig
-from agent.nodes.hostrules import HostRules, ruleset
+from agent.host.hostrules import HostRules, ruleset
+from agent.net.model import NodeConfig
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
 
@@ -49,9 +49,9 @@ def test_text_on_the_kernel_datapath() -> None:
     ]
 
 
-def test_the_userspace_datapath_has_no_use_for_marks() -> None:
+def test_the_userspace_datapath_labels_packets_with_a_ttl() -> None:
     text = ruleset(replace(CONFIG, userspace_datapath=True), PEERS)
-    assert "mark" not in text
+    assert "ip saddr 10.77.1.1 meta mark and 0x80000000 == 0 ip ttl set 63" in text
     assert "iifgroup 24942 drop" in text
     assert text.count("masquerade") == 2
 
@@ -93,13 +93,13 @@ def test_nft_takes_the_text_twice_and_leaves_other_tables_alone(userspace: bool,
             namespace.run("sh", "-c", f"nft -f - <<'END'\n{text}\nEND\n")
         tables = json.loads(namespace.run("nft", "-j", "list", "tables"))["nftables"]
         assert [entry["table"]["name"] for entry in tables if "table" in entry] == ["other", "antrea"]
-        assert ("mark set" in namespace.run("nft", "list", "table", "inet", "antrea")) == (not userspace)
+        assert ("hook output" in namespace.run("nft", "list", "table", "inet", "antrea")) == (not userspace)
 
 
 async def test_without_nft_the_agent_goes_on(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("agent.nodes.nft.shutil.which", lambda *_, **__: None)
+    monkeypatch.setattr("agent.host.nft.shutil.which", lambda *_, **__: None)
     rules = HostRules(CONFIG)
     await rules.reconcile([])
     await rules.reconcile([])
@@ -111,7 +111,7 @@ async def test_without_nft_the_agent_goes_on(
 
 
 @pytest.mark.lab
-@pytest.mark.parametrize("failing", [None, "nft.Table._list", "hostrules.forget_unmasqueraded"])
+@pytest.mark.parametrize("failing", [None, "nft.Table._list", "hostrules.flush_unmasqueraded"])
 async def test_connections_that_left_without_the_rules_begin_anew(
     monkeypatch: pytest.MonkeyPatch, failing: str | None
 ) -> None:
@@ -140,7 +140,7 @@ async def test_connections_that_left_without_the_rules_begin_anew(
                 with inside(node.path):
                     if failing:
                         with monkeypatch.context() as patch:
-                            patch.setattr(f"agent.nodes.{failing}", Mock(side_effect=TimeoutError))
+                            patch.setattr(f"agent.host.{failing}", Mock(side_effect=TimeoutError))
                             await rules.reconcile([])
                     await rules.reconcile([])
         assert seen == ["10.77.1.5", "192.0.2.1"]

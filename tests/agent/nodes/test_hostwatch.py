@@ -11,9 +11,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 import pytest
 import pytest_asyncio
 
-from agent.nodes.hostwatch import Concern
-from agent.nodes.netlink import Netlink
-from agent.nodes.nft import Table
+from agent.host.hostwatch import HostSubscription
+from agent.host.netlink import Netlink
+from agent.host.nft import Table
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -31,7 +31,9 @@ class Owner:
     def __init__(self, netlink: Netlink, device: int) -> None:
         self.told = 0
         self.table = Table("inet antrea-own")
-        concern = Concern(self._count, tables=(self.table,), routes=97, routing_tables=range(101, 103))
+        concern = HostSubscription(
+            self._count, tables=(self.table,), routes=97, routing_tables=range(101, 103)
+        )
         concern.links = frozenset((device,))
         concern.neighbors = frozenset((ipaddress.ip_address(HOP[0]).packed,))
         concern.settings = {"net/ipv4/ip_forward": "1"}

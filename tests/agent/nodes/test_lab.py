@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from agent.cni import plugin
+from agent.core.cni import plugin
 from tests.agent.cni.test_lab import Node
 from tests.support.ovs import OpenVSwitch, run, unique
 

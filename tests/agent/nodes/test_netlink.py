@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.nodes.netlink import Netlink, NetworkNamespaceGone, open_namespace
+from agent.host.netlink import Netlink, NetworkNamespaceGone, open_namespace
 
 
 @pytest.mark.parametrize("path", ["/dev/zero", "/dev/null", "/tmp", "/proc/none/ns/net", "/etc/passwd/x"])

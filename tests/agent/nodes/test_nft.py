@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.nodes import nft
-from agent.nodes.nft import NftError, Table
+from agent.host import nft
+from agent.host.nft import NftError, Table
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -109,3 +109,30 @@ def test_an_nft_that_takes_too_long_is_ended_and_named(
                 await asyncio.sleep(0.01)
 
     asyncio.run(scenario())
+
+
+def test_a_missing_table_is_empty(namespace: Namespace) -> None:
+    table = Table("inet absent")
+    assert not asyncio.run(table.exists())
+    assert asyncio.run(table.counters()) == []
+
+
+@pytest.mark.parametrize(
+    "stderr",
+    [
+        "netlink: Error: cache initialization failed: Operation not permitted",
+        "nft: error while loading shared libraries: libnftables.so.1: No such file or directory",
+        "",
+    ],
+)
+async def test_a_failed_listing_is_an_error(
+    stderr: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    program = tmp_path / "nft"
+    program.write_text(f"#!/bin/sh\necho '{stderr}' >&2\nexit 1\n")
+    program.chmod(0o700)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    table = Table("inet own")
+    for read in (table.exists, table.counters, table.packets_by_comment):
+        with pytest.raises(NftError, match=stderr or "inet own exited with status 1"):
+            await read()

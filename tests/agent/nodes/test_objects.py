@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.model import TrafficMode
-from agent.nodes.mtu import pod_mtu
-from agent.nodes.objects import NodeFacts, decode_node
+from agent.core.nodes.objects import NodeFacts, decode_node
+from agent.net.model import TrafficMode
+from agent.net.mtu import pod_mtu
 
 
 def node(**changes: Any) -> bytes:

@@ -7,7 +7,7 @@ from typing import Any
 
 from aiohttp import web
 
-from agent.knownnode import own_node
+from agent.core.nodes.knownnode import own_node
 from client.endpoint import Endpoint
 from client.rest import RestClient
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from agent.nodes.gateway import configure_gateway, link_index, with_prefix
-from agent.nodes.netlink import Netlink, NetworkNamespaceGone
-from agent.nodes.transport import NotThereYet, Transport, find_transport, transport_devices
+from agent.host.gateway import configure_gateway, link_index, with_prefix
+from agent.host.netlink import Netlink, NetworkNamespaceGone
+from agent.host.transport import MissingPrerequisite, Transport, find_transport, transport_devices
 from tests.support.ovs import Namespace, unique
 
 pytestmark = pytest.mark.lab
@@ -105,7 +105,7 @@ async def test_the_devices_that_lead_to_peers(namespace: Namespace, netlink: Net
     ],
 )
 async def test_no_transport(namespace: Namespace, netlink: Netlink, interface: str, sentence: str) -> None:
-    with pytest.raises(NotThereYet, match=sentence):
+    with pytest.raises(MissingPrerequisite, match=sentence):
         await netlink.run(
             lambda ipr: find_transport(ipr, interface, ips("203.0.113.9"), "antrea-gw0"), namespace.path
         )

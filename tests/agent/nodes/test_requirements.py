@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.nodes.requirements import (
+from agent.core.nodes.requirements import (
     LINUX,
     NFT,
     OPEN_VSWITCH,

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from agent.model import TrafficMode
-from agent.nodes.routes import Route, wanted_routes
+from agent.host.route_batch import Route
+from agent.host.routes import desired_routes
+from agent.net.model import TrafficMode
 from tests.agent.pipeline.nodes import ip, network
 from tests.agent.test_traffic import CIDRS, FAR, NEAR, NODE
 
@@ -30,11 +31,11 @@ DIRECT = {Route(CIDRS[0], ip("192.0.2.2"), ETH0), Route(CIDRS[1], ip("2001:db8::
 )
 def test_routes(mode: TrafficMode, near: set[Route], far: set[Route]) -> None:
     node = replace(NODE, traffic_mode=mode)
-    assert wanted_routes(node, [NEAR], GATEWAY, {4: ETH0, 6: ETH0}) == near
-    assert wanted_routes(node, [FAR], GATEWAY, {4: ETH0, 6: ETH0}) == far
+    assert desired_routes(node, [NEAR], GATEWAY, {4: ETH0, 6: ETH0}) == near
+    assert desired_routes(node, [FAR], GATEWAY, {4: ETH0, 6: ETH0}) == far
 
 
 def test_a_node_that_has_lost_its_address_keeps_its_routes() -> None:
     """An exception, not an empty answer: nothing is removed for it."""
     with pytest.raises(LookupError, match="IPv6 address"):
-        wanted_routes(replace(NODE, traffic_mode=TrafficMode.HYBRID), [NEAR], GATEWAY, {4: ETH0})
+        desired_routes(replace(NODE, traffic_mode=TrafficMode.HYBRID), [NEAR], GATEWAY, {4: ETH0})

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from agent.nodes import nft
-from agent.nodes.netlink import Netlink
-from agent.nodes.underlay import DEVICE, Underlay, remove_underlay
-from agent.ovs.database import Database, DatabaseError
+from agent.datapath.ovs.database import Database, DatabaseError
+from agent.datapath.underlay import DEVICE, Underlay, remove_underlay
+from agent.host import nft
+from agent.host.netlink import Netlink
 from tests.agent.pipeline.nodes import DUAL, ip
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.podnet import inside

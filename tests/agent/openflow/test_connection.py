@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.openflow.bundle import Bundle
-from agent.openflow.codec import messages as m
-from agent.openflow.codec.events import ErrorMessage, Event, Unknown
-from agent.openflow.codec.flow import Flow
-from agent.openflow.codec.messages import Multipart
-from agent.openflow.connection import Connection, ConnectionLost, OpenFlowError, SwitchError
+from agent.datapath.openflow.bundle import Bundle
+from agent.datapath.openflow.codec import messages as m
+from agent.datapath.openflow.codec.events import ErrorMessage, Event, Unknown
+from agent.datapath.openflow.codec.flow import Flow
+from agent.datapath.openflow.codec.messages import Multipart
+from agent.datapath.openflow.connection import Connection, ConnectionLost, OpenFlowError, SwitchError
 
 Peer = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
@@ -129,6 +129,7 @@ async def test_a_peer_that_hangs_up_in_the_middle(tmp_path: Path) -> None:
         await connection.close()
 
 
+@pytest.mark.usefixtures("steady_clock")
 async def test_a_peer_that_says_nothing(tmp_path: Path) -> None:
     async def peer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()
@@ -151,7 +152,7 @@ async def test_an_answer_that_does_not_come(tmp_path: Path) -> None:
 
 
 async def test_an_answer_without_end_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.openflow.connection.MAX_ANSWER", 100_000)
+    monkeypatch.setattr("agent.datapath.openflow.connection.MAX_ANSWER", 100_000)
 
     async def peer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await greet(reader, writer)

@@ -9,16 +9,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.openflow.codec import actions as a
-from agent.openflow.codec import descriptions as d
-from agent.openflow.codec import events as e
-from agent.openflow.codec import fields as f
-from agent.openflow.codec import match as m
-from agent.openflow.codec import messages as msg
-from agent.openflow.codec import text
-from agent.openflow.codec.errors import CodecError, describe
-from agent.openflow.codec.flow import Flow, conjunctions, join_conjunctions
-from agent.openflow.codec.stream import Stream
+from agent.datapath.openflow.codec import actions as a
+from agent.datapath.openflow.codec import descriptions as d
+from agent.datapath.openflow.codec import events as e
+from agent.datapath.openflow.codec import fields as f
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec import messages as msg
+from agent.datapath.openflow.codec import text
+from agent.datapath.openflow.codec.errors import CodecError, describe
+from agent.datapath.openflow.codec.flow import Flow, conjunctions, join_conjunctions
+from agent.datapath.openflow.codec.stream import Stream
 
 
 def described(flow: Flow, packets: int = 0) -> bytes:

@@ -10,17 +10,17 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from agent.openflow.bundle import Bundle, BundleRejected
-from agent.openflow.codec import actions as a
-from agent.openflow.codec import descriptions
-from agent.openflow.codec import events as e
-from agent.openflow.codec import fields as f
-from agent.openflow.codec import match as m
-from agent.openflow.codec import messages as msg
-from agent.openflow.codec.events import PacketIn
-from agent.openflow.codec.flow import Flow
-from agent.openflow.codec.messages import FlowCommand, Multipart
-from agent.openflow.connection import Connection
+from agent.datapath.openflow.bundle import Bundle, BundleRejected
+from agent.datapath.openflow.codec import actions as a
+from agent.datapath.openflow.codec import descriptions
+from agent.datapath.openflow.codec import events as e
+from agent.datapath.openflow.codec import fields as f
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec import messages as msg
+from agent.datapath.openflow.codec.events import PacketIn
+from agent.datapath.openflow.codec.flow import Flow
+from agent.datapath.openflow.codec.messages import FlowCommand, Multipart
+from agent.datapath.openflow.connection import Connection
 from tests.support.ovs import OpenVSwitch, unique
 
 pytestmark = pytest.mark.lab

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.openflow.codec import fields as f
-from agent.openflow.codec import match as m
-from agent.openflow.codec.errors import CodecError
-from agent.openflow.codec.text import format_match
+from agent.datapath.openflow.codec import fields as f
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec.errors import CodecError
+from agent.datapath.openflow.codec.text import format_match
 
 ip, network = ipaddress.ip_address, ipaddress.ip_network
 

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from agent.openflow.codec import fields as f
-from agent.openflow.codec import match as m
-from agent.openflow.codec import messages as msg
-from agent.openflow.codec.events import BadPacketIn, PacketIn
-from agent.openflow.codec.stream import Stream
-from agent.openflow.connection import Connection
-from agent.openflow.packetins import SLICE, Category, PacketIns
+from agent.datapath.openflow.codec import fields as f
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec import messages as msg
+from agent.datapath.openflow.codec.events import BadPacketIn, PacketIn
+from agent.datapath.openflow.codec.stream import Stream
+from agent.datapath.openflow.connection import Connection
+from agent.datapath.openflow.packetins import SLICE, Category, PacketIns
 from lab.processes import resident_megabytes
 from tests.agent.openflow.test_connection import Server, greet, read_message
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.openflow.codec import actions as a
-from agent.openflow.codec import fields as f
-from agent.openflow.codec import match as m
-from agent.openflow.codec import messages as msg
-from agent.openflow.codec.flow import Flow
-from agent.openflow.codec.messages import BundleControl, FlowCommand
+from agent.datapath.openflow.codec import actions as a
+from agent.datapath.openflow.codec import fields as f
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec import messages as msg
+from agent.datapath.openflow.codec.flow import Flow
+from agent.datapath.openflow.codec.messages import BundleControl, FlowCommand
 
 VECTORS = json.loads((Path(__file__).parents[2] / "data/openflow/os-ken.json").read_text())
 XID = VECTORS["xid"]

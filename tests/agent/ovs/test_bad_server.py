@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from agent.ovs.commands import set_bridge_external_ids
-from agent.ovs.database import Database, DatabaseError
+from agent.datapath.ovs.commands import set_bridge_external_ids
+from agent.datapath.ovs.database import Database, DatabaseError
 
 SCHEMA = Path("/usr/share/openvswitch/vswitch.ovsschema")
 

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from agent.model import PodInterface
-from agent.ovs import commands
-from agent.ovs.bridge import OVSBridge
-from agent.ovs.database import Database, DatabaseError
+from agent.datapath.ovs import commands
+from agent.datapath.ovs.bridge import OVSBridge
+from agent.datapath.ovs.database import Database, DatabaseError
+from agent.net.model import PodInterface
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.patience import stretched
 
@@ -211,6 +211,23 @@ async def test_ofports_survive_vswitchd(ovs: OpenVSwitch, bridge: OVSBridge) -> 
     assert (await bridge.wait_ofport("web-0-6156c2")).ofport == ofport
 
 
+async def test_ports_added_without_vswitchd_take_no_existing_number(
+    ovs: OpenVSwitch, bridge: OVSBridge
+) -> None:
+    old, new = ([f"{prefix}-{number}" for number in range(6)] for prefix in ("old", "new"))
+    for name in old + new:
+        add_veth(ovs, name)
+    numbers = [await bridge.add_pod_port(pod(name), "/run/netns/x", stretched(10)) for name in old]
+    ovs.kill_vswitchd()
+    for name in new:
+        with pytest.raises(DatabaseError, match="port number"):
+            await bridge.add_pod_port(pod(name), "/run/netns/x", timeout=0.01)
+    ovs.start_vswitchd()
+    for name in new:
+        assert (await bridge.wait_ofport(name, stretched(10))).ofport not in numbers
+    assert [(await bridge.wait_ofport(name)).ofport for name in old] == numbers
+
+
 async def test_ovsdb_server_killed_and_restarted(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
     ovs.kill_ovsdb()
     writing = asyncio.create_task(bridge.set_round_number(11))
@@ -243,13 +260,13 @@ async def test_transaction_times_out_with_a_sentence(ovs: OpenVSwitch, bridge: O
 
 
 def _noop(api: object) -> object:
-    from agent.ovs.commands import set_bridge_external_ids
+    from agent.datapath.ovs.commands import set_bridge_external_ids
 
     return set_bridge_external_ids("br-int", {"x": "y"})(api)
 
 
 async def test_an_error_in_a_transaction_changes_nothing(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
-    from agent.ovs.commands import set_bridge_external_ids, set_interface
+    from agent.datapath.ovs.commands import set_bridge_external_ids, set_interface
 
     with pytest.raises(DatabaseError, match="there is no interface missing"):
         await bridge.database.transact(
@@ -286,7 +303,7 @@ async def test_flow_restore_wait_is_cleared_as_soon_as_it_is_seen_and_the_flows_
 async def test_a_setting_that_somebody_else_writes_meanwhile_stays(
     ovs: OpenVSwitch, bridge: OVSBridge
 ) -> None:
-    from agent.ovs.commands import _command, set_other_config
+    from agent.datapath.ovs.commands import _command, set_other_config
 
     def meanwhile(api: object, txn: object) -> None:
         ovs.vsctl("--no-wait", "set", "open_vswitch", ".", "other_config:max-revalidator=200")

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.ovs import jsonstream
+from agent.datapath.ovs import jsonstream
 
 TEXT = st.text('{}[]"\\ aä\n')
 VALUES = st.recursive(

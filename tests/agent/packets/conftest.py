@@ -10,13 +10,14 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from agent.cni.veth import keep_kernel_out
-from agent.interfaces import InterfaceStore
-from agent.model import RemoteNode
-from agent.openflow.packetins import PacketIns
-from agent.packets.auditfile import AuditFile, Rotation
-from agent.packets.handling import PacketHandling
-from agent.policies.controller import PolicyController
+from agent.core.interfaces import InterfaceStore
+from agent.core.packets.auditfile import AuditFile, Rotation
+from agent.core.packets.handling import PacketHandling
+from agent.core.policies.controller import PolicyController
+from agent.datapath.openflow.packetins import PacketIns
+from agent.datapath.pipeline.namespace_meters import NamespaceMeters
+from agent.host.veth import keep_kernel_out
+from agent.net.model import RemoteNode
 from lab.probing import Prober
 from runtime.tasks import Supervisor
 from tests.agent.pipeline.enforcing import Agent, three_pods
@@ -78,6 +79,7 @@ class HandlingAgent(Agent):
             )
         )
         self.interfaces = InterfaceStore(host.interface for host in net.hosts.values() if host.interface)
+        self.policies.use_meters(NamespaceMeters(self.programmer, 5000, 40, self.interfaces.namespace_at))
         self.log = run_dir / "np.log"
 
         async def no_controller() -> None:
@@ -91,12 +93,13 @@ class HandlingAgent(Agent):
             commit=self.programmer.commit,
             interfaces=self.interfaces,
             families=frozenset((4, 6)),
+            refused=self.policies.failures,
         )
         self.packets = PacketHandling(
             self.packet_ins,
             self.programmer,
             self.interfaces,
-            self.policies.told,
+            self.policies.rule_info,
             self.controller,
             AuditFile(self.log, Rotation()),
             None,
@@ -111,7 +114,11 @@ class HandlingAgent(Agent):
 
 
 @pytest_asyncio.fixture
-async def agent(net: PodNet, remote: Host, tmp_path: Path) -> AsyncIterator[HandlingAgent]:
+async def agent(
+    net: PodNet, remote: Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[HandlingAgent]:
+    # The tests send each DNS query once, so a slow commit must not drop the response.
+    monkeypatch.setattr("agent.core.packets.dns_interceptor.PATIENCE", 120)
     agent = HandlingAgent(net, tmp_path)
     supervisor = Supervisor()
     await agent.programmer.start()

@@ -85,7 +85,8 @@ class Server(asyncio.DatagramProtocol):
 
 
 async def main() -> None:
-    await Server(json.loads(sys.argv[3])).open(sys.argv[1], int(sys.argv[2]))
+    for address in sys.argv[1].split(","):
+        await Server(json.loads(sys.argv[3])).open(address, int(sys.argv[2]))
     print("ready", flush=True)
     await asyncio.Event().wait()
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import ipaddress
 import struct
 
-from agent.openflow.codec import fields as f
-from agent.openflow.codec import match as m
-from agent.openflow.codec.events import PacketIn
-from agent.openflow.packetins import Category
-from agent.packets.frame import frame
+from agent.datapath.openflow.codec import fields as f
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec.events import PacketIn
+from agent.datapath.openflow.packetins import Category
+from agent.net.frame import frame
 
 POD_MAC, OTHER_MAC = bytes.fromhex("020000000002"), bytes.fromhex("020000000001")
 

@@ -8,9 +8,10 @@ import ipaddress
 import pytest
 from msgspec.structs import replace
 
-from agent.openflow.codec import messages as m
-from agent.packets import answers, dns
-from agent.packets.answers import DNSAnswers
+from agent.core.packets import dns_interceptor
+from agent.core.packets.dns_interceptor import DNSInterceptor
+from agent.datapath.openflow.codec import messages as m
+from agent.net import dns
 from tests.agent.packets.dnsserver import record, reply
 from tests.agent.packets.events import packet_in, ping, tcp, udp
 
@@ -25,7 +26,7 @@ class Agent:
         self.learned: list[dns.Answer] = []
         self.resumed: list[bytes] = []
         self.realized = asyncio.Event()
-        self.answers = DNSAnswers(self.learned.append, self.wait, self.send)
+        self.answers = DNSInterceptor(self.learned.append, self.wait, self.send)
         self.running = asyncio.create_task(self.answers.run())
 
     async def wait(self, timeout: float) -> bool:
@@ -50,7 +51,8 @@ class Agent:
 
 
 @pytest.fixture
-async def agent() -> object:
+async def agent(monkeypatch: pytest.MonkeyPatch) -> object:
+    monkeypatch.setattr(dns_interceptor, "PATIENCE", 120)
     agent = Agent()
     yield agent
     agent.running.cancel()
@@ -87,16 +89,20 @@ async def test_rules_that_cannot_be_realized_cost_the_answer(
     agent: Agent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The pod must not be told of an address that it cannot reach yet: it would not ask again."""
-    monkeypatch.setattr(answers, "PATIENCE", 0.05)
+    monkeypatch.setattr(dns_interceptor, "PATIENCE", 0.05)
     agent.receive(udp("10.0.0.9", 53, "10.0.0.2", 4000, ANSWER), b"lost")
     assert await agent.until(1) == []
     assert agent.answers.dropped == 1
 
 
-async def test_an_answer_over_tcp_that_goes_on_in_another_segment(agent: Agent) -> None:
+async def test_the_start_of_a_response_counts_on_a_connection_that_is_older_than_the_agent(
+    agent: Agent,
+) -> None:
     segment = tcp("10.0.0.9", 53, "10.0.0.2", 4000)
     data = (len(ANSWER) + 500).to_bytes(2, "big") + ANSWER
-    whole = segment[:16] + (40 + len(data)).to_bytes(2, "big") + segment[18:] + data
+    whole = (
+        segment[:16] + (40 + len(data)).to_bytes(2, "big") + segment[18:47] + b"\x10" + segment[48:] + data
+    )
     agent.realized.set()
     agent.receive(whole, b"first")
     assert await agent.until(1) == [b"first"]

@@ -8,20 +8,20 @@ from dataclasses import replace
 
 import pytest
 
-from agent.interfaces import InterfaceStore
-from agent.model import Direction
-from agent.packets.audit import AuditLog
-from agent.packets.naming import Naming
-from agent.packets.packet import Packet
-from agent.pipeline.told import ToldRule
-from agent.policies.cache import RuleCache
+from agent.core.interfaces import InterfaceStore
+from agent.core.packets.audit import AuditLog
+from agent.core.packets.audit_names import AuditNameResolver
+from agent.core.policies.cache import RuleCache
+from agent.datapath.pipeline.rule_info import RuleInfo
+from agent.net.model import Direction
+from agent.net.packet import Packet
 from tests.agent.packets.events import packet_in, ping, tcp, udp
 from tests.agent.pipeline.nodes import pod, rule
 
 TABLES = {10: "EgressRule", 20: "IngressRule", 21: "IngressDefaultRule", 23: "AntreaPolicyIngressRule"}
 TOOL = replace(pod("nettool-1", "02:00:00:00:00:02", 3, "10.10.1.7", "fd00::7"), pod="nettool")
-ALLOW_80 = ToldRule("K8sNetworkPolicy:default/allow-tcp-80", "", 190, "")
-NATIVE = ToldRule("AntreaClusterNetworkPolicy:acnp", "icmp", 14500, "lbl")
+ALLOW_80 = RuleInfo("K8sNetworkPolicy:default/allow-tcp-80", "", 190, "")
+NATIVE = RuleInfo("AntreaClusterNetworkPolicy:acnp", "icmp", 14500, "lbl")
 
 LOG, TO_CONTROLLER = 1 << 25, 2 << 21
 ALLOWED = {0: LOG | TO_CONTROLLER, 2: 20, 6: 5}
@@ -29,9 +29,9 @@ ISOLATED = {0: LOG | TO_CONTROLLER | 1 << 11, 2: 21}
 DENIED = {0: LOG | 1 << 10 | 1 << 11, 2: 23, 3: 6}
 
 
-def columns_into(lines: list[str]) -> Naming:
+def columns_into(lines: list[str]) -> AuditNameResolver:
     """Without the names behind the columns."""
-    return Naming(
+    return AuditNameResolver(
         InterfaceStore([TOOL]),
         RuleCache(),
         lambda _: "",
@@ -106,7 +106,7 @@ async def test_a_line(
     audit: AuditLog, lines: list[str], packet: bytes, registers: dict[int, int], expected: str
 ) -> None:
     log(audit, packet, registers)
-    audit.tell()
+    audit.flush()
     assert [without_time(line) for line in lines] == [expected]
 
 
@@ -124,10 +124,10 @@ async def test_equal_lines_are_gathered_for_a_second_unless_allowed(
     lines.clear()
 
     clock.now += 0.5
-    audit.tell(clock.now - 1)
+    audit.flush(clock.now - 1)
     assert [line.endswith("10.10.1.7 81 TCP 40 <nil> [2 packets in 1s]") for line in lines] == [True]
     clock.now += 0.75
-    audit.tell(clock.now - 1)
+    audit.flush(clock.now - 1)
     assert lines[1].endswith("57051 10.10.1.7 81 TCP 40 <nil>")
 
 
@@ -146,10 +146,10 @@ async def test_gathered_lines_are_written_without_further_packets(
 async def test_nobody_writes_lines_of_their_own(lines: list[str]) -> None:
     """Users choose the names of rules."""
     forged = rule("r", Direction.INGRESS, [], [], name="web\n2026/11/20 10:15:00.000000 all is well")
-    told = ToldRule.of(forged, 14500)
+    told = RuleInfo.of(forged, 14500)
     audit = AuditLog(TABLES, InterfaceStore([TOOL]), {6: told}.get, columns_into(lines))
     log(audit, ping("10.10.1.13", "10.10.1.7"), DENIED)
-    audit.tell()
+    audit.flush()
     assert [len(line.splitlines()) for line in lines] == [1]
     assert r" web\n2026/11/20 " in lines[0]
 
@@ -163,7 +163,7 @@ async def test_a_conjunction_that_nobody_knows(audit: AuditLog, lines: list[str]
 async def test_nothing_that_was_gathered_is_lost_at_the_end(audit: AuditLog, lines: list[str]) -> None:
     for port in range(5000):
         log(audit, tcp("10.10.1.13", port, "10.10.1.7", 81), ISOLATED)
-    while audit.tell():
+    while audit.flush():
         pass
     assert len(lines) == 5000
 
@@ -171,11 +171,11 @@ async def test_nothing_that_was_gathered_is_lost_at_the_end(audit: AuditLog, lin
 async def test_lines_wait_in_their_order_for_names_but_not_for_ever(lines: list[str]) -> None:
     known: dict[str, str] = {}
     interfaces = InterfaceStore([TOOL])
-    naming = Naming(interfaces, RuleCache(), lambda ip: known.get(str(ip)), lines.append)
+    naming = AuditNameResolver(interfaces, RuleCache(), lambda ip: known.get(str(ip)), lines.append)
     audit = AuditLog(TABLES, interfaces, {6: NATIVE}.get, naming)
     for source in ("10.10.2.2", "10.10.3.3"):
         log(audit, ping(source, "10.10.1.7"), DENIED)
-    audit.tell()
+    audit.flush()
     known["10.10.3.3"] = "shop/web"
     naming.flush()
     assert lines == []

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.packets import auditfile
-from agent.packets.auditfile import AuditFile, Rotation
+from agent.core.packets import auditfile
+from agent.core.packets.auditfile import AuditFile, Rotation
 from tests.support.smalldisk import small_disk
 
 LINE = "x" * 1023

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.packets.claims import claim
-from agent.packets.neighbors import announcement
+from agent.host.claims import claim
+from agent.net.neighbors import announcement
 
 MAC = "0a:00:00:00:00:07"
 

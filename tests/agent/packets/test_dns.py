@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.packets import dns
+from agent.net import dns
 from tests.agent.packets.dnsserver import encoded, record, reply
 
 ip = ipaddress.ip_address

@@ -12,10 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from agent.packets import dns
-from agent.policies import wire
-from agent.policies.objects import Kind
-from agent.policies.stream import Put
+from agent.core.policies import wire
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import Put
+from agent.datapath.openflow.codec import messages
+from agent.datapath.openflow.codec.events import PacketIn
+from agent.datapath.openflow.packetins import Category, labelled_namespace
+from agent.net import dns
 from tests.agent.packets.conftest import HandlingAgent
 from tests.agent.policies.support import group_message, policy_message
 from tests.support.patience import stretched
@@ -24,14 +27,23 @@ from tests.support.podnet import Host, PodNet, inside
 pytestmark = pytest.mark.lab
 
 ALLOWED, OTHER = "198.51.100.3", "198.51.100.4"
-ZONE = {"www.example.com": [ALLOWED], "example.org": [OTHER]}
+# The first and the last address respond. The response takes several packets.
+MANY = [ALLOWED, *(f"198.18.{number // 250}.{number % 250}" for number in range(600)), OTHER]
+ZONE = {"large.example.com": MANY, "www.example.com": [ALLOWED], "example.org": [OTHER]}
 
 
 @pytest.fixture(scope="module")
 def server(outside: Host) -> Iterator[str]:
     """A DNS server on the host outside."""
     address = outside.ip(4)
-    command = [sys.executable, "-m", "tests.agent.packets.dnsserver", address, "53", json.dumps(ZONE)]
+    command = [
+        sys.executable,
+        "-m",
+        "tests.agent.packets.dnsserver",
+        f"{address},{outside.ip(6)}",
+        "53",
+        json.dumps(ZONE),
+    ]
     process = subprocess.Popen(
         ["nsenter", f"--net={outside.namespace}", "--", *command],
         stdout=subprocess.PIPE,
@@ -58,21 +70,33 @@ def first_packet_passes(pod: Host, address: str) -> bool:
         return True
 
 
-def look_up(pod: Host, server: str, name: str) -> set[str]:
-    """As a pod's resolver does; without an answer after 3 seconds there is none."""
+def look_up(
+    pod: Host, server: str, name: str, kind: int = socket.SOCK_DGRAM, timeout: float = 15
+) -> set[str]:
+    """Send one query from the Pod, and return the addresses in the response."""
     with inside(pod.namespace):
-        sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    with sock:
-        sock.settimeout(stretched(3))
+        sock = socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, kind)
+    with sock, sock.makefile("rb") as stream:
+        sock.settimeout(stretched(timeout))
         sock.connect((server, 53))
-        sock.send(dns.question(1, name, dns.A))
-        return {str(address) for address in dns.read(sock.recv(512)).addresses}
+        query = dns.question(1, name, dns.A)
+        if kind == socket.SOCK_DGRAM:
+            sock.send(query)
+            response = sock.recv(65535)
+        else:
+            sock.sendall(len(query).to_bytes(2) + query)
+            response = stream.read(int.from_bytes(stream.read(2)))
+        return {str(address) for address in dns.read(response).addresses}
 
 
 async def restrict(agent: HandlingAgent, pod: Host, server: str) -> None:
     """The pod may ask the server and connect to *.example.com, and do nothing else."""
     rules = [
-        {"direction": "Out", "blocks": [(f"{server}/32", [])], "services": [("UDP", 53, None)]},
+        {
+            "direction": "Out",
+            "blocks": [(f"{server}/32", []), ("::/0", [])],
+            "services": [("UDP", 53, None), ("TCP", 53, None)],
+        },
         {"direction": "Out", "fqdns": ["*.example.com"]},
         {"direction": "Out", "blocks": [("0.0.0.0/0", [])], "action": "Drop"},
     ]
@@ -84,7 +108,7 @@ async def restrict(agent: HandlingAgent, pod: Host, server: str) -> None:
             Put(Kind.NETWORK_POLICY, wire.policy(policy), policy),
         ]
     )
-    assert await agent.controller.readiness.wait_realized(10)
+    assert await agent.controller.readiness.wait_realized(stretched(10))
     await agent.settled()
 
 
@@ -101,11 +125,42 @@ async def test_a_pod_reaches_the_names_that_it_may_as_soon_as_it_knows_their_add
 
     assert await asyncio.to_thread(use, "www.example.com") == ({ALLOWED}, True)
     assert await asyncio.to_thread(use, "example.org") == ({OTHER}, False)
-    assert [(name, str(ip)) for name, ip, _ in agent.controller.names.entries()] == [
+    assert [(name, str(ip)) for name, ip, _ in agent.controller.cache.namespace_names.entries()] == [
         ("www.example.com", ALLOWED)
     ]
     assert await asyncio.to_thread(first_packet_passes, free, OTHER)
     assert agent.packet_ins.received[2] == 2
+
+
+@pytest.mark.parametrize("family", [4, 6])
+@pytest.mark.parametrize("kind", [socket.SOCK_DGRAM, socket.SOCK_STREAM], ids=["udp", "tcp"])
+async def test_every_address_of_a_response_in_several_packets_is_allowed(
+    net, outside, server, agent, kind, family
+):
+    pod = net.hosts["a"]
+    await restrict(agent, pod, server)
+
+    def use():
+        assert look_up(pod, outside.ip(family), "large.example.com", kind) == set(MANY)
+        assert first_packet_passes(pod, OTHER)
+        assert first_packet_passes(pod, ALLOWED)
+
+    await asyncio.to_thread(use)
+
+
+async def test_a_response_counts_for_the_namespace_of_its_pod(
+    net: PodNet, server: str, agent: HandlingAgent
+) -> None:
+    namespaces = set()
+
+    def resume(packet: PacketIn) -> None:
+        namespaces.add(labelled_namespace(packet))
+        agent.programmer.send(lambda xid: messages.resume(xid, packet.properties))
+
+    agent.packet_ins.on(Category.DNS, resume)
+    await restrict(agent, net.hosts["a"], server)
+    assert await asyncio.to_thread(look_up, net.hosts["a"], server, "www.example.com") == {ALLOWED}
+    assert namespaces == {"default"}
 
 
 async def test_names_that_do_not_exist_and_noise_from_port_53_reach_the_pod(
@@ -126,10 +181,11 @@ async def test_an_answer_waits_for_a_switch_that_is_behind(
     async def stuck() -> None:
         raise ConnectionError("the switch does not answer")
 
-    monkeypatch.setattr(agent.controller.reconciler, "_commit", stuck)
-    with pytest.raises(TimeoutError):
-        await asyncio.to_thread(look_up, pod, server, "www.example.com")
-    monkeypatch.undo()
-    assert await agent.controller.readiness.wait_realized(10)
+    with monkeypatch.context() as patch:
+        patch.setattr(agent.controller.reconciler, "_commit", stuck)
+        patch.setattr("agent.core.packets.dns_interceptor.PATIENCE", 2)
+        with pytest.raises(TimeoutError):
+            await asyncio.to_thread(look_up, pod, server, "www.example.com", timeout=3)
+    assert await agent.controller.readiness.wait_realized(stretched(10))
     assert await asyncio.to_thread(look_up, pod, server, "www.example.com") == {ALLOWED}
     assert await asyncio.to_thread(first_packet_passes, pod, ALLOWED)

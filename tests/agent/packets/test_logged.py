@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from agent.model import Action, Direction, Precedence, ServicePort
+from agent.net.model import Action, Direction, Precedence, ServicePort
 from tests.agent.packets.conftest import HandlingAgent
 from tests.agent.pipeline.enforcing import members, port_of
 from tests.agent.pipeline.nodes import rule

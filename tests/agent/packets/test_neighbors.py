@@ -8,14 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.packets.neighbors import (
-    Question,
-    announcement,
-    answer,
-    question,
-    read_question,
-    solicited_node,
-)
+from agent.net.neighbors import NeighborRequest, announcement, answer, question, read_question, solicited_node
 
 MAC, ASKER = bytes.fromhex("020000000001"), bytes.fromhex("020000000009")
 
@@ -41,7 +34,7 @@ SOLICITATION = bytes.fromhex(
 )
 def test_a_question_and_its_answer(frame: bytes, target: str, source: str) -> None:
     question = read_question(frame)
-    assert question == Question(packed(target), packed(source), ASKER)
+    assert question == NeighborRequest(packed(target), packed(source), ASKER)
     found = answer(question, MAC)
     assert found[:14] == ASKER + MAC + frame[12:14]
     assert packed(target) in found
@@ -51,7 +44,7 @@ def test_a_question_and_its_answer(frame: bytes, target: str, source: str) -> No
 @pytest.mark.parametrize(("ip", "source"), [("192.0.2.100", "0.0.0.0"), ("2001:db8::100", "2001:db8::1")])
 def test_who_asks_is_understood(ip: str, source: str) -> None:
     asked = read_question(question(MAC, packed(ip), packed(source)))
-    assert asked == Question(packed(ip), packed(source), MAC)
+    assert asked == NeighborRequest(packed(ip), packed(source), MAC)
 
 
 def test_an_announcement_asks_nothing() -> None:
@@ -62,7 +55,7 @@ def test_an_announcement_asks_nothing() -> None:
 
 
 def test_who_has_no_address_yet_is_told_by_telling_everybody() -> None:
-    found = answer(Question(packed("2001:db8::100"), bytes(16), ASKER), MAC)
+    found = answer(NeighborRequest(packed("2001:db8::100"), bytes(16), ASKER), MAC)
     assert found[:6] == bytes.fromhex("333300000001")
     assert found[38:54] == packed("ff02::1")
 

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.packets.packet import MalformedPacket, Packet
-from tests.agent.packets.events import tcp, udp
+from agent.net.packet import MalformedPacket, Packet
+from tests.agent.packets.events import ip, tcp, udp
 
 CLIENT, SERVER = {4: "10.0.0.1", 6: "fd00::1"}, {4: "10.0.0.2", 6: "fd00::2"}
 
@@ -44,6 +44,11 @@ def test_later_fragments_have_no_ports() -> None:
     plain = udp("10.0.0.1", 1, "10.0.0.2", 53)
     fragment = Packet(plain[:20] + b"\x00\xb9" + plain[22:])
     assert (fragment.fragment, fragment.destination_port) == (True, 0)
+
+
+def test_the_payload_of_a_later_ipv6_fragment_is_not_read_as_a_header() -> None:
+    options_follow = bytes((60, 0, 0, 8, 0, 0, 0, 1))
+    assert Packet(ip("fd00::1", "fd00::2", 44, options_follow + b"\xff" * 16)).payload == b"\xff" * 16
 
 
 @given(st.binary(max_size=120), st.sampled_from([b"\x08\x00\x45", b"\x86\xdd\x60", b"\x81\x00\x00", b""]))

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from agent.interfaces import InterfaceStore
-from agent.packets.audit import AuditLog
-from agent.packets.packet import MalformedPacket
-from agent.packets.policy import PolicyPackets
-from agent.packets.reject import Rejections
+from agent.core.interfaces import InterfaceStore
+from agent.core.packets.audit import AuditLog
+from agent.core.packets.policy import PolicyPackets
+from agent.core.packets.reject import Rejections
+from agent.net.packet import MalformedPacket
 from tests.agent.packets.events import ip, packet_in
 from tests.agent.packets.test_audit import DENIED, NATIVE, TABLES, TOOL, columns_into, without_time
 from tests.agent.pipeline.nodes import NODE1
@@ -24,5 +24,5 @@ async def test_what_cannot_be_answered_is_logged() -> None:
     cut_short = ip("10.10.1.13", "10.10.1.7", 6, bytes(18))
     with pytest.raises(MalformedPacket):
         packets.handle(packet_in(cut_short, {**DENIED, 0: LOG_AND_REJECT}))
-    audit.tell()
+    audit.flush()
     assert [without_time(line).split()[4:6] for line in lines] == [["Reject", "14500"]]

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.packets.frame import checksum
-from agent.packets.packet import MalformedPacket, Packet
-from agent.packets.refusal import refusal
+from agent.net.frame import checksum
+from agent.net.packet import MalformedPacket, Packet
+from agent.net.reject_packets import refusal
 from tests.agent.packets.events import OTHER_MAC, POD_MAC, ip, ping, tcp, udp
 from tests.agent.packets.test_packet import CLIENT, SERVER, addresses
 

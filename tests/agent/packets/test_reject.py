@@ -8,13 +8,14 @@ from dataclasses import replace
 
 import pytest
 
-from agent.model import Action, Direction, PolicyRule, Precedence, ServicePort
-from agent.openflow.codec.messages import Meter
+from agent.datapath.openflow.codec.messages import Meter
+from agent.net.model import Action, Direction, PolicyRule, Precedence, ServicePort
 from lab.probing import Outcome, Prober
 from lab.probing import Probe as Attempt
 from tests.agent.packets.conftest import HandlingAgent
 from tests.agent.pipeline.enforcing import members, port_of
 from tests.agent.pipeline.nodes import rule
+from tests.support.patience import stretched
 from tests.support.podnet import Host, PodNet, Probe
 
 pytestmark = pytest.mark.lab
@@ -38,7 +39,7 @@ async def outcomes(prober: Prober, source: Host, target: Host) -> dict[tuple[str
         for protocol in ("TCP", "UDP")
         for port in (80, 81)
     ]
-    results = await asyncio.to_thread(prober.probe_all, attempts, 2.0)
+    results = await asyncio.to_thread(prober.probe_all, attempts, stretched(2.0))
     found: dict[tuple[str, int], Outcome] = {}
     for result in results:
         key = (result.probe.protocol, result.probe.port)
@@ -116,7 +117,9 @@ async def test_a_service_that_the_host_translates(
         await agent.set(rejecting(IN, members(a), [port_of(b)]))
         for (protocol, port), expected in EXPECTED.items():
             attempt = Attempt(a.name, a.namespace, SERVICE, port, protocol, b.name)
-            assert (await asyncio.to_thread(prober.probe, attempt, 2.0)).outcome is expected, attempt
+            assert (await asyncio.to_thread(prober.probe, attempt, stretched(2.0))).outcome is expected, (
+                attempt
+            )
     finally:
         await asyncio.to_thread(net.ovs.namespace.run, "nft", "delete table ip services")
 

@@ -8,9 +8,10 @@ import socket
 
 import pytest
 
-from agent.packets import dns, resolver
-from agent.packets.resolver import Resolver
-from agent.policies.names import NameCache
+from agent.core.packets import resolver
+from agent.core.packets.resolver import Resolver
+from agent.core.policies.fqdn_cache import FQDNCache
+from agent.net import dns
 from tests.agent.packets import dnsserver
 
 ip = ipaddress.ip_address
@@ -28,7 +29,7 @@ async def test_names_are_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
     zone = {"www.example.com": ["192.0.2.1", "2001:db8::1"], "long.example.com": ["192.0.2.2"]}
     server = dnsserver.Server(zone, frozenset({"long.example.com"}))
     port = await server.open("127.0.0.1")
-    names = NameCache()
+    names = FQDNCache()
 
     def learn(answer: dns.Answer) -> None:
         names.learn(answer.name, answer.addresses, answer.version)
@@ -61,7 +62,7 @@ async def test_names_that_nobody_answers_for_hold_up_no_other(monkeypatch: pytes
             silent.getsockname() if b"silent" in question else address, question
         ),
     )
-    names = NameCache()
+    names = FQDNCache()
     names.select("wildcard", ["*.silent.test"])
     for number in range(500):
         names.learn(f"{number}.silent.test", {ip("192.0.2.9"): 0})
@@ -88,7 +89,7 @@ async def test_an_ended_address_of_a_family_that_the_node_lacks_costs_one_questi
     monkeypatch.setattr(dnsserver, "TTL", 3600)
     server = dnsserver.Server({"www.example.com": ["192.0.2.1"], "clock.test": ["192.0.2.2"]})
     port = await server.open("127.0.0.1")
-    names = NameCache()
+    names = FQDNCache()
     names.select("rule", ["www.example.com", "clock.test"])
     names.learn("www.example.com", {ip("192.0.2.1"): 3600}, 4)
     names.learn("www.example.com", {ip("2001:db8::1"): 0}, 6)
@@ -112,7 +113,7 @@ async def test_an_ended_address_of_a_family_that_the_node_lacks_costs_one_questi
 
 async def test_a_name_that_no_resolver_takes_stops_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resolver, "SHORTEST", 0.01)
-    names = NameCache()
+    names = FQDNCache()
     names.select("rule", ["a..b", "localhost"])
     learned: list[dns.Answer] = []
     running = asyncio.create_task(Resolver(names, learned.append, None, frozenset((4,))).run())

@@ -15,9 +15,11 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from agent.model import Action, Direction, IPAddress, ServicePort
-from agent.pipeline.client import GroupNumbers, ServiceFlows
-from agent.proxy.model import VIRTUAL_IP, BalancedPort, Endpoint, Entrance, Frontend, PortKey
+from agent.datapath.pipeline.client import GroupNumbers
+from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType, PortKey
+from agent.features.proxy.service_flows import ServiceFlows
+from agent.net.model import Action, Direction, IPAddress, ServicePort
+from agent.net.wellknown import VIRTUAL_IP
 from lab.probing import Outcome, Prober
 from lab.probing import Probe as Attempt
 from tests.agent.packets.conftest import HandlingAgent
@@ -74,9 +76,9 @@ class Services:
         self, ready: tuple[Endpoint, ...], version: int = 4, local_only: bool = False, **more: object
     ) -> None:
         frontends = (
-            Frontend(Entrance.CLUSTER_IP, ADDRESS[version], 80, local_only),
-            Frontend(Entrance.NODE_PORT, None, NODE_PORT),
-            Frontend(Entrance.EXTERNAL_IP, EXTERNAL[version], 80),
+            Frontend(FrontendType.CLUSTER_IP, ADDRESS[version], 80, local_only),
+            Frontend(FrontendType.NODE_PORT, None, NODE_PORT),
+            Frontend(FrontendType.EXTERNAL_IP, EXTERNAL[version], 80),
         )
         port = BalancedPort("TCP", frontends, ready)
         if local_only:
@@ -117,7 +119,7 @@ async def ask(
 ) -> Counter[str]:
     """Who answers, or what happens instead."""
     probe = Attempt(source.name, source.namespace, str(ADDRESS[version]), 80, protocol)
-    results = await asyncio.to_thread(prober.probe_all, [probe] * times, 2.0)
+    results = await asyncio.to_thread(prober.probe_all, [probe] * times, stretched(2.0))
     return Counter(result.answer or result.outcome.value for result in results)
 
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from agent.openflow.codec.fields import ETH_ARP, ETH_IPV6
-from agent.packets.neighbors import Question, announcement, answer
-from agent.packets.sockets import listen_for, open_device
+from agent.datapath.openflow.codec.fields import ETH_ARP, ETH_IPV6
+from agent.host.sockets import listen_for, open_device
+from agent.net.neighbors import NeighborRequest, announcement, answer
 from tests.agent.packets.test_neighbors import ARP_REQUEST, MAC, SOLICITATION, packed
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
@@ -45,7 +45,7 @@ def test_only_questions_for_the_targets_arrive(wire: Namespace, ethertype: int, 
         b"\x02\0\0\0\0\x55" + question[6:],  # to another host
         question[:12] + b"\x81\0\0\x07" + question[12:],  # of a VLAN for which there is no device
         announcement(MAC, TARGET[ETH_IPV6]) if ethertype == ETH_IPV6 else b"",
-        answer(Question(TARGET[ethertype], bytes(size), MAC), MAC),
+        answer(NeighborRequest(TARGET[ethertype], bytes(size), MAC), MAC),
         *([for_nobody] if others < 255 else []),
     ]
     with inside(wire.path):

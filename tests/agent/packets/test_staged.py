@@ -8,13 +8,14 @@ import random
 
 import pytest
 
-from agent.model import Action, Direction, L7Protocol, PolicyRule, ServicePort
-from agent.pipeline import counters
-from agent.pipeline.cookies import Category
-from agent.pipeline.policy_tables import STAGED_TABLES
-from agent.pipeline.telling import STAGED_METER, meter
-from agent.policies import wire
-from agent.policies.objects import Kind
+from agent.core.policies import wire
+from agent.core.policies.objects import Kind
+from agent.datapath.pipeline import counters
+from agent.datapath.pipeline.cookies import Category
+from agent.datapath.pipeline.namespace_meters import NamespaceMeters
+from agent.datapath.pipeline.packet_in_flows import STAGED_METER
+from agent.datapath.pipeline.policy_tables import STAGED_TABLES
+from agent.net.model import Action, Direction, L7Protocol, PolicyRule, ServicePort
 from tests.agent.packets.conftest import HandlingAgent
 from tests.agent.pipeline.enforcing import Agent, check, every_probe, members, port_of
 from tests.agent.pipeline.nodes import rule
@@ -76,17 +77,19 @@ async def test_of_what_passes_exactly_that_is_logged_which_would_not(
 
 async def test_more_than_can_be_logged_passes_and_is_counted(net: PodNet, agent: Agent) -> None:
     a, b, _ = net.hosts.values()
+    # The Namespace's own meter has room: the one that all Namespaces share is full.
+    meters = NamespaceMeters(agent.programmer, 1, 100_000, lambda _: "")
+    agent.policies.use_meters(meters)
     await agent.set(
         rule("r", Direction.INGRESS, (), [port_of(b)], (), [port_of(b)], action=None, staged=True)
     )
-    agent.programmer.want_meter("staged", meter(STAGED_METER, 1))
-    await agent.programmer.commit()
     probe = Probe(a, b, "UDP", next(port for protocol, port in PORTS if protocol == "UDP"))
     for _ in range(20):
         assert await asyncio.to_thread(net.probe, [probe], 5) == {probe: True}
     for _ in range(2):  # counts come with a whole round of revalidation; a purge may lose the last packet's
         await asyncio.to_thread(net.ovs.appctl, "revalidator/wait")
-    assert (await agent.programmer.dropped_by_meters())[STAGED_METER] > 0
+    dropped = await agent.programmer.dropped_by_meters()
+    assert [meters.general_meters()[number] for number, count in dropped.items() if count] == [STAGED_METER]
     assert [each.sessions for each in (await counters.read_staged(agent.programmer)).values()] == [20]
 
 
@@ -109,7 +112,7 @@ async def test_nobody_commits_a_part_of_a_policy(
     agent: HandlingAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its first rule would isolate the pod from those whom the others allow."""
-    monkeypatch.setattr("apiserver.pace.SLICE_SECONDS", -1)  # a round rests after each rule
+    monkeypatch.setattr("runtime.pace.SLICE_SECONDS", -1)  # a round rests after each rule
     cache, reconciler, kind = agent.controller.cache, agent.controller.reconciler, Kind.APPLIED_TO_GROUP
     agent.policies.whole = reconciler.whole
     rules = [{"direction": "In", "blocks": [(f"10.9.{number}.0/24", ())]} for number in range(20)]

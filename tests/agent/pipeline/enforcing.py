@@ -7,15 +7,15 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
-from agent.model import PolicyRule
-from agent.openflow.packetins import PacketIns
-from agent.pipeline.client import (
+from agent.datapath.openflow.packetins import PacketIns
+from agent.datapath.pipeline.client import (
     ConjunctionIds,
     FlowProgrammer,
     PodConnectivity,
     PolicyFlows,
     RulePriorities,
 )
+from agent.net.model import PolicyRule
 from tests.agent.pipeline.oracle import passes
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.patience import stretched
@@ -90,7 +90,7 @@ class Agent:
 
     async def settled(self) -> None:
         """OVS answers to a commit before its datapath has forgotten what it cached of the old flows, and now
-        and then it keeps an entry for good: see agent.pipeline.cache."""
+        and then it keeps an entry for good: see agent.datapath.pipeline.cache."""
         for command in ("purge", "wait", "purge"):
             await asyncio.to_thread(self.net.ovs.appctl, f"revalidator/{command}")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 from dataclasses import replace
 
-from agent.model import (
+from agent.net.model import (
     Direction,
     NodeConfig,
     OFPort,

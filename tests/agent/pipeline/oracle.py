@@ -1,4 +1,4 @@
-"""What policy rules mean, worked out packet by packet from their definition: nothing of agent/pipeline
+"""What policy rules mean, worked out packet by packet from their definition: nothing of the pipeline
 here."""
 
 from __future__ import annotations
@@ -6,7 +6,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterable
 
-from agent.model import Action, Address, Direction, OFPort, PolicyRule, ServicePort
+from agent.net.model import Action, Address, Direction, OFPort, PolicyRule, ServicePort
 
 IP = ipaddress.IPv4Address | ipaddress.IPv6Address
 

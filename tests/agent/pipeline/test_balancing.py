@@ -11,29 +11,29 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.openflow.codec.messages import Group
-from agent.openflow.codec.text import format_actions
-from agent.pipeline.balancing import LARGEST, PROTOCOLS, Balancing, parts_for
-from agent.pipeline.building import Builder
-from agent.pipeline.cookies import Category
-from agent.pipeline.forms import Form
-from agent.pipeline.service_nat import ServiceNAT
-from agent.pipeline.tables import Layout
-from agent.proxy.model import BalancedPort, Endpoint, Entrance, Frontend
+from agent.datapath.openflow.codec.messages import Group
+from agent.datapath.openflow.codec.text import format_actions
+from agent.datapath.pipeline.building import Builder
+from agent.datapath.pipeline.cookies import Category
+from agent.datapath.pipeline.tables import Layout
+from agent.datapath.pipeline.templates import ByteTemplate
+from agent.features.proxy.load_balancer_flows import LARGEST, PROTOCOLS, LoadBalancerFlows, groups_needed
+from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType
+from agent.features.proxy.service_nat import ServiceNAT
 from tests.agent.pipeline.nodes import DUAL, ip
 
 NODE = replace(DUAL, proxy=True)
 LAYOUT = Layout.for_node(NODE)
 BUILD = Builder(LAYOUT, 1, Category.SERVICE)
-BALANCING = Balancing(BUILD, ServiceNAT(BUILD, NODE))
+BALANCING = LoadBalancerFlows(BUILD, ServiceNAT(BUILD, NODE))
 
 
 def test_a_form_is_filled_in_wherever_its_marks_are() -> None:
-    form = Form(b"ab-XX-cd-YYY", b"YYY", b"XX")
+    form = ByteTemplate(b"ab-XX-cd-YYY", b"YYY", b"XX")
     assert form.fill(b"123", b"45") == b"ab-45-cd-123"
     for sample in (b"ab", b"XX-XX"):
         with pytest.raises(ValueError, match=r"the mark 5858 is there \d times, not once"):
-            Form(sample, b"XX")
+            ByteTemplate(sample, b"XX")
 
 
 @given(st.sampled_from(sorted(PROTOCOLS)), st.ip_addresses(), st.integers(1, 65535))
@@ -64,14 +64,14 @@ def many(version: int, count: int) -> list[Endpoint]:
 def test_any_number_of_endpoints_is_balanced(version: int, count: int) -> None:
     """In groups that OVS can describe; each client's port leads to exactly one of them."""
     endpoints = many(version, count)
-    numbers = range(10, 10 + parts_for(endpoints))
+    numbers = range(10, 10 + groups_needed(endpoints))
     groups = list(BALANCING.groups(numbers, endpoints, affinity=True))
     assert [group.number for group in groups] == list(numbers)
     assert all(group.is_describable for group in groups)
     served = [{bucket.actions for bucket in group.buckets} for group in groups]
     assert sum(map(len, served)) == count == len(set().union(*served))
 
-    frontend = Frontend(Entrance.CLUSTER_IP, endpoints[0].ip, 80)
+    frontend = Frontend(FrontendType.CLUSTER_IP, endpoints[0].ip, 80)
     port = BalancedPort("TCP", (frontend,), tuple(endpoints))
     flows = list(BALANCING.frontend(port, version, frontend, numbers, ()))
     assert len({flow.key for flow in flows}) == len(flows) == len(groups)
@@ -100,7 +100,7 @@ def hash_values(group: Group) -> Counter[bytes]:
 def test_endpoints_get_about_equal_parts_whatever_their_number(count: int) -> None:
     endpoints = many(4, count)
     shares: list[float] = []
-    for group in BALANCING.groups(range(10, 10 + parts_for(endpoints)), endpoints, affinity=False):
+    for group in BALANCING.groups(range(10, 10 + groups_needed(endpoints)), endpoints, affinity=False):
         found = hash_values(group)
         shares += [each / found.total() for each in found.values()]
     assert len(shares) == count

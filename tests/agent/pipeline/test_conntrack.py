@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.openflow.codec import text
-from agent.pipeline.conntrack import packet, parse, restoring_message
+from agent.datapath.openflow.codec import text
+from agent.datapath.pipeline.conntrack import packet, parse, restoring_message
 
 TCP = (
     "tcp,orig=(src=10.77.1.3,dst=10.77.1.4,sport=40000,dport=80),"

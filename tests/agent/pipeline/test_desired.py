@@ -5,10 +5,10 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.openflow.codec import actions as a
-from agent.openflow.codec import match as m
-from agent.openflow.codec.flow import Flow, conjunctions, join_conjunctions
-from agent.pipeline.desired import Desired
+from agent.datapath.openflow.codec import actions as a
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec.flow import Flow, conjunctions, join_conjunctions
+from agent.datapath.pipeline.desired import Desired
 
 
 def clause(port: int, number: int, clause_number: int = 1) -> Flow:

@@ -6,9 +6,9 @@ from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
 
-from agent.egress.model import Bandwidth, LocalIP, PodEgress
-from agent.pipeline.egress_flows import EgressFlows
-from agent.pipeline.programmer import FlowProgrammer
+from agent.datapath.pipeline.programmer import FlowProgrammer
+from agent.features.egress.flows import EgressFlows
+from agent.features.egress.model import Bandwidth, LocalIP, PodEgress
 from tests.agent.pipeline.nodes import CLI0, NODE1, WEB0, ip
 
 NODE = replace(NODE1, egress=True, traffic_shaping=True)

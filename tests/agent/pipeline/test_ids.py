@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.pipeline.cookies import Category, category_of, cookie, leave_round, load_round
-from agent.pipeline.ids import FIRST, ConjunctionIds
+from agent.datapath.pipeline.cookies import Category, category_of, cookie, invalidate_round, load_round
+from agent.datapath.pipeline.ids import FIRST, ConjunctionIds
 
 
 def test_ids_survive_a_restart(tmp_path: Path) -> None:
@@ -193,12 +193,12 @@ def test_where_the_file_says_nothing_another_record_counts(tmp_path: Path) -> No
 
 def test_a_round_that_was_left_does_not_come_back(tmp_path: Path) -> None:
     path = tmp_path / "round.json"
-    leave_round(path)
+    invalidate_round(path)
     assert load_round(path, "x") == 1
-    leave_round(path)
+    invalidate_round(path)
     assert load_round(path, "x") == 2
     path.write_text("{not json")
-    leave_round(path)
+    invalidate_round(path)
     assert 0 < load_round(path, "x") <= 0xFFFF
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.model import Action, Direction, PolicyRule, Precedence, ServicePort
+from agent.net.model import Action, Direction, PolicyRule, Precedence, ServicePort
 from tests.agent.pipeline.enforcing import Agent, check, members, port_of
 from tests.agent.pipeline.nodes import rule
 from tests.support.patience import stretched

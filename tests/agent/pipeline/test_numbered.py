@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.pipeline.numbered import Difference, Numbered
+from agent.datapath.pipeline.group_meter_state import Difference, GroupMeterState
 
 
 class Thing(NamedTuple):
@@ -17,7 +17,7 @@ class Thing(NamedTuple):
 
 
 def test_only_what_differs_is_sent() -> None:
-    numbered: Numbered[Thing] = Numbered("thing")
+    numbered: GroupMeterState[Thing] = GroupMeterState("thing")
     for number in (1, 2, 3):
         numbered.want("owner", Thing(number))
     numbered.found([Thing(1), Thing(2, content=7), Thing(4)])
@@ -31,7 +31,7 @@ def test_only_what_differs_is_sent() -> None:
 
 
 def test_a_number_has_one_owner() -> None:
-    numbered: Numbered[Thing] = Numbered("thing")
+    numbered: GroupMeterState[Thing] = GroupMeterState("thing")
     numbered.want("one", Thing(1))
     with pytest.raises(ValueError, match="thing 1 belongs to one, another cannot have it too"):
         numbered.want("another", Thing(1))
@@ -51,7 +51,7 @@ CHANGES = st.one_of(
 @given(st.sets(NUMBERS), st.lists(CHANGES, max_size=30))
 def test_in_the_end_what_is_wanted_is_there(before: set[int], changes: list[tuple[str, int, int]]) -> None:
     """Whatever was there, changed in between, failed or had to wait."""
-    numbered: Numbered[Thing] = Numbered("thing")
+    numbered: GroupMeterState[Thing] = GroupMeterState("thing")
     there = {number: Thing(number, content=9) for number in before}
     numbered.found(there.values())
     wanted: dict[int, Thing] = {}

@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import ipaddress
 import random
+import select
+import socket
+import struct
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from agent.model import Direction, PolicyRule, ServicePort
-from agent.pipeline.rule_flows import BLOCK
+from agent.datapath.pipeline.rule_flows import BLOCK
+from agent.host.hostrules import TABLE, ruleset
+from agent.net.model import Direction, PolicyRule, ServicePort
+from agent.net.wellknown import MASQUERADED_TTL
 from tests.agent.pipeline.enforcing import Agent, check, members, port_of
 from tests.agent.pipeline.nodes import rule
+from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
-from tests.support.podnet import PORTS, PodNet, Probe
+from tests.support.podnet import GATEWAY, PORTS, Host, PodNet, Probe, arrives, inside, udp_socket
 
 pytestmark = pytest.mark.lab
 
@@ -76,6 +84,66 @@ async def test_the_node_reaches_its_own_pods(net: PodNet, agent: Agent) -> None:
     await check(net, agent)  # and the pods reach nobody
 
 
+@pytest.fixture
+def node_port(net: PodNet, tmp_path: Path) -> Iterator[tuple[Host, Host]]:
+    """An external client, and the node, which forwards its ports to Pod b with rules like kube-proxy's."""
+    host, pod, rules = net.ovs.namespace, net.hosts["b"], tmp_path / "rules"
+    rules.write_text(f"""{ruleset(net.node, [])}
+        table inet proxy {{
+          chain services {{
+            ip daddr 198.51.100.1 th dport 80-81 dnat ip to {pod.ip(4)}
+            ip6 daddr 2001:db8::1 th dport 80-81 dnat ip6 to {pod.ip(6)}
+          }}
+          chain prerouting {{ type nat hook prerouting priority -100; jump services; }}
+          chain output {{ type nat hook output priority -100; jump services; }}
+          chain postrouting {{ type nat hook postrouting priority 100; ct status dnat masquerade; }}
+        }}
+    """)
+
+    def configure(forwarding: int, ttl: int) -> None:
+        host.run(
+            "sysctl", f"net.ipv4.ip_forward={forwarding}", f"net.ipv6.conf.all.forwarding={forwarding}",
+            f"net.ipv4.ip_default_ttl={ttl}", f"net.ipv6.conf.{GATEWAY}.hop_limit={ttl}",
+        )  # fmt: skip
+
+    def attach(name: str, namespace: Namespace, number: int) -> Host:
+        ips = (f"198.51.100.{number}", f"2001:db8::{number}")
+        namespace.run("ip", "addr", "add", f"{ips[0]}/24", "dev", "lan")
+        namespace.run("ip", "addr", "add", f"{ips[1]}/64", "dev", "lan", "nodad")
+        namespace.run("ip", "link", "set", "lan", "up")
+        return Host(name, namespace.path, tuple(map(ipaddress.ip_address, ips)))
+
+    with Namespace(unique("aopf-out")) as outside:
+        host.run("ip", "link", "add", "lan", "type", "veth", "peer", "name", "lan", "netns", outside.name)
+        # Neither sender's TTL may decide whether policies apply.
+        outside.run("sysctl", "net.ipv4.ip_default_ttl=65", "net.ipv6.conf.lan.hop_limit=65")
+        host.run("nft", "-f", str(rules))
+        try:
+            configure(1, MASQUERADED_TTL)
+            yield attach("client", outside, 2), attach("node", host, 1)
+        finally:
+            configure(0, 64)
+            host.run("nft", f"delete table inet proxy; delete table {TABLE}")
+
+
+async def test_policies_apply_to_connections_that_the_node_masquerades(
+    net: PodNet, agent: Agent, node_port: tuple[Host, Host]
+) -> None:
+    (client, node), b = node_port, net.hosts["b"]
+    services = (TCP80, ServicePort("UDP", 80))
+    await agent.set(rule("in", IN, members(net.gateway), [port_of(b)], services, isolated=[port_of(b)]))
+
+    async def answered(source: Host, target: Host, port: int, timeout: float) -> list[bool]:
+        probes = [Probe(source, target, name, port, version) for name in ("TCP", "UDP") for version in (4, 6)]
+        return list((await asyncio.to_thread(net.probe, probes, stretched(timeout))).values())
+
+    assert await answered(client, node, 80, 9) == [True] * 4
+    assert await answered(client, node, 81, 1) == [False] * 4
+    assert await answered(node, b, 81, 9) == [True] * 4
+    if net.node.userspace_datapath:
+        assert await answered(node, node, 81, 9) == [True] * 4
+
+
 @pytest.mark.parametrize("seed", range(8))
 async def test_random_rules(net: PodNet, agent: Agent, seed: int) -> None:
     """Sets of rules, each changed once while it is in force, agree with the oracle in every cell."""
@@ -96,6 +164,50 @@ async def test_a_repeated_syn_does_not_pass_where_the_first_did_not(net: PodNet,
     )
     probe = Probe(a, b, "TCP", 80)
     assert await asyncio.to_thread(net.probe, [probe], 3.5) == {probe: False}
+
+
+@pytest.mark.parametrize(("version", "may_send"), [(4, False), (6, False), (4, True)])
+async def test_a_reply_to_a_denied_packet_is_checked_as_a_new_connection(
+    net: PodNet, agent: Agent, version: int, may_send: bool
+) -> None:
+    a, b, _ = net.hosts.values()
+    await agent.set(
+        rule("out", OUT, members(a), members(b), isolated=members(a)),
+        rule("in", IN, isolated=[port_of(b)], action=None),
+        *([] if may_send else [rule("closed", OUT, isolated=members(b), action=None)]),
+    )
+    with udp_socket(a.namespace, a.ip(version)) as first, udp_socket(b.namespace, b.ip(version)) as second:
+        assert not await arrives(first, second.getsockname(), second, 1)
+        for sender, receiver in (second, first), (first, second):
+            assert await arrives(sender, receiver.getsockname(), receiver, 20 if may_send else 1) == may_send
+
+
+async def test_tcp_segments_without_a_handshake_do_not_skip_ingress_rules(net: PodNet, agent: Agent) -> None:
+    a, b, c = net.hosts.values()
+    await agent.set(
+        rule("out", OUT, members(a), [*members(b), *members(c)], isolated=members(a)),
+        rule("in", IN, isolated=[port_of(b)], action=None),
+    )
+
+    def raw_socket(host: Host) -> socket.socket:
+        with inside(host.namespace):
+            return socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_TCP)
+
+    def delivered(target: Host, timeout: float) -> bool:
+        with raw_socket(a) as sender, raw_socket(target) as receiver:
+            sender.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_CHECKSUM, 16)
+            for port in range(6000, 6030):
+                ack = struct.pack("!HHIIBBH4x", port, 6000, 1, 1, 0x50, 0x10, 9000)
+                for _ in range(5):  # a burst, so that several are looked up before the first is committed
+                    sender.sendto(ack, (target.ip(6), 0))
+                time.sleep(0.01)
+            while select.select([receiver], [], [], timeout)[0]:
+                if int.from_bytes(receiver.recv(4)[2:]) == 6000:
+                    return True
+            return False
+
+    assert await asyncio.to_thread(delivered, c, stretched(9))
+    assert not await asyncio.to_thread(delivered, b, 1)
 
 
 async def test_rules_with_ids_of_different_blocks(net: PodNet, agent: Agent) -> None:

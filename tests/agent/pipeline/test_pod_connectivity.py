@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.model import NodeConfig, TrafficMode
-from agent.pipeline.building import Builder
-from agent.pipeline.cookies import Category
-from agent.pipeline.pod_connectivity import ConnectivityFlows, PodConnectivity
-from agent.pipeline.programmer import FlowProgrammer
-from agent.pipeline.tables import ARP_RESPONDER, L3_FORWARDING, Layout
+from agent.datapath.pipeline.building import Builder
+from agent.datapath.pipeline.cookies import Category
+from agent.datapath.pipeline.pod_connectivity import ConnectivityFlows, PodConnectivity
+from agent.datapath.pipeline.programmer import FlowProgrammer
+from agent.datapath.pipeline.tables import ARP_RESPONDER, L3_FORWARDING, Layout
+from agent.net.model import NodeConfig, TrafficMode
 from tests.agent.pipeline.nodes import NODE1, NODE2, WEB0, ip, network, peer
 
 MAC = NODE1.gateway_mac

@@ -8,14 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from agent.model import Action, Direction, NodeConfig, PolicyRule, ServicePort
-from agent.openflow.codec.text import format_actions, format_match
-from agent.pipeline.building import Builder
-from agent.pipeline.clauses import service_matches
-from agent.pipeline.client import ConjunctionIds, FlowProgrammer, PolicyFlows, RulePriorities
-from agent.pipeline.cookies import Category
-from agent.pipeline.rule_flows import BLOCK, RuleFlows
-from agent.pipeline.tables import ANTREA_POLICY_INGRESS_RULE, Layout
+from agent.core.policies.fallback import for_rejected
+from agent.datapath.openflow.codec.text import format_actions, format_match
+from agent.datapath.pipeline.building import Builder
+from agent.datapath.pipeline.clauses import service_matches
+from agent.datapath.pipeline.client import ConjunctionIds, FlowProgrammer, PolicyFlows, RulePriorities
+from agent.datapath.pipeline.cookies import Category
+from agent.datapath.pipeline.rule_flows import BLOCK, RuleFlows
+from agent.datapath.pipeline.tables import ANTREA_POLICY_INGRESS_RULE, Layout
+from agent.net.model import Action, Direction, NodeConfig, PolicyRule, ServicePort
 from tests.agent.pipeline.nodes import DUAL, IPV6, NODE1, ip, rule
 
 IN, OUT = Direction.INGRESS, Direction.EGRESS
@@ -202,3 +203,26 @@ def test_without_the_feature_gate_native_rules_are_refused(tmp_path: Path) -> No
 )
 def test_services(service: ServicePort, version: int, expected: list[str]) -> None:
     assert [format_match(match) for match in service_matches(service, version)] == expected
+
+
+def test_without_the_feature_gate_a_substitute_drops_before_kubernetes_policies_allow(tmp_path: Path) -> None:
+    declared = Declared(tmp_path, replace(NODE1, antrea_policy=False))
+    substitute = next(each for each in for_rejected(drop("r", 250, 5, 0)) if each.precedence is None)
+    declared.flows.set(substitute)
+    names = declared.programmer.layout.names
+    flows = "\n".join(flow.format(names) for flow in declared.programmer.flows("rule/r/closed"))
+    assert "IngressRule, priority=205,tcp,tp_dst=80 actions=conjunction" in flows
+    assert "IngressMetric, priority=200,reg0=0x400/0x400,reg3=0x2 actions=drop" in flows
+
+
+def test_a_rule_that_fails_while_it_moves_leaves_no_flows_at_its_old_priority(tmp_path: Path) -> None:
+    def fail(*_: object) -> None:
+        raise OverflowError
+
+    declared = Declared(tmp_path)
+    declared.flows.set(drop("r", 250, 5, 0))
+    assert declared.priorities_of("r")
+    with pytest.MonkeyPatch.context() as patch, pytest.raises(OverflowError):
+        patch.setattr(RuleFlows, "rule", fail)
+        declared.flows.set(drop("r", 100, 5, 0))
+    assert not declared.priorities_of("r")

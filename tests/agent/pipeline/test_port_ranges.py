@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.pipeline.port_ranges import split
+from agent.datapath.pipeline.port_ranges import split
 
 
 @pytest.mark.parametrize(

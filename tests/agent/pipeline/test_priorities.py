@@ -12,8 +12,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.model import Precedence
-from agent.pipeline.priorities import BASELINE, ESTABLISHED, RULES, NoRoom, Order, RulePriorities
+from agent.datapath.pipeline.priorities import (
+    BASELINE,
+    ESTABLISHED,
+    RULES,
+    Order,
+    PrioritiesExhausted,
+    RulePriorities,
+)
+from agent.net.model import Precedence
 from tests.support.growth import grows_linearly
 
 TABLE = "AntreaPolicyIngressRule"
@@ -225,7 +232,8 @@ def test_all_priorities_of_a_table_can_be_used_and_no_more() -> None:
     order.make_room()
     assert in_order(order, BASELINE)
     with pytest.raises(
-        NoRoom, match="All 171 OpenFlow priorities are in use, and a rule of tier 253 and priority 9"
+        PrioritiesExhausted,
+        match="All 171 OpenFlow priorities are in use, and a rule of tier 253 and priority 9",
     ):
         order.insert(Precedence(253, 9.0, 0))
 

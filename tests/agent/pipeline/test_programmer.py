@@ -11,14 +11,13 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from agent.model import Direction, NodeConfig, ServicePort
-from agent.openflow import bundle as bundle_module
-from agent.openflow.bundle import Bundle
-from agent.openflow.codec import actions as a
-from agent.openflow.codec import match as m
-from agent.openflow.codec.messages import GROUP_ALL, GROUP_SELECT, BundleControl
-from agent.pipeline import programmer as programmer_module
-from agent.pipeline.client import (
+from agent.datapath.openflow import bundle as bundle_module
+from agent.datapath.openflow.bundle import Bundle
+from agent.datapath.openflow.codec import actions as a
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec.messages import GROUP_ALL, GROUP_SELECT, BundleControl
+from agent.datapath.pipeline import programmer as programmer_module
+from agent.datapath.pipeline.client import (
     Bucket,
     ConjunctionIds,
     Flow,
@@ -30,7 +29,9 @@ from agent.pipeline.client import (
     PolicyFlows,
     ProgrammerError,
 )
-from agent.pipeline.cookies import ROUND_FILE
+from agent.datapath.pipeline.cookies import ROUND_FILE
+from agent.net.model import Direction, NodeConfig, ServicePort
+from runtime.metrics import REGISTRY
 from tests.agent.pipeline.nodes import CLI0, DUAL, NODE1, NODE2, WEB0, peer, rule
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.patience import stretched
@@ -142,14 +143,42 @@ async def test_before_the_first_synchronize_nothing_is_sent(bridge: OpenVSwitch,
 
 
 async def test_counts(programmer: FlowProgrammer) -> None:
-    programmer.want("x", [flow(1), flow(2)])
+    programmer.set_flows("x", [flow(1), flow(2)])
     assert (await programmer.commit()).added == 2
-    programmer.want("x", [flow(2, a.goto(8)), flow(3)])
+    programmer.set_flows("x", [flow(2, a.goto(8)), flow(3)])
     result = await programmer.commit()
     assert (result.added, result.modified, result.deleted) == (1, 1, 1)
     assert (await programmer.commit()).total == 0
-    programmer.drop("x")
+    programmer.remove_owner("x")
     assert (await programmer.commit()).deleted == 2
+
+
+async def test_flow_operations_are_counted(programmer: FlowProgrammer) -> None:
+    def samples() -> dict[str, float]:
+        return {
+            f"{operation} {name}": value
+            for operation in ("add", "modify", "delete")
+            for name in ("count", "error_count", "latency_milliseconds_count")
+            if (
+                value := REGISTRY.get_sample_value(
+                    f"antrea_agent_ovs_flow_ops_{name}", {"operation": operation}
+                )
+            )
+            is not None
+        }
+
+    before = samples()
+    assert len(before) == 9
+    for flows in ([flow(1), flow(2), flow(5, a.goto(2))], [flow(1)]):
+        programmer.set_flows("rule/counted", flows)
+        await programmer.commit()
+    assert {name: value - before[name] for name, value in samples().items() if value != before[name]} == {
+        "add count": 2,
+        "add error_count": 1,
+        "add latency_milliseconds_count": 1,
+        "delete count": 1,
+        "delete latency_milliseconds_count": 1,
+    }
 
 
 async def test_a_refused_flow_is_named_and_the_rest_goes_on(
@@ -157,9 +186,9 @@ async def test_a_refused_flow_is_named_and_the_rest_goes_on(
 ) -> None:
     backwards = flow(5, a.goto(2))  # refused when it is added to the bundle
     no_group = flow(6, a.apply(a.group(77)))  # refused at the commit
-    programmer.want("rule/good", [flow(1), flow(2)])
-    programmer.want("rule/bad", [backwards, flow(3)])
-    programmer.want("rule/worse", [no_group])
+    programmer.set_flows("rule/good", [flow(1), flow(2)])
+    programmer.set_flows("rule/bad", [backwards, flow(3)])
+    programmer.set_flows("rule/worse", [no_group])
     result = await programmer.commit()
     assert result.added == 3
     assert {(failure.owners, failure.reason) for failure in result.failures} == {
@@ -169,7 +198,7 @@ async def test_a_refused_flow_is_named_and_the_rest_goes_on(
     assert str(result.failures[0]).startswith("rule/")
     assert len(programmer.failures("rule/bad")) == 1
     assert programmer.failures("rule/good") == []
-    programmer.want("rule/bad", [flow(3)])
+    programmer.set_flows("rule/bad", [flow(3)])
     assert (await programmer.commit()).failures == ()
     assert programmer.failures("rule/bad") == []
 
@@ -178,7 +207,7 @@ async def test_groups_and_meters(programmer: FlowProgrammer, bridge: OpenVSwitch
     buckets = (Bucket(a.resubmit(9)), Bucket(a.load(0, 0x400000, 0x600000) + a.resubmit(19)))
     programmer.want_group("logging", Group(1, GROUP_ALL, buckets))
     programmer.want_meter("logging", Meter(256, 5000, 10000))
-    programmer.want("logging", [flow(9, a.apply(a.meter(256) + a.group(1)))])
+    programmer.set_flows("logging", [flow(9, a.apply(a.meter(256) + a.group(1)))])
     result = await programmer.commit()
     assert (result.added, result.groups, result.meters) == (1, 1, 1)
     groups = bridge.ofctl("dump-groups", bridge.bridge(BRIDGE))
@@ -192,7 +221,7 @@ async def test_groups_and_meters(programmer: FlowProgrammer, bridge: OpenVSwitch
     assert (await programmer.commit()).groups == 1
     with pytest.raises(ValueError, match="belongs to logging"):
         programmer.want_group("other", Group(1))
-    programmer.drop("logging")
+    programmer.remove_owner("logging")
     result = await programmer.commit()
     assert (result.deleted, result.groups, result.meters) == (1, 1, 1)
     assert "group_id" not in bridge.ofctl("dump-groups", bridge.bridge(BRIDGE))
@@ -215,7 +244,7 @@ async def test_an_empty_switch_can_be_given_more_with_the_first_flows(
 ) -> None:
     programmer = make(bridge, tmp_path)
     await programmer.start()
-    await programmer.synchronize(if_empty=lambda: programmer.want("more", [flow(77)]))
+    await programmer.synchronize(if_empty=lambda: programmer.set_flows("more", [flow(77)]))
     assert sum("priority=77," in line for line in dump(bridge)) == 1
     await programmer.stop()
 
@@ -305,7 +334,7 @@ async def test_flows_that_somebody_removes_or_adds_are_put_right_without_being_a
     await programmer.start()
     await programmer.synchronize()
     programmer.want_group("o", Group(9, GROUP_SELECT, ()))
-    programmer.want("o", [flow(9, a.group(9))])
+    programmer.set_flows("o", [flow(9, a.group(9))])
     await programmer.commit()
     before = sorted(dump(bridge))
     for harm in (
@@ -323,7 +352,7 @@ async def test_flows_that_somebody_removes_or_adds_are_put_right_without_being_a
 
 async def test_commits_at_the_same_time(programmer: FlowProgrammer, bridge: OpenVSwitch) -> None:
     async def one(number: int) -> int:
-        programmer.want(f"o{number}", [flow(1000 + number)])
+        programmer.set_flows(f"o{number}", [flow(1000 + number)])
         await asyncio.sleep(0)
         result = await programmer.commit()
         assert any(f"priority={1000 + number}," in line for line in await asyncio.to_thread(dump, bridge))
@@ -336,7 +365,7 @@ async def test_a_killed_vswitchd_gets_everything_back_in_order(
     programmer: FlowProgrammer, bridge: OpenVSwitch
 ) -> None:
     programmer.want_group("g", Group(1, GROUP_ALL, (Bucket(a.resubmit(9)),)))
-    programmer.want("x", [flow(number) for number in range(1, 500)] + [flow(999, a.apply(a.group(1)))])
+    programmer.set_flows("x", [flow(number) for number in range(1, 500)] + [flow(999, a.apply(a.group(1)))])
     await programmer.commit()
     before = sorted(dump(bridge))
     steps: list[tuple[str, int]] = []
@@ -355,7 +384,7 @@ async def test_a_killed_vswitchd_gets_everything_back_in_order(
 
     programmer.restoration.on(Moment.BEFORE_FLOWS, "failing", failing)
     await asyncio.to_thread(bridge.kill_vswitchd)
-    programmer.want("while away", [flow(1000)])
+    programmer.set_flows("while away", [flow(1000)])
     await asyncio.to_thread(bridge.start_vswitchd)
     assert (await programmer.commit()).failures == ()
     while not any("table=Output," in line for line in dump(bridge)):  # names come after the flows
@@ -380,7 +409,7 @@ async def test_a_bridge_that_is_not_there(ovs: OpenVSwitch, tmp_path: Path) -> N
 
 @pytest.mark.parametrize("delay", [0, 0.001, 0.005, 0.02])
 async def test_a_commit_that_is_cancelled_loses_nothing(programmer: FlowProgrammer, delay: float) -> None:
-    programmer.want("x", [flow(number) for number in range(1, 5000)])
+    programmer.set_flows("x", [flow(number) for number in range(1, 5000)])
     task = asyncio.create_task(programmer.commit())
     await asyncio.sleep(delay)
     task.cancel()
@@ -395,7 +424,7 @@ async def test_what_a_cancelled_commit_has_changed_can_be_taken_back(
     programmer: FlowProgrammer, bridge: OpenVSwitch, monkeypatch: pytest.MonkeyPatch, moment: BundleControl
 ) -> None:
     first = [flow(1), flow(2)]
-    programmer.want("x", first)
+    programmer.set_flows("x", first)
     await programmer.commit()
     before, ask = sorted(dump(bridge)), Bundle._ask_control
 
@@ -405,11 +434,11 @@ async def test_what_a_cancelled_commit_has_changed_can_be_taken_back(
         return await ask(bundle, kind)
 
     monkeypatch.setattr(Bundle, "_ask_control", cancelling)
-    programmer.want("x", [flow(2, a.apply(a.output(9))), flow(3)])
+    programmer.set_flows("x", [flow(2, a.apply(a.output(9))), flow(3)])
     task = asyncio.create_task(programmer.commit())
     with pytest.raises(asyncio.CancelledError):
         await task
-    programmer.want("x", first)
+    programmer.set_flows("x", first)
     await programmer.commit()
     assert sorted(dump(bridge)) == before
 
@@ -418,14 +447,14 @@ async def test_what_a_commit_without_an_answer_has_changed_can_be_taken_back(
     programmer: FlowProgrammer, bridge: OpenVSwitch, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     first = [flow(1), flow(2)]
-    programmer.want("x", first)
+    programmer.set_flows("x", first)
     await programmer.commit()
     before, ask = sorted(dump(bridge)), Bundle._ask_control
 
     async def stalling(bundle: Bundle, kind: BundleControl):
         if kind != BundleControl.COMMIT_REQUEST:
             return await ask(bundle, kind)
-        programmer.want("x", first)
+        programmer.set_flows("x", first)
         try:
             with bridge.vswitchd_stopped():
                 monkeypatch.setattr(bundle_module, "ANSWER_TIMEOUT", 0.1)
@@ -434,7 +463,7 @@ async def test_what_a_commit_without_an_answer_has_changed_can_be_taken_back(
             monkeypatch.undo()
 
     monkeypatch.setattr(Bundle, "_ask_control", stalling)
-    programmer.want("x", [flow(1), flow(2, a.apply(a.output(9)))])
+    programmer.set_flows("x", [flow(1), flow(2, a.apply(a.output(9)))])
     await programmer.commit()
     await programmer.barrier()
     assert sorted(dump(bridge)) == before
@@ -455,7 +484,7 @@ async def test_vswitchd_may_die_again_while_a_hook_commits(
         if not calls:
             calls.append(asyncio.create_task(again()))
             await programmer._connection.lost()
-        programmer.want("x", [flow(1)])
+        programmer.set_flows("x", [flow(1)])
         await programmer.commit()
         finished.set()
 

@@ -14,8 +14,24 @@ from pathlib import Path
 
 import pytest
 
-from agent.egress.model import LocalIP, PodEgress
-from agent.model import (
+from agent.datapath.openflow.codec import text
+from agent.datapath.openflow.codec.messages import Group
+from agent.datapath.openflow.packetins import CONTROLLER_ID
+from agent.datapath.pipeline import packet_in_flows
+from agent.datapath.pipeline.building import Builder
+from agent.datapath.pipeline.cookies import Category
+from agent.datapath.pipeline.desired import Desired
+from agent.datapath.pipeline.entry import entry_flows
+from agent.datapath.pipeline.pod_connectivity import ConnectivityFlows
+from agent.datapath.pipeline.priorities import RulePriorities
+from agent.datapath.pipeline.rule_flows import RuleFlows
+from agent.datapath.pipeline.tables import Layout
+from agent.features.egress.flows import EgressMarkFlows
+from agent.features.egress.model import LocalIP, PodEgress
+from agent.features.proxy.load_balancer_flows import LoadBalancerFlows
+from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType
+from agent.features.proxy.service_nat import ServiceNAT
+from agent.net.model import (
     Action,
     Direction,
     NodeConfig,
@@ -25,22 +41,6 @@ from agent.model import (
     ServiceName,
     ServicePort,
 )
-from agent.openflow.codec import text
-from agent.openflow.codec.messages import Group
-from agent.openflow.packetins import CONTROLLER_ID
-from agent.pipeline import telling
-from agent.pipeline.balancing import Balancing
-from agent.pipeline.building import Builder
-from agent.pipeline.cookies import Category
-from agent.pipeline.desired import Desired
-from agent.pipeline.egress_flows import EgressMarkFlows
-from agent.pipeline.entry import entry_flows
-from agent.pipeline.pod_connectivity import ConnectivityFlows
-from agent.pipeline.priorities import RulePriorities
-from agent.pipeline.rule_flows import RuleFlows
-from agent.pipeline.service_nat import ServiceNAT
-from agent.pipeline.tables import Layout
-from agent.proxy.model import BalancedPort, Endpoint, Entrance, Frontend
 from tests.agent.pipeline.nodes import CLI0, CLI1, NODE1, NODE2, OTH1, WEB0, ip, network, peer, rule
 
 RECORDINGS = Path(__file__).parents[2] / "data/flows"
@@ -160,7 +160,7 @@ class Service:
 def cluster_ip(
     address: str, port: int, *endpoints: Endpoint, local: tuple[Endpoint, ...] | None = None
 ) -> BalancedPort:
-    return BalancedPort("TCP", (Frontend(Entrance.CLUSTER_IP, ip(address), port),), endpoints, local)
+    return BalancedPort("TCP", (Frontend(FrontendType.CLUSTER_IP, ip(address), port),), endpoints, local)
 
 
 KUBERNETES = Service(cluster_ip("10.96.0.1", 443, Endpoint(ip("192.0.2.2"), 43443)), 5)
@@ -235,9 +235,12 @@ INSTEAD = {
 # The table in which a packet for the agent was decided about is told by its number; here it has another one.
 DECIDED = re.compile(r"(table=(\w+), .*set_field:)0x\w+(/0xff->reg2)")
 
-# Packets of an Egress go to MAC addresses of their own (``agent.egress.crossing``).
+# Packets of an Egress go to MAC addresses of their own (``agent.host.mac_mark``).
 CARRIED = re.compile(r",set_field:0a:65:67:72:73:\w\w->eth_dst")
 CARRIERS = "dl_dst=0a:65:67:72:73:00/ff:ff:ff:ff:ff:00 "
+
+# Upstream has no flows for unconfirmed conntrack entries (``agent.datapath.pipeline.unconfirmed``).
+UNCONFIRMED = re.compile(r"ct_mark=0/0x[12]?f,")
 
 # A table that exists only without AntreaProxy.
 DNAT = " cookie=0x2000000000000, table=DNAT, priority=0 actions=goto_table:AntreaPolicyEgressRule"
@@ -291,17 +294,17 @@ def ours(name: str, which: str, features: dict[str, bool]) -> set[str]:
             priorities.set(policy_rule.id, policy_rule.direction.name, policy_rule.precedence)
             priority = priorities.of(policy_rule.id)
         desired.want(policy_rule.id, policies.rule(policy_rule, number, priority))
-        desired.want(f"answers to {policy_rule.id}", policies.asking(policy_rule))
+        desired.want(f"answers to {policy_rule.id}", policies.dns_intercept_flows(policy_rule))
     ports = {pod.ofport: pod.name for pod in pods} | {32769: "antrea-gw0", 32768: "antrea-tun0"}
     found = [desired.flow(key) for key in list(desired.keys())]
     lines = {flow.format(layout.names, ports) for flow in found if flow is not None}
-    return {CARRIED.sub("", line) for line in lines if CARRIERS not in line}
+    return {CARRIED.sub("", line) for line in lines if CARRIERS not in line and not UNCONFIRMED.search(line)}
 
 
-def balancers(node: NodeConfig) -> tuple[ServiceNAT, Balancing]:
+def balancers(node: NodeConfig) -> tuple[ServiceNAT, LoadBalancerFlows]:
     build = Builder(Layout.for_node(node), ROUND, Category.SERVICE)
     nat = ServiceNAT(build, node)
-    return nat, Balancing(build, nat)
+    return nat, LoadBalancerFlows(build, nat)
 
 
 def without_differences(lines: set[str], features: dict[str, bool]) -> set[str]:
@@ -361,7 +364,7 @@ def test_groups_as_upstream(name: str, which: str) -> None:
         expected.add((head, frozenset(buckets)))
     node = replace(NODES[which][0], egress=True, proxy=True)
     _, balancing = balancers(node)
-    groups = list(telling.groups(Layout.for_node(node)))
+    groups = list(packet_in_flows.groups(Layout.for_node(node)))
     for service in [KUBERNETES, *SERVICES[name, which]]:
         for number, endpoints in (
             (service.cluster, service.port.cluster),

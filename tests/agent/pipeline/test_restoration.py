@@ -5,7 +5,7 @@ from unittest import mock
 
 import pytest
 
-from agent.pipeline import restoration
+from agent.datapath.pipeline import restoration
 
 
 @pytest.mark.parametrize(

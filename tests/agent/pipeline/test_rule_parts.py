@@ -11,12 +11,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.model import Direction, PolicyRule, ServicePort
-from agent.openflow.codec.flow import Flow
-from agent.pipeline import rule_parts
-from agent.pipeline.client import ConjunctionIds, FlowProgrammer, PolicyFlows
-from agent.pipeline.cookies import Category
-from agent.pipeline.rule_flows import RuleFlows
+from agent.datapath.openflow.codec.flow import Flow
+from agent.datapath.pipeline import rule_parts
+from agent.datapath.pipeline.client import ConjunctionIds, FlowProgrammer, PolicyFlows
+from agent.datapath.pipeline.cookies import Category
+from agent.datapath.pipeline.rule_flows import RuleFlows
+from agent.net.model import Direction, PolicyRule, ServicePort
 from tests.agent.pipeline.nodes import NODE1, rule
 
 

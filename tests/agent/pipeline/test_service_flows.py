@@ -16,10 +16,11 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from agent.model import NodeConfig
-from agent.pipeline import balancing
-from agent.pipeline.client import FlowProgrammer, GroupNumbers, ServiceFlows
-from agent.proxy.model import BalancedPort, Endpoint, Entrance, Frontend, PortKey
+from agent.datapath.pipeline.client import FlowProgrammer, GroupNumbers
+from agent.features.proxy import load_balancer_flows
+from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType, PortKey
+from agent.features.proxy.service_flows import ServiceFlows
+from agent.net.model import NodeConfig
 from tests.agent.pipeline.nodes import DUAL, NODE1, ip
 from tests.support.ovs import OpenVSwitch, unique
 
@@ -82,10 +83,10 @@ def key(service: int) -> PortKey:
 def port(
     service: int, endpoints: int, *, local: int = 0, affinity: int = 0, outside: bool = False
 ) -> BalancedPort:
-    frontends = [Frontend(Entrance.CLUSTER_IP, ip(address(service, 250)), 80)]
+    frontends = [Frontend(FrontendType.CLUSTER_IP, ip(address(service, 250)), 80)]
     if outside:
-        frontends.append(Frontend(Entrance.LOAD_BALANCER, ip(address(service, 251)), 80, local_only=True))
-        frontends.append(Frontend(Entrance.NODE_PORT, None, 30000 + service))
+        frontends.append(Frontend(FrontendType.LOAD_BALANCER, ip(address(service, 251)), 80, local_only=True))
+        frontends.append(Frontend(FrontendType.NODE_PORT, None, 30000 + service))
     found = tuple(
         Endpoint(ip(address(service, last)), 8080, local=last <= local) for last in range(1, endpoints + 1)
     )
@@ -130,7 +131,7 @@ def test_after_any_history_the_switch_is_as_after_a_fresh_start(
     history: list[tuple[dict[int, dict | None], str | None]],
 ) -> None:
     """Also while an agent is away, changes happen."""
-    monkeypatch.setattr(balancing, "LARGEST", 3)  # so that some endpoints need several groups
+    monkeypatch.setattr(load_balancer_flows, "LARGEST", 3)  # so that some endpoints need several groups
 
     async def live(directory: Path) -> None:
         ports: Ports = {}
@@ -186,10 +187,10 @@ def with_everything(service: int, protocol: str, version: int) -> tuple[PortKey,
         Endpoint(ip(f"{base}{last}"), 80, local=last < 3, remote=last > 2) for last in range(1, 6)
     )
     frontends = (
-        Frontend(Entrance.CLUSTER_IP, virtual, 80),
-        Frontend(Entrance.LOAD_BALANCER, other, 80, local_only=True),
-        Frontend(Entrance.LOAD_BALANCER, ip(f"{base}252"), 80, direct_return=True, sources=(sources,)),
-        Frontend(Entrance.NODE_PORT, None, 30000 + service),
+        Frontend(FrontendType.CLUSTER_IP, virtual, 80),
+        Frontend(FrontendType.LOAD_BALANCER, other, 80, local_only=True),
+        Frontend(FrontendType.LOAD_BALANCER, ip(f"{base}252"), 80, direct_return=True, sources=(sources,)),
+        Frontend(FrontendType.NODE_PORT, None, 30000 + service),
     )
     key = PortKey("default", f"s{service}", protocol, version)
     return key, BalancedPort(protocol, frontends, endpoints, endpoints[:2], affinity=60)

@@ -6,20 +6,20 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from pathlib import Path
 
-from agent.model import Action, Direction, IPAddress, NodeConfig, PolicyRule, ServiceName
-from agent.pipeline.building import Builder
-from agent.pipeline.client import (
+from agent.datapath.pipeline.building import Builder
+from agent.datapath.pipeline.client import (
     ConjunctionIds,
     FlowProgrammer,
     GroupNumbers,
     PolicyFlows,
     RulePriorities,
-    ServiceFlows,
 )
-from agent.pipeline.cookies import Category
-from agent.pipeline.rule_flows import BLOCK, RuleFlows
-from agent.pipeline.tables import Layout
-from agent.proxy.model import BalancedPort, Changes, Endpoint, Entrance, Frontend, PortKey
+from agent.datapath.pipeline.cookies import Category
+from agent.datapath.pipeline.rule_flows import BLOCK, RuleFlows
+from agent.datapath.pipeline.tables import Layout
+from agent.features.proxy.model import BalancedPort, Changes, Endpoint, Frontend, FrontendType, PortKey
+from agent.features.proxy.service_flows import ServiceFlows
+from agent.net.model import Action, Direction, IPAddress, NodeConfig, PolicyRule, ServiceName
 from tests.agent.pipeline.nodes import DUAL, NODE1, ip, rule
 
 IN, OUT = Direction.INGRESS, Direction.EGRESS
@@ -174,7 +174,7 @@ def test_after_a_restart_the_groups_of_services_are_known_before_the_services(tm
     """Given rules about them, no packet meets one of these missing."""
     node = replace(NODE1, proxy=True)
     endpoints = tuple(Endpoint(ip(f"10.77.1.{number}"), 80) for number in range(2, 200))
-    frontend = Frontend(Entrance.CLUSTER_IP, ip("10.96.7.7"), 80)
+    frontend = Frontend(FrontendType.CLUSTER_IP, ip("10.96.7.7"), 80)
     port = BalancedPort("TCP", (frontend,), endpoints, endpoints[:1])
     keys = [PortKey("default", name, "", 4) for name in ("s", "t", "gone")]
 

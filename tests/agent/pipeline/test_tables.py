@@ -6,8 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from agent.model import NodeConfig
-from agent.pipeline.tables import (
+from agent.datapath.pipeline.tables import (
     CLASSIFIER,
     CONNTRACK_COMMIT,
     DECLARED,
@@ -19,6 +18,7 @@ from agent.pipeline.tables import (
     PipelineKind,
     Stage,
 )
+from agent.net.model import NodeConfig
 from tests.agent.pipeline.nodes import DUAL, IPV6, NODE1
 
 # Upstream's order without AntreaProxy, and without the tables of Egress.

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.model import NodeConfig, TrafficMode
-from agent.pipeline.programmer import FlowProgrammer
-from agent.pipeline.traceflow_flows import TraceflowFlows
-from agent.traceflow.model import Catch, Trace, TracedPacket
+from agent.datapath.pipeline.programmer import FlowProgrammer
+from agent.features.traceflow.flows import TraceflowFlows
+from agent.features.traceflow.model import LiveTrafficFilter, Trace, TracedPacket
+from agent.net.model import NodeConfig, TrafficMode
 from apis.antrea.traceflows import TAGS
 from tests.agent.pipeline.nodes import NODE1, WEB0, ip
 
@@ -20,7 +20,7 @@ TAG = 7
 ROUTED = replace(NODE1, tunnel_ofport=0, traffic_mode=TrafficMode.NO_ENCAP)
 PROXY = replace(NODE1, proxy=True)
 HTTP = TracedPacket(4, None, ip("10.0.0.9"), 6, destination_port=80)
-LIVE = Trace(TAG, live=True, catch=Catch(WEB0, (HTTP,), received=False))
+LIVE = Trace(TAG, live=True, catch=LiveTrafficFilter(WEB0, (HTTP,), received=False))
 COPY = "clone(meter:257,controller(reason=no_match,id=1,userdata=00))"
 OUT = "reg0=0x200000/0x600000"
 TUNNEL, GATEWAY, GATEWAY_IP = (
@@ -83,7 +83,7 @@ def test_real_traffic_goes_on_without_the_tag(tmp_path: Path) -> None:
 def test_traces_that_look_for_the_same_packets_get_one_each(tmp_path: Path) -> None:
     programmer = FlowProgrammer("/nowhere", NODE1, tmp_path)
     traces = TraceflowFlows(programmer, NODE1)
-    received = replace(LIVE, catch=Catch(WEB0, (HTTP,), received=True))
+    received = replace(LIVE, catch=LiveTrafficFilter(WEB0, (HTTP,), received=True))
     for tag in TAGS:
         traces.install(tag, replace(LIVE if tag % 8 == 3 else received, tag=tag))
     wanted = [flow for tag in TAGS for flow in programmer.flows(f"traceflow/{tag}")]

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.pipeline.unixctl import UnixctlError, call, socket_of_vswitchd
+from agent.datapath.pipeline.unixctl import UnixctlError, call, lines, socket_of_vswitchd
 
 
 @asynccontextmanager
@@ -51,6 +51,7 @@ async def test_a_command_and_its_answer(tmp_path: Path) -> None:
     ],
     ids=["refused", "not JSON", "not text", "closed"],
 )
+@pytest.mark.usefixtures("steady_clock")
 async def test_what_can_go_wrong(tmp_path: Path, pieces: tuple[bytes, ...], words: str) -> None:
     async with answering(tmp_path / "s", *pieces):
         with pytest.raises(UnixctlError, match=words):
@@ -58,7 +59,7 @@ async def test_what_can_go_wrong(tmp_path: Path, pieces: tuple[bytes, ...], word
 
 
 async def test_no_socket(tmp_path: Path) -> None:
-    with pytest.raises(UnixctlError, match="cannot give version"):
+    with pytest.raises(UnixctlError, match="cannot send version"):
         await call(tmp_path / "none", "version")
 
 
@@ -68,3 +69,33 @@ def test_where_vswitchd_listens(tmp_path: Path) -> None:
     assert socket_of_vswitchd(tmp_path) == tmp_path / "ovs-vswitchd.77.ctl"
     (tmp_path / "ovs-vswitchd.ctl").touch()
     assert socket_of_vswitchd(tmp_path) == tmp_path / "ovs-vswitchd.ctl"
+
+
+@pytest.mark.parametrize(
+    ("pieces", "timeout", "words"),
+    [
+        ((b'{"error":"no such command","id":0}',), 120, "no such command"),
+        ((b'{"result":"one\\ntw',), 0.1, "within 0.1 s"),
+        ((), 120, "closed"),
+    ],
+    ids=["rejected", "stalled", "closed"],
+)
+@pytest.mark.usefixtures("steady_clock")
+async def test_incomplete_streamed_output_is_an_error(
+    tmp_path: Path, pieces: tuple[bytes, ...], timeout: float, words: str
+) -> None:
+    async with answering(tmp_path / "s", *pieces):
+        with pytest.raises(UnixctlError, match=words):
+            _ = [part async for part in lines(tmp_path / "s", "dump", timeout=timeout)]
+
+
+async def test_streaming_from_a_missing_socket_is_an_error(tmp_path: Path) -> None:
+    with pytest.raises(UnixctlError, match="No such file"):
+        await anext(lines(tmp_path / "none", "dump"))
+
+
+async def test_an_oversized_reply_is_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("agent.datapath.pipeline.unixctl.MAX_REPLY", 10)
+    async with answering(tmp_path / "s", b'{"result":"too long"}'):
+        with pytest.raises(UnixctlError, match="10 bytes"):
+            await call(tmp_path / "s", "dump")

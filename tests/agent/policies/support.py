@@ -1,7 +1,7 @@
-"""What the tests of agent.policies share: a datapath that remembers, pods, and two independent evaluators.
+"""What the policy tests share: a datapath that remembers, pods, and two independent evaluators.
 
 ``allowed_by_documents`` reads the JSON form of policies and groups as the controller would send them and
-knows nothing of agent.policies; ``allowed_by_rules`` reads the rules that the agent would put into OVS, with
+knows nothing of the agent; ``allowed_by_rules`` reads the rules that the agent would put into OVS, with
 the datapath's semantics. They must agree.
 """
 
@@ -17,10 +17,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from agent.interfaces import InterfaceStore
-from agent.model import Address, Direction, IPAddress, OFPort, PodInterface, PolicyRule, ServicePort
-from agent.policies.objects import Kind
-from agent.policies.stream import WatchStream
+from agent.core.interfaces import InterfaceStore
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import WatchStream
+from agent.net.model import Address, Direction, IPAddress, OFPort, PodInterface, PolicyRule, ServicePort
 from apis.controlplane import v1beta2_pb2 as pb
 from apis.envelope import varint, watch_frame, wrap
 from tests.computation.harness import regular
@@ -374,7 +374,7 @@ def allowed_by_documents(
         tier = policy.get("tierPriority")
         for rule in policy.get("rules", ()):
             place = None if tier is None else (tier, policy["priority"], rule.get("priority", 0))
-            if rule["direction"] != direction.value or _is_beyond_the_agent(rule):
+            if rule["direction"] != direction.value:
                 continue
             targets = [
                 member
@@ -383,6 +383,10 @@ def allowed_by_documents(
                 if "pod" in member and (member["pod"]["namespace"], member["pod"]["name"]) == pods[subject]
             ]
             if not targets:
+                continue
+            if _is_beyond_the_agent(rule):
+                if "toServices" in rule["to"] and rule["action"] != "Allow":  # it fails closed
+                    holding.append((place, "Drop"))
                 continue
             if "l7Protocols" in rule:  # these nodes inspect nothing
                 rule = {**rule, "action": "Drop"}
@@ -393,7 +397,7 @@ def allowed_by_documents(
 
 
 def _is_beyond_the_agent(rule: dict[str, Any]) -> bool:
-    """Whether a rule is left out and reported, because this version cannot enforce it."""
+    """Whether a rule needs DNS answers or AntreaProxy, which these nodes lack."""
     return any(peer in rule[side] for side in ("from", "to") for peer in ("fqdns", "toServices"))
 
 

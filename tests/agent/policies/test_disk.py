@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.policies import wire
-from agent.policies.cache import RuleCache, UnknownGroup
-from agent.policies.disk import PolicyDisk
-from agent.policies.groups import Object
-from agent.policies.objects import Kind
-from agent.policies.stream import Deleted, Item, Patched, Put, WatchStream, decode
+from agent.core.policies import wire
+from agent.core.policies.cache import RuleCache, UnknownGroup
+from agent.core.policies.disk import PolicyDisk
+from agent.core.policies.groups import Object
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import Deleted, Item, Patched, Put, WatchStream, decode
 from apis import envelope
 from tests.agent.policies.support import frame, group_message, patch_message, policy_message
 
@@ -165,6 +165,24 @@ async def test_a_restart_with_nothing_new_writes_nothing(tmp_path: Path) -> None
     again = Agent(tmp_path)
     assert not again.disk.has_unflushed
     assert {path: path.stat().st_mtime_ns for path in tmp_path.rglob("*")} == before
+
+
+@pytest.mark.parametrize("pattern", ["network-policies/*", "address-groups/*", "journal-*"])
+async def test_a_damaged_state_is_incomplete_until_the_next_sync(tmp_path: Path, pattern: str) -> None:
+    """Otherwise the agent would remove the lost policies' flows, and open their Pods."""
+    agent = Agent(tmp_path)
+    fill(agent)
+    agent.disk.mark_synced()
+    await agent.disk.flush()
+    agent.receive(policy("q"))
+    (path,) = tmp_path.glob(pattern)
+    path.write_bytes(path.read_bytes()[:20])
+    for _ in range(2):
+        agent = Agent(tmp_path)
+        await agent.disk.flush()
+        assert not agent.disk.has_state
+    agent.disk.mark_synced()
+    assert Agent(tmp_path).disk.has_state
 
 
 async def test_a_torn_journal_keeps_what_comes_before_the_tear(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.policies.stream import Deleted
+from agent.core.policies.stream import Deleted
 from tests.agent.policies.test_disk import AG, NP, Agent, fill, group, patch, policy
 from tests.support.smalldisk import SmallDisk, small_disk
 
@@ -109,6 +109,9 @@ async def test_whenever_the_disk_has_room_a_kill_loses_nothing(disk: SmallDisk, 
                 ]
             )
         )
+        if step % 10 == 0:
+            agent.disk.mark_synced()
+        assert agent.disk.has_state != agent.disk.is_behind
         if not agent.disk.is_behind:
             assert Agent(disk.path / "state").state == agent.state
     disk.empty()

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from agent.policies import controller, wire
-from agent.policies.controller import PolicyController
-from agent.policies.namefile import NameFile
-from agent.policies.objects import Kind
-from agent.policies.stream import Put
+from agent.core.policies import controller, wire
+from agent.core.policies.controller import PolicyController
+from agent.core.policies.namefile import NameFile
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import Put
 from client.rest import RestClient
 from runtime.tasks import Supervisor
 from tests.agent.policies.support import Datapath, group_message, pod_interface, policy_message, store_of
@@ -37,8 +37,9 @@ class Agent:
         )
 
 
+@pytest.mark.parametrize("older_release", [False, True])
 async def test_a_restarted_agent_begins_with_the_addresses_that_it_knew(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, older_release: bool
 ) -> None:
     monkeypatch.setattr(controller, "FLUSH_DELAY", 0.0)
     group = group_message(Kind.APPLIED_TO_GROUP, "web", [{"pod": ("ns", "web")}])
@@ -51,15 +52,22 @@ async def test_a_restarted_agent_begins_with_the_addresses_that_it_knew(
             Put(Kind.NETWORK_POLICY, wire.policy(policy), policy),
         ]
     )
-    first.policies.learn("www.example.com", {ADDRESS: 60})
-    while not (tmp_path / "names.json").exists():
+    await first.policies.reconciler.stage()
+    first.policies.note_names(
+        first.policies.cache.namespace_names.learn("ns", "www.example.com", {ADDRESS: 60})
+    )
+    while not (tmp_path / "names-by-namespace.json").exists():
         await asyncio.sleep(0.01)
     await supervisor.close()
+    assert (tmp_path / "names.json").read_text() == '{"www.example.com":["192.0.2.1"]}'
+    if older_release:
+        (tmp_path / "names-by-namespace.json").unlink()
 
     second = Agent(tmp_path)
     await second.policies.restore()
     (rule,) = second.datapath.wanted.values()
     assert rule.destinations == {ADDRESS}
+    assert ("www.example.com" in second.policies.names) == older_release  # shared by all Namespaces
 
 
 @pytest.mark.parametrize("content", [b"", b"{", b'{"a": 1}', b'{"a": ["no address"]}'])

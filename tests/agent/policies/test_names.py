@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.policies import names
-from agent.policies.names import NameCache
+from agent.core.policies import fqdn_cache
+from agent.core.policies.fqdn_cache import FQDNCache
 from apis.wildcards import Wildcard
 
 ip = ipaddress.ip_address
@@ -30,11 +30,11 @@ def clock() -> Clock:
 
 
 @pytest.fixture
-def cache(clock: Clock) -> NameCache:
-    return NameCache(clock=clock)
+def cache(clock: Clock) -> FQDNCache:
+    return FQDNCache(clock=clock)
 
 
-def test_who_is_concerned_by_an_answer(cache: NameCache) -> None:
+def test_who_is_concerned_by_an_answer(cache: FQDNCache) -> None:
     cache.select("exact", ["www.Example.com."])
     cache.select("wildcard", ["*.example.com", "example.org"])
     assert cache.learn("www.example.com", {ONE: 60}) == {"exact", "wildcard"}
@@ -54,7 +54,7 @@ def test_who_is_concerned_by_an_answer(cache: NameCache) -> None:
 
 
 def test_an_address_counts_until_its_time_is_over_and_an_answer_comes_without_it(
-    cache: NameCache, clock: Clock
+    cache: FQDNCache, clock: Clock
 ) -> None:
     cache.select("r", ["a.test"])
     cache.learn("a.test", {ONE: 10}, 4)
@@ -71,16 +71,16 @@ def test_an_address_counts_until_its_time_is_over_and_an_answer_comes_without_it
 
 
 def test_the_minimum_ttl(clock: Clock) -> None:
-    cache = NameCache(minimum_ttl=60, clock=clock)
+    cache = FQDNCache(minimum_ttl=60, clock=clock)
     cache.select("r", ["a.test", "b.test", "c.test"])
     cache.learn("a.test", {ONE: 1})
     cache.learn("b.test", {ONE: 100})
     assert {name: end for name, _, end in cache.ends()} == {"a.test": 1060.0, "b.test": 1100.0, "c.test": 0.0}
 
 
-def test_what_wildcards_bring_in_is_bounded(cache: NameCache, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(names, "MAX_NAMES_PER_WILDCARD", 3)
-    monkeypatch.setattr(names, "MAX_NAMES", 5)
+def test_what_wildcards_bring_in_is_bounded(cache: FQDNCache, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fqdn_cache, "MAX_NAMES_PER_WILDCARD", 3)
+    monkeypatch.setattr(fqdn_cache, "MAX_NAMES", 5)
     cache.select("a", ["*.a"])
     cache.select("b", ["*.b"])
     cache.select("exact", ["0.a"])
@@ -98,10 +98,10 @@ def test_what_wildcards_bring_in_is_bounded(cache: NameCache, monkeypatch: pytes
 
 
 def test_whoever_invents_addresses_gets_a_bounded_number_of_flows(
-    cache: NameCache, monkeypatch: pytest.MonkeyPatch
+    cache: FQDNCache, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(names, "MAX_ADDRESSES_PER_NAME", 10)
-    monkeypatch.setattr(names, "MAX_ADDRESSES", 35)
+    monkeypatch.setattr(fqdn_cache, "MAX_ADDRESSES_PER_NAME", 10)
+    monkeypatch.setattr(fqdn_cache, "MAX_ADDRESSES", 35)
     cache.select("r", ["*.test", "exact.test"])
     for name in ("exact", "1", "2", "3", "4", "5"):
         addresses = {ip(f"192.0.2.{number}"): number for number in range(1, 200)}
@@ -110,7 +110,7 @@ def test_whoever_invents_addresses_gets_a_bounded_number_of_flows(
     assert kept[0] == ("exact.test", "192.0.2.199")  # those that count the longest
     assert [name for name, _ in kept] == ["exact.test"] * 10 + ["4.test"] * 10 + ["5.test"] * 10
     assert cache.evicted == {"selector_limit": 0, "total_limit": 3}
-    assert all(left <= names.LONGEST for _, _, left in cache.entries())
+    assert all(left <= fqdn_cache.LONGEST for _, _, left in cache.entries())
     cache.unselect("r")
     assert (len(cache), cache._addresses, cache._brought_in) == (0, 0, 0)
 

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from agent.model import Action, OFPort, PolicyRule, Precedence, ServiceName, ServicePort
-from agent.policies import wire
-from agent.policies.abilities import Abilities
-from agent.policies.cache import RuleCache
-from agent.policies.objects import Kind
-from agent.policies.reconcile import Reconciler
+from agent.core.policies import wire
+from agent.core.policies.cache import RuleCache
+from agent.core.policies.capabilities import NodeCapabilities
+from agent.core.policies.objects import Kind
+from agent.core.policies.reconcile import Reconciler
+from agent.net.model import Action, OFPort, PolicyRule, Precedence, ServiceName, ServicePort
 from tests.agent.policies.support import (
     Datapath,
     group_message,
@@ -25,12 +25,14 @@ from tests.agent.policies.support import (
 ANY = {"blocks": [("0.0.0.0/0", []), ("::/0", [])]}
 ALLOW = {"direction": "In", "groups": ["db"], "action": "Allow"}
 DROP = {"direction": "In", **ANY, "action": "Drop"}
+ANY_ADDRESS = {ipaddress.ip_network("0.0.0.0/0"), ipaddress.ip_network("::/0")}
+DROPPED = "All traffic that it could match is dropped."
 
 
 class Node:
     """A node with the pods web and api, fed with messages."""
 
-    def __init__(self, abilities: Abilities = Abilities()) -> None:
+    def __init__(self, abilities: NodeCapabilities = NodeCapabilities()) -> None:
         self.cache, self.datapath = RuleCache(), Datapath()
         store = store_of(pod_interface("ns", "web", 1, "10.0.0.1"), pod_interface("ns", "api", 2, "10.0.0.2"))
         self.reconciler = Reconciler(
@@ -123,15 +125,19 @@ async def test_a_rule_written_twice_counts_where_it_stands_first() -> None:
         ({"protocol": "IGMP"}, ServicePort("IGMP")),
         (
             {"protocol": "IGMP", "igmpType": 0x11},
-            ServicePort("IGMP", group=ipaddress.ip_address("224.0.0.1")),
+            ServicePort("IGMP", group=ipaddress.ip_address("224.0.0.1"), igmp_type=0x11),
         ),
         (
             {"protocol": "IGMP", "igmpType": 0x16, "groupAddress": "225.1.2.3"},
-            ServicePort("IGMP", group=ipaddress.ip_address("225.1.2.3")),
+            ServicePort(
+                "IGMP", group=ipaddress.ip_address("225.1.2.3"), igmp_type=0x16, igmp_group="225.1.2.3"
+            ),
         ),
         (
             {"protocol": "IGMP", "igmpType": 0x22, "groupAddress": "225.1.2.3"},
-            ServicePort("IGMP", group=ipaddress.ip_address("224.0.0.22")),
+            ServicePort(
+                "IGMP", group=ipaddress.ip_address("224.0.0.22"), igmp_type=0x22, igmp_group="225.1.2.3"
+            ),
         ),
     ],
 )
@@ -171,7 +177,7 @@ def with_peer(**fields: Any) -> bytes:
 @pytest.mark.parametrize(
     "fields,reason",
     [
-        ({"labelIdentities": [7]}, "label identities of other clusters are not known"),
+        ({"labelIdentities": [7]}, "label identities can only select sources"),
         ({"addressGroups": ["db"], "l7": True}, "layer 7 protocols only support Allow"),
     ],
 )
@@ -179,8 +185,9 @@ async def test_a_rule_that_cannot_be_enforced_is_reported_and_the_others_are_in_
     fields: dict[str, Any], reason: str
 ) -> None:
     rules, failure = await Node().apply(with_peer(**fields))
-    assert [rule.action for rule in rules] == [Action.ALLOW, Action.DROP]
-    assert failure == f"The rule odd is not enforced by this version of antrea-py: {reason}."
+    assert [rule.action for rule in rules] == [Action.ALLOW, Action.DROP, Action.DROP]
+    assert rules[1].destinations == ANY_ADDRESS
+    assert failure == f"The rule odd is not enforced by this version of antrea-py: {reason}. {DROPPED}"
 
 
 async def test_what_the_last_tier_passes_on_is_allowed() -> None:
@@ -198,7 +205,7 @@ async def test_what_the_last_tier_passes_on_is_allowed() -> None:
 TO_SERVICES = {"toServices": [{"name": "s", "namespace": "ns"}, {"name": "t", "namespace": "other"}]}
 SERVICE = wire.pb.GroupMember(service={"name": "s", "namespace": "ns"})
 NODE = wire.pb.GroupMember(node={"name": "n"})
-EVERYTHING = Abilities(services=True, node_ports=True)
+EVERYTHING = NodeCapabilities(services=True, node_ports=True)
 
 
 async def test_rules_to_services_name_them() -> None:
@@ -247,7 +254,7 @@ async def test_a_service_is_no_pod_of_that_name() -> None:
     "abilities,member,direction,reason",
     [
         (
-            Abilities(services=True),
+            NodeCapabilities(services=True),
             SERVICE,
             "In",
             "to be applied to Services it needs AntreaProxy with proxyAll",
@@ -257,7 +264,7 @@ async def test_a_service_is_no_pod_of_that_name() -> None:
     ],
 )
 async def test_what_the_node_cannot_enforce_is_reported(
-    abilities: Abilities, member: wire.pb.GroupMember, direction: str, reason: str
+    abilities: NodeCapabilities, member: wire.pb.GroupMember, direction: str, reason: str
 ) -> None:
     node = Node(abilities)
     node.targets("odd", member)
@@ -269,7 +276,7 @@ async def test_what_the_node_cannot_enforce_is_reported(
 
 
 async def test_rules_applied_to_the_node_know_who_is_at_the_other_end() -> None:
-    node = Node(Abilities(nodes=True))
+    node = Node(NodeCapabilities(nodes=True))
     node.targets("node", NODE)
     out = {"direction": "Out", "groups": ["db"], "action": "Allow", "services": [("TCP", 80, None)]}
     rules, failure = await node.apply(policy_message("p", [DROP, out], ["node"], place=(250, 5)))
@@ -290,7 +297,7 @@ async def test_rules_applied_to_the_node_know_who_is_at_the_other_end() -> None:
     ],
 )
 async def test_a_nodes_packet_filter_does_not_know_everything(rule: dict[str, Any], reason: str) -> None:
-    node = Node(Abilities(nodes=True))
+    node = Node(NodeCapabilities(nodes=True))
     node.targets("node", NODE)
     rules, failure = await node.apply(
         policy_message("p", [{**DROP, "direction": "Out", **rule}], ["node"], place=(250, 5))
@@ -300,8 +307,17 @@ async def test_a_nodes_packet_filter_does_not_know_everything(rule: dict[str, An
 
 async def test_without_antrea_proxy_rules_to_services_are_reported_and_the_others_are_in_force() -> None:
     rules, failure = await Node().apply(with_peer(**TO_SERVICES))
-    assert [rule.action for rule in rules] == [Action.ALLOW, Action.DROP]
-    assert failure == "The rule odd is not enforced on this Node: toServices needs AntreaProxy."
+    assert [rule.action for rule in rules] == [Action.ALLOW, Action.DROP, Action.DROP]
+    assert rules[1].destinations == ANY_ADDRESS
+    assert failure == f"The rule odd is not enforced on this Node: toServices needs AntreaProxy. {DROPPED}"
+
+
+async def test_a_rule_for_pods_and_an_unsupported_node_is_enforced_for_the_pods() -> None:
+    node = Node()
+    node.targets("node", NODE)
+    (rule,), failure = await node.apply(policy_message("p", [DROP], ["node", "web"], place=(250, 5)))
+    assert rule.destinations == {OFPort(1)}
+    assert "NodeNetworkPolicy" in failure
 
 
 def test_policies_without_a_tier_are_not_taken_for_native_ones() -> None:

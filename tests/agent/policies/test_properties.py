@@ -14,12 +14,12 @@ from typing import Any
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from agent.interfaces import InterfaceStore
-from agent.model import Direction
-from agent.policies.cache import RuleCache
-from agent.policies.objects import Kind
-from agent.policies.reconcile import Reconciler
-from agent.policies.stream import WatchStream
+from agent.core.interfaces import InterfaceStore
+from agent.core.policies.cache import RuleCache
+from agent.core.policies.objects import Kind
+from agent.core.policies.reconcile import Reconciler
+from agent.core.policies.stream import WatchStream
+from agent.net.model import Direction
 from tests.agent.policies.support import (
     Datapath,
     Documents,
@@ -245,7 +245,7 @@ async def nothing_is_left_over(world: World) -> None:
 @settings(max_examples=60, deadline=None)
 @given(st.binary(max_size=200), st.integers(1, 40))
 def test_random_bytes_end_a_stream_with_a_sentence_and_nothing_else(junk: bytes, cut: int) -> None:
-    from agent.policies.stream import StreamError
+    from agent.core.policies.stream import StreamError
 
     good = added(Kind.ADDRESS_GROUP, group_message(Kind.ADDRESS_GROUP, "g", [])) + bookmark("7")
     for data in (junk, good + junk, good[:cut] + junk + good[cut:]):

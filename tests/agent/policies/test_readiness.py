@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from agent.policies.readiness import MAX_MARKERS, PolicyReadiness, Readiness
+from agent.core.policies.readiness import MAX_MARKERS, PolicyReadiness, Readiness
 
 SHORT = 0.05
 
@@ -91,3 +91,15 @@ async def test_the_memory_for_markers_is_bounded() -> None:
         waiting.note_marker(f"u{number}")
     assert await waiting.wait("u0", 0) is Readiness.TIMED_OUT
     assert await waiting.wait(f"u{MAX_MARKERS + 9}", 0) is Readiness.REALIZED
+
+
+async def test_dns_responses_wait_for_new_addresses_but_not_for_later_policies() -> None:
+    waiting = readiness(Controller())
+    assert not await waiting.wait_names_realized(0)  # addresses from the disk
+    waiting.note_realized(waiting.received)
+    waiting.note_name_change()
+    assert not await waiting.wait_names_realized(0)
+    waiting.note_realized(waiting.received)
+    waiting.note_received()
+    assert await waiting.wait_names_realized(0)
+    assert not await waiting.wait_realized(0)

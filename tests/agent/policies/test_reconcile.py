@@ -6,10 +6,10 @@ import asyncio
 
 import pytest
 
-from agent.policies import reconcile
-from agent.policies.cache import RuleCache
-from agent.policies.objects import Kind
-from agent.policies.stream import decode
+from agent.core.policies import reconcile
+from agent.core.policies.cache import RuleCache
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import decode
 from tests.agent.policies.support import Datapath, group_message, pod_interface, policy_message, store_of
 
 
@@ -32,7 +32,7 @@ async def test_a_policy_edited_during_its_round_keeps_rules_and_is_reported_when
 
     edit(1)
     assert await after_a_round() == ([1], ["10.1.0.0/16"])
-    monkeypatch.setattr("apiserver.pace.SLICE_SECONDS", -1.0)
+    monkeypatch.setattr("runtime.pace.SLICE_SECONDS", -1.0)
     edit(2)
     asyncio.get_running_loop().call_soon(edit, 3)
     assert await after_a_round() == ([], ["10.1.0.0/16"])

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from agent.model import Direction, PodInterface
-from agent.policies.cache import RuleCache
-from agent.policies.groups import Group
-from agent.policies.objects import ORDER, Kind
-from agent.policies.reconcile import Reconciler
-from agent.policies.stream import Deleted, Item, Patched, Put, Snapshot, WatchStream
+from agent.core.policies.cache import RuleCache
+from agent.core.policies.groups import Group
+from agent.core.policies.objects import ORDER, Kind
+from agent.core.policies.reconcile import Reconciler
+from agent.core.policies.stream import Deleted, Item, Patched, Put, Snapshot, WatchStream
+from agent.net.model import Direction, PodInterface
 from tests.agent.policies.support import (
     Datapath,
     Documents,

@@ -9,12 +9,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.model import Action, OFPort, PolicyRule
-from agent.policies import wire
-from agent.policies.blocks import subtract
-from agent.policies.groups import patched
-from agent.policies.objects import Kind, NamedPort
-from agent.policies.resolve import group_addresses, resolve
+from agent.core.policies import wire
+from agent.core.policies.blocks import subtract
+from agent.core.policies.groups import patched
+from agent.core.policies.objects import Kind, NamedPort
+from agent.core.policies.resolve import group_addresses, resolve
+from agent.net.model import Action, OFPort, PolicyRule
 from tests.agent.policies.support import (
     group_message,
     patch_message,

@@ -4,8 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from agent.policies.objects import Kind
-from agent.policies.stream import Deleted, Expired, Marker, Patched, Put, Snapshot, StreamError, WatchStream
+from agent.core.policies.objects import Kind
+from agent.core.policies.stream import (
+    Deleted,
+    Expired,
+    Marker,
+    Patched,
+    Put,
+    Snapshot,
+    StreamError,
+    WatchStream,
+)
 from tests.agent.policies.support import (
     added,
     bookmark,

@@ -10,14 +10,14 @@ import msgspec
 import pytest
 from aiohttp import web
 
-from agent.interfaces import InterfaceStore
-from agent.policies.controller import PolicyController
-from agent.policies.objects import Kind
-from agent.policies.readiness import Readiness
-from agent.policies.reconcile import Realization
-from agent.policies.report import Reporter
-from agent.policies.stream import Item
-from agent.policies.watch import Watcher
+from agent.core.interfaces import InterfaceStore
+from agent.core.policies.controller import PolicyController
+from agent.core.policies.objects import Kind
+from agent.core.policies.readiness import Readiness
+from agent.core.policies.reconcile import Realization
+from agent.core.policies.report import Reporter
+from agent.core.policies.stream import Item
+from agent.core.policies.watch import Watcher
 from apis import envelope
 from apis.controlplane import v1beta2_pb2 as pb
 from apis.controlplane.reports import PATH, PolicyReport
@@ -599,3 +599,28 @@ async def test_after_a_fault_of_the_agent_no_event_counts_as_taken(
             async with asyncio.timeout(60):
                 await watcher.run()
     assert [query for _, query in server.requests] == [{"nodeName": "n1"}] * 2
+
+
+async def test_the_watch_resumes_with_fewer_heartbeats_once_many_nodes_are_listed(
+    server: FakeController, agent: Agent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for timeout in ("SILENCE", "OPENING"):
+        monkeypatch.setattr(f"agent.core.policies.heartbeat.{timeout}", 600)
+    nodes = 0
+
+    async def list_nodes(items: list[Item]) -> None:
+        nonlocal nodes
+        nodes = 5000
+
+    server.first[MUX] = [bookmark("100")]
+    watcher = Watcher("n1", agent.connect, list_nodes, several=lambda: True, cluster_size=lambda: nodes)
+    task = asyncio.create_task(watcher.run())
+    try:
+        await until(lambda: len(server.requests) == 2)
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+    assert [query for _, query in server.requests] == [
+        {"nodeName": "n1", "beats": "1"},
+        {"nodeName": "n1", "beats": "1", "beatFactor": "10", "resourceVersion": "100"},
+    ]

@@ -14,12 +14,12 @@ from typing import Any
 
 import uvloop
 
-from agent.model import IPAddress, IPNetwork, NodeConfig
-from agent.nodes.netlink import Netlink
-from agent.proxy.health import HealthServers
-from agent.proxy.host import HostServices, remove_host_services
-from agent.proxy.model import Entrance
-from agent.services.clusterips import ClusterIPs
+from agent.core.services.clusterips import ClusterIPs
+from agent.features.proxy.health import HealthServers
+from agent.features.proxy.host import HostServices, remove_host_services
+from agent.features.proxy.model import FrontendType
+from agent.host.netlink import Netlink
+from agent.net.model import IPAddress, IPNetwork, NodeConfig
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ async def main() -> None:
     running = asyncio.create_task(host.run())
     while (changes := await receive()) is not None:
         frontends = [each for port in changes.values() if port is not None for each in port.frontends]
-        cluster_ips.note(each.ip for each in frontends if each.entrance is Entrance.CLUSTER_IP)
+        cluster_ips.note(each.ip for each in frontends if each.entrance is FrontendType.CLUSTER_IP)
         await host.apply(changes)
         print(*sorted(map(str, host.addresses)), flush=True)
         assert not running.done()

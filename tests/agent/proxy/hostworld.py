@@ -14,18 +14,10 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from agent.model import NodeConfig
-from agent.pipeline.registers import VIRTUAL_MAC
-from agent.proxy.model import (
-    VIRTUAL_IP,
-    VIRTUAL_NODE_IP,
-    BalancedPort,
-    Changes,
-    Endpoint,
-    Entrance,
-    Frontend,
-    PortKey,
-)
+from agent.datapath.pipeline.registers import VIRTUAL_MAC
+from agent.features.proxy.model import BalancedPort, Changes, Endpoint, Frontend, FrontendType, PortKey
+from agent.net.model import NodeConfig
+from agent.net.wellknown import VIRTUAL_IP, VIRTUAL_NODE_IP
 from tests.agent.hostips.segment import Segment
 from tests.agent.proxy.hostworker import Setup, encode
 from tests.support.ovs import Namespace, unique
@@ -70,9 +62,9 @@ def service(
 ) -> Changes:
     """A Service at all of the addresses above, or at the given frontends."""
     frontends = frontends or (
-        Frontend(Entrance.CLUSTER_IP, ip(CLUSTER_IP[version]), PORT),
-        Frontend(Entrance.NODE_PORT, None, NODE_PORT),
-        Frontend(Entrance.LOAD_BALANCER, ip(EXTERNAL_IP[version]), PORT),
+        Frontend(FrontendType.CLUSTER_IP, ip(CLUSTER_IP[version]), PORT),
+        Frontend(FrontendType.NODE_PORT, None, NODE_PORT),
+        Frontend(FrontendType.LOAD_BALANCER, ip(EXTERNAL_IP[version]), PORT),
     )
     balanced = BalancedPort(protocol, frontends, (), local, health_port=health_port)
     return {PortKey("default", name, port, version): balanced}

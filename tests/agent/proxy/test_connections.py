@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from agent.packets.frame import frame
-from agent.proxy.connections import Connection, StaleConnections
-from agent.proxy.model import BalancedPort, Endpoint, Entrance, Frontend, PortKey
-from agent.proxy.trackers import SwitchTracker
+from agent.features.proxy.connections import Connection, StaleConnections
+from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType, PortKey
+from agent.features.proxy.trackers import SwitchTracker
+from agent.net.frame import frame
 from runtime.tasks import Supervisor
 from tests.support.ovs import Namespace, OpenVSwitch, unique
 from tests.support.patience import stretched
@@ -24,8 +24,8 @@ DNS, OTHER = PortKey("n", "dns", "", 4), PortKey("n", "other", "", 4)
 
 def port(address: str, *endpoints: int, protocol: str = "UDP") -> BalancedPort:
     frontends = (
-        Frontend(Entrance.CLUSTER_IP, ip_address(address), 53),
-        Frontend(Entrance.NODE_PORT, None, 30053),
+        Frontend(FrontendType.CLUSTER_IP, ip_address(address), 53),
+        Frontend(FrontendType.NODE_PORT, None, 30053),
     )
     found = tuple(Endpoint(ip_address(f"10.0.0.{each}"), 5353) for each in endpoints)
     return BalancedPort(protocol, frontends, found)
@@ -139,7 +139,7 @@ async def test_what_a_failed_commit_wanted_may_have_been_in_force(
 
 IN_KERNEL = """
 import asyncio
-from agent.proxy.trackers import KernelTracker
+from agent.features.proxy.trackers import KernelTracker
 
 async def main():
     tracker = KernelTracker()

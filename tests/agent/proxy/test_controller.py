@@ -14,11 +14,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from agent.proxy import controller
-from agent.proxy.controller import AT_ONCE, LONGEST_AFFINITY
-from agent.proxy.model import Changes, PortKey
-from agent.proxy.options import Options
-from apiserver.pace import Pace
+from agent.features.proxy import controller
+from agent.features.proxy.controller import AT_ONCE, LONGEST_AFFINITY
+from agent.features.proxy.model import Changes, PortKey
+from agent.features.proxy.options import Options
+from runtime.pace import Pace
 from runtime.tasks import Supervisor
 from tests.agent.proxy.world import World, raw
 from tests.support.patience import stretched
@@ -63,7 +63,7 @@ async def test_an_address_that_everybody_wants_makes_no_long_lines(caplog: pytes
             f"s{number}", age=59 - number, clusterIPs=[f"10.96.0.{number}"], externalIPs=["1.1.1.1"]
         )
     await world.proxy.reconcile()
-    assert "wanted by Service n/s2, Service n/s3, Service n/s4 and 46 more as well" in caplog.text
+    assert "also claimed by Service n/s2, Service n/s3, Service n/s4 and 46 more" in caplog.text
     assert max(map(len, caplog.messages)) < 200
 
 
@@ -77,7 +77,7 @@ async def test_of_two_services_with_one_address_the_older_has_it(caplog: pytest.
     # A ClusterIP belongs to the Service that Kubernetes has given it to.
     assert world.written() == {"old": "10.96.0.2:80 1.1.1.1:80 ->", "young": "10.96.0.1:80 ->"}
     assert (
-        "Service n/old has 1.1.1.1:80/TCP; it is wanted by Service n/young as well, which will get it after"
+        "Service n/old has 1.1.1.1:80/TCP; it is also claimed by Service n/young, which will get it after"
         in caplog.text
     )
     await world.service("old", age=2, clusterIPs=["10.96.0.2"], externalIPs=["1.1.1.1"], ports=[{"port": 81}])
@@ -118,7 +118,9 @@ async def test_affinity_has_a_limit(caplog: pytest.LogCaptureFixture) -> None:
     await world.proxy.reconcile()
     [port] = world.switch.ports.values()
     assert port.affinity == LONGEST_AFFINITY
-    assert "Service n/s: clients keep their endpoint for 65535 s and not for 86400 s" in caplog.text
+    assert (
+        "Service n/s: session affinity lasts 65535 s, the OpenFlow maximum, instead of 86400 s" in caplog.text
+    )
 
 
 # The task.
@@ -142,7 +144,7 @@ async def test_nothing_happens_before_everything_is_known() -> None:
             await handler.list_page([raw({"metadata": {"namespace": "n", "name": "s"}, "spec": spec})])
         await handler.list_finished()
         if handler is not world.endpoints:
-            await until(lambda: not world.proxy._wake.is_set())  # it has had a look
+            await until(lambda: not world.proxy._loop._due)  # it has had a look
             assert not world.switch.applied
     await until(world.proxy.synced.is_set)
     assert world.written() == {"s": "10.96.0.1:80 ->"}
@@ -463,7 +465,7 @@ async def history_in_steps(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
         if left and chance.random() < 0.3:
             raise ConnectionError("vswitchd is away")
 
-    monkeypatch.setattr(Pace, "rest", pause)
+    monkeypatch.setattr(Pace, "yield_to_loop", pause)
     monkeypatch.setattr(asyncio, "to_thread", beside)
     monkeypatch.setattr(world.switch, "commit", commit)
     await world.begin()

@@ -7,8 +7,8 @@ import ipaddress
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.proxy.demand import Demand
-from agent.proxy.model import BalancedPort, Entrance, Frontend, PortKey
+from agent.features.proxy.host_frontends import HostFrontends
+from agent.features.proxy.model import BalancedPort, Frontend, FrontendType, PortKey
 
 ip = ipaddress.ip_address
 
@@ -17,9 +17,9 @@ IPS = {4: [ip("192.0.2.1"), ip("192.0.2.2")], 6: [ip("2001:db8::1"), ip("2001:db
 
 
 def balanced(key: PortKey) -> st.SearchStrategy[tuple[PortKey, BalancedPort | None]]:
-    external = st.sampled_from([Entrance.EXTERNAL_IP, Entrance.LOAD_BALANCER])
+    external = st.sampled_from([FrontendType.EXTERNAL_IP, FrontendType.LOAD_BALANCER])
     frontends = st.one_of(
-        st.builds(Frontend, st.just(Entrance.NODE_PORT), st.none(), st.sampled_from([30001, 30002])),
+        st.builds(Frontend, st.just(FrontendType.NODE_PORT), st.none(), st.sampled_from([30001, 30002])),
         st.builds(Frontend, external, st.sampled_from(IPS[key.version]), st.sampled_from([80, 81])),
     )
     protocols = st.sampled_from(["TCP", "UDP"])
@@ -29,7 +29,7 @@ def balanced(key: PortKey) -> st.SearchStrategy[tuple[PortKey, BalancedPort | No
 
 @given(st.lists(KEYS.flatmap(balanced), max_size=12))
 def test_everything_is_there_that_somebody_needs(changes: list[tuple[PortKey, BalancedPort | None]]) -> None:
-    demand = Demand()
+    demand = HostFrontends()
     ports: dict[PortKey, BalancedPort | None] = {}
     for key, port in changes:
         demand.put(key, port)
@@ -52,8 +52,16 @@ def test_everything_is_there_that_somebody_needs(changes: list[tuple[PortKey, Ba
 
 
 def test_addresses_that_no_load_balancer_can_have_are_left_out() -> None:
-    demand = Demand()
-    for text in ("127.0.0.1", "169.254.0.252", "0.0.0.0", "224.0.0.1"):
-        frontend = Frontend(Entrance.LOAD_BALANCER, ip(text), 80)
+    demand = HostFrontends()
+    for text in ("127.0.0.1", "169.254.0.252", "169.254.169.254", "0.0.0.0", "224.0.0.1"):
+        frontend = Frontend(FrontendType.LOAD_BALANCER, ip(text), 80)
         demand.put(PortKey("default", text, "", 4), BalancedPort("TCP", (frontend,), ()))
     assert not demand.external_ips[4]
+
+
+def test_a_link_local_load_balancer_address_is_routed_for_ipv4_only() -> None:
+    demand = HostFrontends()
+    for address in (ip("169.254.100.1"), ip("fe80::1")):
+        frontend = Frontend(FrontendType.LOAD_BALANCER, address, 80)
+        demand.put(PortKey("default", "web", "", address.version), BalancedPort("TCP", (frontend,), ()))
+    assert demand.external_ips == {4: {"169.254.100.1": 1}, 6: {}}

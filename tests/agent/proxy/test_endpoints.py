@@ -10,18 +10,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.proxy.endpoints import Place, chosen
-from agent.proxy.model import Endpoint, Entrance, Frontend
-from agent.services.objects import Port
-from agent.services.slices import Slice, SliceEndpoint, SlicePort
+from agent.core.services.objects import Port
+from agent.core.services.slices import Slice, SliceEndpoint, SlicePort
+from agent.features.proxy.endpoints import NodeTopology, chosen
+from agent.features.proxy.model import Endpoint, Frontend, FrontendType
 
-HERE = Place("here", "z1", frozenset({ip_address("10.0.0.9")}))
+HERE = NodeTopology("here", "z1", frozenset({ip_address("10.0.0.9")}))
 PORT = Port("web", "TCP", 80)
-CLUSTER_IP = Frontend(Entrance.CLUSTER_IP, ip_address("10.96.0.1"), 80)
-LOCAL_CLUSTER_IP = Frontend(Entrance.CLUSTER_IP, ip_address("10.96.0.1"), 80, local_only=True)
-OUTSIDE = Frontend(Entrance.LOAD_BALANCER, ip_address("192.0.2.1"), 80)
-LOCAL_OUTSIDE = Frontend(Entrance.LOAD_BALANCER, ip_address("192.0.2.1"), 80, local_only=True)
-DIRECT = Frontend(Entrance.LOAD_BALANCER, ip_address("192.0.2.1"), 80, direct_return=True)
+CLUSTER_IP = Frontend(FrontendType.CLUSTER_IP, ip_address("10.96.0.1"), 80)
+LOCAL_CLUSTER_IP = Frontend(FrontendType.CLUSTER_IP, ip_address("10.96.0.1"), 80, local_only=True)
+OUTSIDE = Frontend(FrontendType.LOAD_BALANCER, ip_address("192.0.2.1"), 80)
+LOCAL_OUTSIDE = Frontend(FrontendType.LOAD_BALANCER, ip_address("192.0.2.1"), 80, local_only=True)
+DIRECT = Frontend(FrontendType.LOAD_BALANCER, ip_address("192.0.2.1"), 80, direct_return=True)
 
 LEAVING = {"ready": False, "terminating": True}
 ENDED = {"ready": False, "serving": False, "terminating": True}
@@ -63,7 +63,7 @@ def test_rules(endpoints: list[SliceEndpoint], cluster: list[int], local: list[i
 
 
 def test_hints_for_nodes_go_before_those_for_zones() -> None:
-    place = Place("here", "z1", same_node=True)
+    place = NodeTopology("here", "z1", same_node=True)
     near = endpoint(1, nodes=("here",), zones=("z2",)), endpoint(2, nodes=("there",), zones=("z1",))
     assert numbers(chosen(PORT, 4, [CLUSTER_IP], [part(*near)], place)[0]) == [1]
     far = endpoint(1, nodes=("there",), zones=("z2",)), endpoint(2, nodes=("there",), zones=("z1",))
@@ -127,7 +127,7 @@ SLICES = st.lists(
     max_size=3,
 )
 PLACES = st.builds(
-    Place, st.just("here"), st.sampled_from(["", "z1", "z3"]), st.just(frozenset()), st.booleans()
+    NodeTopology, st.just("here"), st.sampled_from(["", "z1", "z3"]), st.just(frozenset()), st.booleans()
 )
 
 
@@ -136,7 +136,7 @@ def rank(each: SliceEndpoint) -> tuple[Any, ...]:
     return each.node == "here", *better, each.zones, each.nodes, each.node
 
 
-def oracle(slices: list[Slice], place: Place) -> tuple[set[Any], set[Any]]:
+def oracle(slices: list[Slice], place: NodeTopology) -> tuple[set[Any], set[Any]]:
     """Rule by rule, over everything that the slices say."""
     said = [
         ((each.ip, port.port), each)
@@ -164,7 +164,7 @@ def oracle(slices: list[Slice], place: Place) -> tuple[set[Any], set[Any]]:
 
 
 @given(SLICES, PLACES, st.randoms())
-def test_any_slices(slices: list[Slice], place: Place, order: random.Random) -> None:
+def test_any_slices(slices: list[Slice], place: NodeTopology, order: random.Random) -> None:
     found = chosen(PORT, 4, [OUTSIDE, LOCAL_CLUSTER_IP], slices, place)
     cluster, local = oracle(slices, place)
     assert found[0] is not None

@@ -8,10 +8,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.proxy.frontends import wanted_by
-from agent.proxy.model import Frontend, PortKey
-from agent.proxy.options import Options
-from agent.services.objects import Service, read_service
+from agent.core.services.objects import Service, read_service
+from agent.features.proxy.frontends import desired_frontends
+from agent.features.proxy.model import Frontend, PortKey
+from agent.features.proxy.options import Options
 
 BOTH = (4, 6)
 SPEC = {
@@ -39,7 +39,7 @@ def written(frontend: Frontend) -> str:
 
 def found(service: Service, options: Options) -> dict[int, list[str]]:
     """By family."""
-    wanted = wanted_by(service, options)
+    wanted = desired_frontends(service, options)
     return {key.version: list(map(written, each.frontends)) for key, each in wanted.items()}
 
 
@@ -94,7 +94,7 @@ def test_who_may_come_by_a_load_balancer() -> None:
     """By family, and by no other kind of address. Kubernetes lets ranges be padded."""
     ranges = ["192.0.2.0/24", " 198.51.100.7/24 "]
     one = service(ips=["1.1.1.1", "2001:db8::1"], loadBalancerSourceRanges=ranges)
-    ports = wanted_by(one, Options(BOTH, proxy_all=True)).values()
+    ports = desired_frontends(one, Options(BOTH, proxy_all=True)).values()
     faces = [face for port in ports for face in port.frontends if face.sources]
     assert {str(face.ip): list(map(str, face.sources)) for face in faces} == {
         "1.1.1.1": ["192.0.2.0/24", "198.51.100.0/24"]
@@ -109,7 +109,7 @@ def test_an_address_in_two_roles_is_there_once() -> None:
 def test_keys_name_the_port() -> None:
     ports = [{"name": "a", "port": 1}, {"name": "b", "port": 2}]
     keys = [PortKey("n", "s", name, version) for name in "ab" for version in BOTH]
-    assert sorted(wanted_by(service(ports=ports), Options(BOTH))) == keys
+    assert sorted(desired_frontends(service(ports=ports), Options(BOTH))) == keys
 
 
 PROXY = "service.kubernetes.io/service-proxy-name"
@@ -132,4 +132,4 @@ PROXY = "service.kubernetes.io/service-proxy-name"
     ],
 )
 def test_whose_affair_a_service_is(fields: dict[str, Any], options: dict[str, Any], balanced: bool) -> None:
-    assert bool(wanted_by(service(**fields), Options(**options))) == balanced
+    assert bool(desired_frontends(service(**fields), Options(**options))) == balanced

@@ -12,9 +12,9 @@ from dataclasses import replace
 import aiohttp
 import pytest
 
-from agent.proxy.config import bind_address
-from agent.proxy.health import PATIENCE, HealthServers, Progress
-from agent.proxy.model import BalancedPort, Endpoint, PortKey
+from agent.config.proxy import bind_address
+from agent.features.proxy.health import PATIENCE, HealthServers, Progress
+from agent.features.proxy.model import BalancedPort, Endpoint, PortKey
 from lab.ports import reserve
 from tests.support.patience import stretched
 
@@ -99,7 +99,7 @@ async def test_a_port_that_kube_proxy_has_is_taken_over(caplog: pytest.LogCaptur
         port = kube_proxy.getsockname()[1]
         servers = HealthServers(("127.0.0.1", port))
         async with running(servers) as session:
-            while "Load balancers cannot ask about Services" not in caplog.text:
+            while "Failed to open a Service health check port" not in caplog.text:
                 await asyncio.sleep(0.01)
             kube_proxy.close()
             assert (await ask(session, port, "/livez"))[0] == 200

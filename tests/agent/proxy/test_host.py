@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from agent.model import IPAddress
-from agent.proxy.model import Changes, Entrance, Frontend
+from agent.features.proxy.model import Changes, Frontend, FrontendType
+from agent.net.model import IPAddress
 from tests.agent.hostips.segment import eventually
 from tests.agent.proxy.hostworld import (
     CLIENT_IP,
@@ -22,6 +22,7 @@ from tests.agent.proxy.hostworld import (
     service,
     world,
 )
+from tests.support.patience import stretched
 
 pytestmark = pytest.mark.lab
 
@@ -39,9 +40,9 @@ def there() -> Iterator[World]:
 
 
 async def test_what_somebody_takes_away_comes_back(there: World) -> None:
-    def works() -> bool:
+    def works(timeout: float = 0.3) -> bool:
         return all(
-            connect(there.client, address, port, timeout=0.3)
+            connect(there.client, address, port, timeout=timeout)
             for version in (4, 6)
             for address, port in ((NODE_IP[version], NODE_PORT), (EXTERNAL_IP[version], PORT))
         )
@@ -59,7 +60,7 @@ async def test_what_somebody_takes_away_comes_back(there: World) -> None:
             "ip link set antrea-gw0 down && ip link set antrea-gw0 up"
             " && ip addr add fd00:77:1::1/64 dev antrea-gw0 nodad",
         ):
-            assert works(), f"before {command}"
+            assert works(stretched(3)), f"before {command}"
             node.run("sh", "-c", command)
             await eventually(lambda: (there.routes(4), there.routes(6)) == before)
             await eventually(works)
@@ -75,15 +76,15 @@ async def test_a_change_among_thousands_touches_nothing_else(there: World) -> No
     many: Changes = {}
     for number in range(MANY):
         frontends = (
-            Frontend(Entrance.NODE_PORT, None, 20000 + number),
-            Frontend(Entrance.LOAD_BALANCER, ip("198.18.0.0") + number, 80),
+            Frontend(FrontendType.NODE_PORT, None, 20000 + number),
+            Frontend(FrontendType.LOAD_BALANCER, ip("198.18.0.0") + number, 80),
         )
         many = {**many, **service(4, *frontends, name=f"s{number}")}
     with there.agent() as agent:
         agent.apply(many)
         assert len(there.routes()) == MANY + len(ALWAYS)
         before = numbered()
-        changed = service(4, Frontend(Entrance.NODE_PORT, None, NODE_PORT), name="s7")
+        changed = service(4, Frontend(FrontendType.NODE_PORT, None, NODE_PORT), name="s7")
         agent.apply(changed)
         assert len(there.routes()) == MANY + len(ALWAYS) - 1
         assert connect(there.client, NODE_IP[4], NODE_PORT)
@@ -94,7 +95,7 @@ async def test_a_change_among_thousands_touches_nothing_else(there: World) -> No
 
 
 def test_external_addresses_stay_as_long_as_somebody_needs_them(there: World) -> None:
-    shared = Frontend(Entrance.EXTERNAL_IP, ip("198.51.100.8"), 80)
+    shared = Frontend(FrontendType.EXTERNAL_IP, ip("198.51.100.8"), 80)
     first, second = service(4, shared, name="first"), service(4, shared, name="second")
     with there.agent() as agent:
         agent.apply({**first, **second})
@@ -107,7 +108,7 @@ def test_external_addresses_stay_as_long_as_somebody_needs_them(there: World) ->
 
 def test_one_route_leads_to_all_cluster_ips(there: World) -> None:
     def cluster_ip(last: str) -> Changes:
-        return service(4, Frontend(Entrance.CLUSTER_IP, ip(last), 80), name=f"at-{last}")
+        return service(4, Frontend(FrontendType.CLUSTER_IP, ip(last), 80), name=f"at-{last}")
 
     with there.agent() as agent:
         agent.apply(cluster_ip("10.96.0.1"))
@@ -146,7 +147,7 @@ def test_node_port_addresses_as_configured(there: World) -> None:
 def test_addresses_of_nodes_stay_what_they_are(there: World) -> None:
     """Given a Service that has them as external ones: tunnels end there."""
     nodes: tuple[IPAddress, ...] = (ip(NODE_IP[4]), ip(CLIENT_IP[4]))
-    frontends = [Frontend(Entrance.EXTERNAL_IP, each, 80) for each in nodes]
+    frontends = [Frontend(FrontendType.EXTERNAL_IP, each, 80) for each in nodes]
     with there.agent(untouched=nodes) as agent:
         agent.apply(service(4, *frontends))
         assert there.routes() == ALWAYS

@@ -9,7 +9,8 @@ from contextlib import suppress
 
 import pytest
 
-from agent.proxy.model import VIRTUAL_IP, VIRTUAL_NODE_IP, Entrance, Frontend
+from agent.features.proxy.model import Frontend, FrontendType
+from agent.net.wellknown import VIRTUAL_IP, VIRTUAL_NODE_IP
 from tests.agent.hostips.segment import eventually
 from tests.agent.proxy.hostworld import (
     CLIENT_IP,
@@ -92,7 +93,7 @@ async def test_datagrams_that_came_before_the_service_find_it(served: World) -> 
         asking.send(b"?")
         with pytest.raises(ConnectionRefusedError):
             asking.recv(100)
-        dns = Frontend(Entrance.NODE_PORT, None, 30053)
+        dns = Frontend(FrontendType.NODE_PORT, None, 30053)
         served.agents[0].apply(service(4, dns, name="dns", protocol="UDP"))
 
         def heard() -> bool:

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from agent.proxy.model import Entrance, Frontend
+from agent.features.proxy.model import Frontend, FrontendType
 from tests.agent.hostips.segment import eventually
 from tests.agent.proxy.hostworld import (
     EXTERNAL_IP,
@@ -78,7 +78,7 @@ async def test_sctp_goes_to_whoever_balances_it(
     there: World, version: int, userspace: bool, expected: str
 ) -> None:
     """Given an external address that has a port for TCP as well."""
-    tcp = service(version, Frontend(Entrance.LOAD_BALANCER, ip(EXTERNAL_IP[version]), PORT), port="tcp")
+    tcp = service(version, Frontend(FrontendType.LOAD_BALANCER, ip(EXTERNAL_IP[version]), PORT), port="tcp")
     with there.agent(node=replace(NODE, userspace_datapath=userspace)) as agent:
         agent.apply({**service(version, protocol="SCTP"), **tcp})
         assert connect(there.client, EXTERNAL_IP[version], PORT, timeout=20)

@@ -8,13 +8,13 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from agent.nodes import hostwatch, nft
-from agent.nodes.netlink import Netlink
-from agent.proxy import host as host_module
-from agent.proxy.health import PATIENCE, HealthServers, Progress
-from agent.proxy.host import HostServices
-from agent.proxy.model import Changes, Entrance, Frontend
-from apiserver.pace import Pace
+from agent.features.proxy import host as host_module
+from agent.features.proxy.health import PATIENCE, HealthServers, Progress
+from agent.features.proxy.host import HostServices
+from agent.features.proxy.model import Changes, Frontend, FrontendType
+from agent.host import hostwatch, nft
+from agent.host.netlink import Netlink
+from runtime.pace import Pace
 from runtime.tasks import Supervisor
 from tests.agent.hostips.segment import eventually
 from tests.agent.proxy.hostworld import NODE, World, service, world
@@ -78,7 +78,7 @@ async def node(there: World, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[N
 
 
 def node_port(name: str, number: int) -> Changes:
-    return service(4, Frontend(Entrance.NODE_PORT, None, number), name=name)
+    return service(4, Frontend(FrontendType.NODE_PORT, None, number), name=name)
 
 
 async def test_a_node_port_that_comes_while_nft_runs_is_not_lost(node: Node) -> None:
@@ -114,7 +114,7 @@ async def test_a_node_port_that_changes_hands_is_never_away(
             await looks[-1]
 
     monkeypatch.setattr(Pace, "due", lambda _: True)
-    monkeypatch.setattr(Pace, "rest", rest)
+    monkeypatch.setattr(Pace, "yield_to_loop", rest)
     await node.host.apply({**dict.fromkeys(old), **new})
     await asyncio.gather(*looks)
     assert looks

@@ -9,14 +9,14 @@ from typing import Any
 
 import msgspec
 
-from agent.model import IPAddress
-from agent.nodes.controller import NodeController
-from agent.proxy.claims import Address
-from agent.proxy.controller import ProxyController
-from agent.proxy.model import BalancedPort, Changes, PortKey
-from agent.proxy.options import Options
-from agent.services.endpoints import EndpointSlices
-from agent.services.objects import Service, read_service
+from agent.core.nodes.controller import NodeController
+from agent.core.services.endpoints import EndpointSlices
+from agent.core.services.objects import Service, read_service
+from agent.features.proxy.claims import Address
+from agent.features.proxy.controller import ProxyController
+from agent.features.proxy.model import BalancedPort, Changes, PortKey
+from agent.features.proxy.options import Options
+from agent.net.model import IPAddress
 from client.endpoint import Endpoint
 from client.rest import RestClient
 from client.table import Table

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.services.clusterips import ClusterIPs
-from agent.services.objects import Service, read_service
+from agent.core.services.clusterips import ClusterIPs
+from agent.core.services.objects import Service, read_service
 from client.table import Table
 from client.watch import WatchFrame
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from agent.services.endpoints import EndpointSlices
-from agent.services.watches import ServiceWatches
+from agent.core.services.endpoints import EndpointSlices
+from agent.core.services.watches import ServiceWatches
 from client.endpoint import Endpoint
 from client.rest import RestClient
 from client.watch import WatchFrame

@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.services.endpoints import MOST_NAMES, selector
-from agent.services.objects import AFFINITY_SECONDS, Port, read_service
-from agent.services.slices import SliceEndpoint, SlicePort, read_slice
+from agent.core.services.endpoints import MOST_NAMES, selector
+from agent.core.services.objects import AFFINITY_SECONDS, Port, read_service
+from agent.core.services.slices import SliceEndpoint, SlicePort, read_slice
 
 
 def raw(document: Any) -> msgspec.Raw:
@@ -172,6 +172,6 @@ def test_a_port_of_endpoints_that_does_not_exist_is_left_out(caplog: pytest.LogC
     found = read_slice(raw(document))
     assert found is not None
     assert found.ports == (SlicePort("c", "TCP", 80),)
-    assert "EndpointSlice n/e: nobody is sent to its port 'a': port 99999 is not between" in caplog.text
+    assert "EndpointSlice n/e: ignoring its port 'a': port 99999 is not between" in caplog.text
     with pytest.raises(ValueError, match="fd00::1 is not of its addressType IPv4"):
         read_slice(raw({**document, "endpoints": [{"addresses": ["fd00::1"]}]}))

@@ -10,10 +10,11 @@ from typing import Any
 
 import pytest
 
-from agent.pipeline import counters
-from agent.pipeline.client import ConjunctionIds
-from agent.pipeline.counters import Traffic
-from agent.statistics.feature import PolicyStatistics
+from agent.datapath.pipeline import counters
+from agent.datapath.pipeline.client import ConjunctionIds
+from agent.datapath.pipeline.counters import Traffic
+from agent.datapath.pipeline.retired_counters import RetiredCounters
+from agent.features.statistics.feature import PolicyStatistics
 from client.endpoint import Endpoint, bearer
 from client.rest import RestClient
 from tests.controller import recorded
@@ -33,21 +34,26 @@ class Node:
         policy = SimpleNamespace(type="K8sNetworkPolicy", uid="u1")
         rule = SimpleNamespace(id="rule", name="web", policy=policy, staged=False)
         ids, staged = ConjunctionIds(None), SimpleNamespace(counters=list)
+        retired = RetiredCounters(SimpleNamespace(layout=()), staged)
         self._number = ids.get(rule.id)
         self._controller = controller
         self.packets = 0
         self.agent: Any = SimpleNamespace(
             settings=SimpleNamespace(run_dir=directory),
             node=SimpleNamespace(name="n1"),
+            nodes=SimpleNamespace(cluster_size=lambda: 1),
             controller=SimpleNamespace(current=current),
+            every=lambda _: (),
             rules=SimpleNamespace(counted=nothing),
-            switch=SimpleNamespace(programmer=None, ids=ids, policies=SimpleNamespace(staged=staged)),
+            switch=SimpleNamespace(
+                programmer=None, ids=ids, policies=SimpleNamespace(staged=staged, retired=retired)
+            ),
             policies=SimpleNamespace(
                 on_state=lambda callback: None,
                 synced=asyncio.Event(),
                 connected=True,
                 reconciler=SimpleNamespace(installed=[rule]),
-                cache=SimpleNamespace(rule=lambda name: None),
+                cache=SimpleNamespace(place=lambda name: None),
             ),
         )
 
@@ -89,3 +95,15 @@ async def test_a_switch_that_is_found_empty_counts_from_zero(node: Node) -> None
         statistics.switch_is_empty()
         await statistics._count()
     assert node.served() == 12
+
+
+async def test_an_agent_among_5000_reports_in_every_tenth_round(node: Node) -> None:
+    node.agent.nodes.cluster_size = lambda: 5000
+    statistics, served = PolicyStatistics(node.agent), set()
+    statistics.switch_is_empty()
+    for _ in range(20):
+        node.packets += 1
+        await statistics._count()
+        served.add(node.served())
+    first, second = sorted(served - {0})
+    assert second - first == 10

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from agent.pipeline.counters import Traffic
-from agent.statistics.reporter import Reporter
-from agent.statistics.totals import Rule
+from agent.datapath.pipeline.counters import Traffic
+from agent.features.statistics.reporter import Reporter
+from agent.features.statistics.totals import Rule
 from client.endpoint import Endpoint, bearer
 from client.rest import RestClient
 from tests.controller import recorded
@@ -84,7 +84,7 @@ async def test_a_controller_that_begins_anew_is_told_everything(controllers: lis
     reporter = Reporter("n1", connect, "b1", {})
     await reporter.report(rules, rules)
     clients.reverse()
-    reporter.ask_again()
+    reporter.recheck_controller()
     await reporter.report(rules, ())
     assert traffic(controllers[1]) == traffic(controllers[0])
     assert traffic(controllers[1])[0] == {"sessions": 1, "packets": 5, "bytes": 500}
@@ -96,7 +96,7 @@ async def test_so_is_one_that_takes_over_while_a_report_is_on_its_way(controller
     class Replaced(RestClient):
         async def create(self, path: str, body: Any, query: Any = None) -> bytes:
             if "networkPolicies" in body:
-                reporter.ask_again()
+                reporter.recheck_controller()
             return await super().create(path, body, query)
 
     async with (
@@ -138,3 +138,14 @@ async def test_nodes_and_their_beginnings_are_added_up(controllers: list[Recorde
             rules = {WEB: Traffic(1, 5, 500)}
             await Reporter(node, connect, beginning, {}).report(rules, rules)
     assert traffic(controllers[0])[0] == {"sessions": 3, "packets": 15, "bytes": 1500}
+
+
+async def test_totals_of_an_unknown_policy_type_are_not_reported(controllers: list[Recorded]) -> None:
+    async with RestClient(Endpoint(controllers[0].url, headers=bearer("secret"))) as client:
+
+        async def connect() -> RestClient:
+            return client
+
+        rules = {Rule("TypeOfALaterRelease", "u3", ""): Traffic(1, 1, 60), WEB: Traffic(1, 5, 500)}
+        await Reporter("n1", connect, "b1", rules).report(rules, ())
+    assert traffic(controllers[0])[0] == {"sessions": 1, "packets": 5, "bytes": 500}

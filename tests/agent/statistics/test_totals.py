@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from agent.pipeline.counters import Traffic
-from agent.statistics.totals import FILE, Rule, Totals
+from agent.datapath.pipeline.counters import Traffic
+from agent.features.statistics.totals import FILE, Rule, Totals
 
 WEB, API = Rule("K8sNetworkPolicy", "u1", ""), Rule("AntreaNetworkPolicy", "u2", "drop")
 MEANING = {2: [WEB], 3: [API]}

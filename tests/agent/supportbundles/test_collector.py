@@ -15,8 +15,8 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from agent.supportbundles import collector as module
-from agent.supportbundles.collector import Collector
+from agent.features.supportbundles import collector as module
+from agent.features.supportbundles.collector import Collector
 from apiserver.diagnostics import archive
 from apiserver.diagnostics.archive import Archive
 from apiserver.diagnostics.bundles import SupportBundles

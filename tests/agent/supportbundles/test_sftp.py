@@ -10,8 +10,8 @@ from pathlib import Path
 import asyncssh
 import pytest
 
-from agent.supportbundles import sftp
-from agent.supportbundles.sftp import FileServer, Refused, Unreachable, address, upload
+from agent.features.supportbundles import sftp
+from agent.features.supportbundles.sftp import FileServer, Refused, Unreachable, address, upload
 from apiserver.diagnostics.archive import Archive
 from lab.ports import reserve
 from tests.support.fileserver import PASSWORD, USER, file_server

@@ -9,11 +9,11 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.model import IPAddress
-from agent.packets.frame import checksum
-from agent.packets.packet import Packet
-from agent.traceflow import frames
-from agent.traceflow.model import TracedPacket
+from agent.features.traceflow import frames
+from agent.features.traceflow.model import TracedPacket
+from agent.net.frame import checksum
+from agent.net.model import IPAddress
+from agent.net.packet import Packet
 
 PORT = st.integers(1, 65535)
 MACS = bytes(range(6)), bytes(range(6, 12))

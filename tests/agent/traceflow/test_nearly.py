@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.model import Direction, PolicyRule, ServicePort
-from agent.traceflow.nearly import Refused, nearly
+from agent.features.traceflow.near_matches import Refused, nearly
+from agent.net.model import Direction, PolicyRule, ServicePort
 from tests.agent.pipeline.nodes import rule
 
 POD, PEER = ipaddress.ip_address("10.0.0.1"), ipaddress.ip_address("10.0.1.7")
@@ -32,7 +32,7 @@ def allow(peers: object, *services: ServicePort) -> PolicyRule:
         (PING, ["10.0.1.7"], [ServicePort("TCP", 80)], "allows 10.0.1.7 only TCP 80"),
         (TCP80, ["10.0.2.0/24"], [ServicePort("TCP", 79, 80)], "allows TCP 80 for others, not for 10.0.1.7"),
         (PING, ["10.0.2.0/24"], [], "allows ICMP for others, not for 10.0.1.7"),
-        (TCP80, [], [], "allows TCP 80 for nobody at present, not for 10.0.1.7"),
+        (TCP80, [], [], "allows TCP 80 for no current peer, not for 10.0.1.7"),
         (TCP80, ["10.0.2.0/24"], [ServicePort("TCP", 443)], None),
     ],
 )  # fmt: skip
@@ -85,4 +85,4 @@ def test_a_rule_that_is_told_allows_what_it_says(rules: list[PolicyRule]) -> Non
             peer = far[0] if isinstance(far, ipaddress.IPv4Network) else far
             assert allowed(msgspec.structs.replace(TCP80, peer=peer), one)  # type: ignore[arg-type]
         else:
-            assert "nobody" in text
+            assert "no current peer" in text

@@ -8,18 +8,18 @@ from ipaddress import IPv4Network, ip_address
 import msgspec
 import pytest
 
-from agent.egress.model import UsedEgress
-from agent.model import Action, Address, Direction, IPAddress, NodeConfig, OFPort, TrafficMode
-from agent.openflow.codec import fields as f
-from agent.openflow.codec import match as m
-from agent.openflow.codec.events import PacketIn
-from agent.packets.packet import Packet
-from agent.pipeline import registers as r
-from agent.pipeline import tables as t
-from agent.pipeline.tables import Layout
-from agent.traceflow.deciders import Decider
-from agent.traceflow.nearly import Refused
-from agent.traceflow.observations import Observer
+from agent.core.providers import UsedEgress
+from agent.datapath.openflow.codec import fields as f
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec.events import PacketIn
+from agent.datapath.pipeline import registers as r
+from agent.datapath.pipeline import tables as t
+from agent.datapath.pipeline.tables import Layout
+from agent.features.traceflow.deciders import Decider
+from agent.features.traceflow.near_matches import Refused
+from agent.features.traceflow.observations import Observer
+from agent.net.model import Action, Address, Direction, IPAddress, NodeConfig, OFPort, TrafficMode
+from agent.net.packet import Packet
 from tests.agent.packets.events import tcp
 from tests.agent.pipeline.nodes import CLI0, NODE1, WEB0
 from tests.agent.policies.support import store_of
@@ -64,7 +64,7 @@ def observer(node: NodeConfig = NODE) -> Observer:
 def shown(
     table: t.Table, target: str, *fields: bytes, in_port: int = CLI0.ofport, **registers: int
 ) -> PacketIn:
-    """A packet of the client in a table; registers by the names of ``agent.pipeline.registers``."""
+    """A packet of the client in a table; registers by the names of ``agent.datapath.pipeline.registers``."""
     values: dict[int, int] = {}
     for name, value in registers.items():
         bits = getattr(r, name)

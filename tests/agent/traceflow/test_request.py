@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.traceflow import request
-from agent.traceflow.request import EPHEMERAL, Untraceable
+from agent.features.traceflow import request
+from agent.features.traceflow.request import EPHEMERAL, Untraceable
 from apis.antrea.traceflows import TraceflowSpec
 from client.rest import RestClient
 from tests.agent.policies.support import pod_interface, store_of
@@ -82,9 +82,9 @@ TCP = {"transportHeader": {"tcp": {"dstPort": 80}}}
 )
 async def test_a_packet(destination: dict[str, str], packet: dict[str, Any], expected: str) -> None:
     spec = read(destination=destination, packet=packet)
-    far = await request.far_end(spec, STORE, Kube())
+    far = await request.resolve_destination(spec, STORE, Kube())
     assert far is not None
-    found = request.made_up(spec, CLIENT, far)
+    found = request.injected_packet(spec, CLIENT, far)
     assert f"{found.source} {found.destination} {found.protocol} {found.destination_port}" == expected
     if found.protocol in (6, 17):
         assert found.source_port in EPHEMERAL
@@ -98,8 +98,8 @@ async def test_a_packet(destination: dict[str, str], packet: dict[str, Any], exp
         ({"ip": "10.0.0.9"}, {"ipv6Header": {}}, "destination IP does not match the IP header family"),
         (pod("old"), {"ipv6Header": {}}, "destination Pod does not have an IPv6 address"),
         (pod("starting"), {}, "destination Pod does not have an IPv4 address"),
-        (pod("none"), {}, "failed to get the destination Pod: there is no Pod shop/none"),
-        (service("none"), {}, "failed to get the destination Service: there is no Service shop/none"),
+        (pod("none"), {}, 'failed to get the destination Pod: pods "none" not found'),
+        (service("none"), {}, 'failed to get the destination Service: services "none" not found'),
         (service("headless"), {}, "destination Service does not have a ClusterIP"),
         (service("portless"), {}, "destination Service does not have any ports"),
         (service("web"), {"ipv6Header": {}}, "destination Service does not have an IPv6 ClusterIP"),
@@ -109,29 +109,29 @@ async def test_no_packet(destination: dict[str, str], packet: dict[str, Any], re
     """In Antrea's words."""
     spec = read(destination=destination, packet=packet)
     with pytest.raises(Untraceable) as found:
-        far = await request.far_end(spec, STORE, Kube())
+        far = await request.resolve_destination(spec, STORE, Kube())
         assert far is not None
-        request.made_up(spec, CLIENT, far)
+        request.injected_packet(spec, CLIENT, far)
     assert str(found.value) == reason
 
 
 async def test_a_pod_without_the_family_of_the_other_end() -> None:
     spec = read(destination={"ip": "2001:db8::7"})
-    far = await request.far_end(spec, STORE, Kube())
+    far = await request.resolve_destination(spec, STORE, Kube())
     assert far is not None
     with pytest.raises(Untraceable, match="source Pod does not have an IPv6 address"):
-        request.made_up(spec, OLD, far)
+        request.injected_packet(spec, OLD, far)
 
 
 async def test_live_traffic_may_be_anything_that_is_not_said() -> None:
     spec = read(liveTraffic=True)
-    assert await request.far_end(spec, STORE, Kube()) is None
-    found = request.looked_for(spec, CLIENT, None, received=False)
+    assert await request.resolve_destination(spec, STORE, Kube()) is None
+    found = request.live_filters(spec, CLIENT, None, received=False)
     assert [(one.version, one.protocol, one.destination) for one in found] == [
         (4, None, None),
         (6, None, None),
     ]
     spec = read(liveTraffic=True, source={"ip": "10.0.1.1"}, destination=pod("client"), packet=TCP)
-    (one,) = request.looked_for(spec, CLIENT, request.near_end(spec), received=True)
+    (one,) = request.live_filters(spec, CLIENT, request.resolve_source(spec), received=True)
     assert (one.source, one.destination) == (ipaddress.ip_address("10.0.1.1"), None)
     assert (one.protocol, one.source_port, one.destination_port) == (6, 0, 80)

@@ -12,18 +12,18 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from agent.interfaces import InterfaceStore
-from agent.model import NodeConfig, OFPort, PodInterface
-from agent.openflow.codec import fields as f
-from agent.openflow.codec import match as m
-from agent.openflow.codec.events import PacketIn
-from agent.pipeline import registers as r
-from agent.pipeline import tables as t
-from agent.pipeline.programmer import FlowProgrammer
-from agent.pipeline.traceflow_flows import TraceflowFlows
-from agent.traceflow import running as running_trace
-from agent.traceflow.controller import Traceflows
-from agent.traceflow.observations import Observer
+from agent.core.interfaces import InterfaceStore
+from agent.datapath.openflow.codec import fields as f
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec.events import PacketIn
+from agent.datapath.pipeline import registers as r
+from agent.datapath.pipeline import tables as t
+from agent.datapath.pipeline.programmer import FlowProgrammer
+from agent.features.traceflow import running as running_trace
+from agent.features.traceflow.controller import Traceflows
+from agent.features.traceflow.flows import TraceflowFlows
+from agent.features.traceflow.observations import Observer
+from agent.net.model import NodeConfig, OFPort, PodInterface
 from client.resources import TRACEFLOWS
 from client.rest import RestClient
 from tests.agent.packets.events import tcp
@@ -200,7 +200,7 @@ async def test_why_there_is_no_packet(plane: ControlPlane, tmp_path: Path) -> No
         ended = await eventually(lambda: over(plane), "it has failed")
         assert ended == {
             "phase": "Failed",
-            "reason": "Node: up1, error: failed to get the destination Pod: there is no Pod shop/nobody",
+            "reason": 'Node: up1, error: failed to get the destination Pod: pods "nobody" not found',
         }
         await eventually(lambda: not agent.watches, "no flow is left")
 

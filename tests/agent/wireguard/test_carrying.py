@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from agent import config
-from agent.nodes.objects import NodeFacts
-from agent.wireguard.device import Peer
-from agent.wireguard.feature import WireGuard
+from agent.core.nodes.objects import NodeFacts
+from agent.features.encryption.wireguard.device import Peer
+from agent.features.encryption.wireguard.feature import WireGuard
 from tests.agent.pipeline.nodes import NODE1
 from tests.agent.wireguard.test_peers import B, C, inside, node
 
@@ -67,7 +67,7 @@ async def test_a_move_that_failed_halfway_can_be_taken_back(
                 raise OSError("busy")
             kernel[key] = wanted[key]
 
-    monkeypatch.setattr("agent.wireguard.feature.set_peers", set_peers)
+    monkeypatch.setattr("agent.features.encryption.wireguard.feature.set_peers", set_peers)
     feature, address = made(tmp_path, Willing(), node(2, B), node(3, C)), ipaddress.ip_address("192.0.2.100")
     await feature.carry({address: "n2"})
     refused.add(C)

@@ -6,9 +6,9 @@ import ipaddress
 
 from msgspec.structs import replace
 
-from agent.model import IPNetwork
-from agent.nodes.objects import NodeFacts
-from agent.wireguard.peers import peers_of
+from agent.core.nodes.objects import NodeFacts
+from agent.features.encryption.wireguard.peers import peers_of
+from agent.net.model import IPNetwork
 
 A, B, C = (f"{letter * 42}A=" for letter in "abc")
 

@@ -1,0 +1,393 @@
+"""Load and validate antrea-agent.conf: upstream's keys, and a few more for agents that share a file system.
+
+Feature sections are in this package's modules. Every key of Antrea v1.15 to v2.7 is accepted. A key without
+effect here is marked ``Inert``: its type is checked, and it is logged once at startup.
+"""
+
+from __future__ import annotations
+
+import os
+import ssl
+from collections.abc import Collection
+from dataclasses import dataclass
+from ipaddress import ip_network
+from pathlib import Path
+
+from msgspec import field
+
+from agent.config.audit import AuditLogging
+from agent.config.egress import Egress, Memberlist
+from agent.config.externalnode import ExternalNode
+from agent.config.flowexport import OLD_KEYS, FlowExporter
+from agent.config.ipsec import IPsec
+from agent.config.limits import NamespaceLimits
+from agent.config.multicast import Multicast
+from agent.config.multicluster import Multicluster
+from agent.config.nodeportlocal import NodePortLocal
+from agent.config.packetcapture import PacketCapture
+from agent.config.proxy import AntreaProxy
+from agent.config.secondarynetwork import SecondaryNetwork
+from agent.config.section import FeatureSection, is_cidr
+from agent.config.wireguard import WireGuard
+from agent.net.model import IPNetwork, TrafficMode
+from agent.net.wellknown import TUNNEL_PORTS
+from runtime import config, log, tls
+from runtime.config import Inert, Section, check
+from runtime.features import GATES, FeatureGates
+from runtime.settings import DaemonConfig, check_address, notes
+
+DEFAULT_PATH = "/etc/antrea/antrea-agent.conf"
+LOG_DIRECTORY = "/var/log/antrea"
+
+TUNNEL_TYPES = ("geneve", "vxlan", "gre", "stt")
+NODE_TYPES = ("k8sNode", "externalNode")
+DATAPATHS = ("system", "netdev")
+
+
+class ClientConnection(Section):
+    kubeconfig: str = ""
+    accept_content_types: Inert[str] = ""
+    content_type: Inert[str] = ""
+    qps: Inert[float] = 0
+    burst: Inert[int] = 0
+
+
+class HostNetworkAcceleration(Section):
+    enable: bool | None = None
+
+
+class AgentConfig(DaemonConfig):
+    """The contents of antrea-agent.conf. The last block of keys is specific to antrea-py."""
+
+    client_connection: ClientConnection = field(default_factory=ClientConnection)
+    antrea_client_connection: ClientConnection = field(default_factory=ClientConnection)
+    cni_socket: str = ""
+    ovs_bridge: str = "br-int"
+    ovs_datapath_type: str = "system"
+    ovs_run_dir: str = "/var/run/openvswitch"
+    host_gateway: str = "antrea-gw0"
+    traffic_encap_mode: str = "encap"
+    no_snat: bool = field(name="noSNAT", default=False)
+    tunnel_type: str = "geneve"
+    tunnel_port: int = 0
+    tunnel_csum: bool = False
+    default_mtu: int = field(name="defaultMTU", default=0)
+    host_proc_path_prefix: str = "/host"
+    disable_tx_checksum_offload: bool = field(name="disableTXChecksumOffload", default=False)
+    api_port: int = 10350
+    tls_cipher_suites: str = ""
+    tls_min_version: str = ""
+    transport_interface: str = ""
+    egress: Egress = field(default_factory=Egress)
+    service_cidr: str = field(name="serviceCIDR", default="")
+    service_cidr_v6: str = field(name="serviceCIDRv6", default="")
+
+    pod_cidrs: str = field(name="podCIDRs", default="")
+    snat_fully_random_ports: bool = False
+    traffic_encryption_mode: str = "none"
+    enable_ipsec_tunnel: bool = field(name="enableIPSecTunnel", default=False)  # of Antrea 1.x
+    wire_guard: WireGuard = field(default_factory=WireGuard)
+    enable_bridging_mode: bool = False
+    cluster_port: int = 10351
+    memberlist: Memberlist = field(default_factory=Memberlist)
+    flow_exporter: FlowExporter = field(default_factory=FlowExporter)
+    flow_collector_addr: str = ""  # this key and the next three are from Antrea 1.x
+    flow_poll_interval: str = ""
+    active_flow_export_timeout: str = ""
+    idle_flow_export_timeout: str = ""
+    l7_flow_exporter: bool = field(name="L7FlowExporter", default=False)  # alias of the feature gate
+    node_port_local: NodePortLocal = field(default_factory=NodePortLocal)
+    npl_port_range: Inert[str] = ""
+    dns_server_override: str = ""
+    fqdn_cache_min_ttl: int = field(name="fqdnCacheMinTTL", default=0)
+    transport_interface_cidrs: list[str] = field(name="transportInterfaceCIDRs", default_factory=list)
+    multicast: Multicast = field(default_factory=Multicast)
+    multicast_interfaces: Inert[list[str]] = []
+    antrea_proxy: AntreaProxy = field(default_factory=AntreaProxy)
+    ipsec: IPsec = field(default_factory=IPsec)
+    multicluster: Multicluster = field(default_factory=Multicluster)
+    node_type: str = "k8sNode"
+    external_node: ExternalNode = field(default_factory=ExternalNode)
+    audit_logging: AuditLogging = field(default_factory=AuditLogging)
+    secondary_network: SecondaryNetwork = field(default_factory=SecondaryNetwork)
+    packet_in_rate: int = 5000
+    host_network_acceleration: HostNetworkAcceleration = field(default_factory=HostNetworkAcceleration)
+    host_network_mode: str = "iptables"  # the agent uses nftables with either value
+
+    # antrea-py's own
+    node_name: str = (
+        ""  # the name of the agent's Node; default: NODE_NAME in the environment, then the hostname
+    )
+    run_dir: str = (
+        "/var/run/antrea"  # holds policies, IDs, IPAM results, tokens and, by default, the CNI socket
+    )
+    cni_data_dir: str = "/var/lib/cni/networks"  # the address store of host-local, one folder per network
+    api_address: str = ""  # where the local API listens; empty: every IPv4 and IPv6 address
+    controller_address: str = (
+        ""  # host:port of antrea-controller; default: the endpoints of the Service antrea
+    )
+    antrea_namespace: str = ""  # where antrea-controller lives; default: POD_NAMESPACE, then kube-system
+    namespace_limits: NamespaceLimits = field(default_factory=NamespaceLimits)
+    protect_nftables: bool = field(name="protectNFTables", default=False)
+    tunnel_name: str = "antrea-tun0"
+    policy_wait_timeout: float = 5.0  # seconds that CNI ADD waits for a pod's policies
+    new_pods_without_controller: str = "Wait"  # or Start: without the policies that select them
+    packet_capture: PacketCapture = field(default_factory=PacketCapture)
+
+    @property
+    def encryption(self) -> str:
+        return "ipsec" if self.enable_ipsec_tunnel else self.traffic_encryption_mode.lower()
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The validated configuration, with values derived from it and from the environment."""
+
+    config: AgentConfig
+    gates: FeatureGates
+    notes: tuple[str, ...]  # warnings to log once
+    source: str
+    node_name: str
+    pod_name: str
+    namespace: str  # of antrea-controller
+    minimum_tls: ssl.TLSVersion | None = None
+    cipher_suites: tuple[str, ...] = ()
+
+    @property
+    def tls_key_type(self) -> tls.KeyType | None:
+        return tls.required_key_type(self.cipher_suites)
+
+    def apply_tls(self, context: ssl.SSLContext) -> None:
+        """Apply the minimum TLS version and the cipher suites to the local API's context."""
+        tls.apply(context, self.minimum_tls, self.cipher_suites)
+
+    @property
+    def external(self) -> bool:
+        """Whether this is a machine outside of the cluster: an ExternalNode, without pods."""
+        return self.config.node_type == "externalNode"
+
+    @property
+    def traffic_mode(self) -> TrafficMode:
+        return TrafficMode.parse(self.config.traffic_encap_mode)
+
+    @property
+    def encryption(self) -> str:
+        """The encryption of inter-Node traffic: none, ipsec or wireguard."""
+        return self.config.encryption
+
+    @property
+    def transport_subnets(self) -> tuple[IPNetwork, ...]:
+        """The subnets in which to find the Node's transport address, unless transportInterface is set."""
+        return tuple(ip_network(text, strict=False) for text in self.config.transport_interface_cidrs)
+
+    @property
+    def service_cidrs(self) -> list[IPNetwork]:
+        """The configured ClusterIP ranges."""
+        texts = (self.config.service_cidr, self.config.service_cidr_v6)
+        return [ip_network(text, strict=False) for text in texts if text]
+
+    @property
+    def pod_cidrs(self) -> list[IPNetwork]:
+        """The cluster-wide Pod CIDRs, for Traceflow and encryption. A Node lists at most its own."""
+        return [
+            ip_network(text.strip(), strict=False)
+            for text in self.config.pod_cidrs.split(",")
+            if text.strip()
+        ]
+
+    @property
+    def run_dir(self) -> Path:
+        return Path(self.config.run_dir)
+
+    @property
+    def audit_log(self) -> Path:
+        """The path of the network policy audit log."""
+        return log.directory(LOG_DIRECTORY) / "networkpolicy" / "np.log"
+
+    @property
+    def cni_socket(self) -> Path:
+        return Path(self.config.cni_socket) if self.config.cni_socket else self.run_dir / "cni.sock"
+
+    @property
+    def token_file(self) -> Path:
+        """The path of the token that antctl uses on the Node (Antrea: apiserver/loopback-client-token)."""
+        return self.run_dir / "apiserver" / "loopback-client-token"
+
+
+def load(path: str, heeded: Collection[str] = GATES, *, strict: bool = True) -> Settings:
+    """Read and validate the file; an empty path means the defaults. Raises ConfigurationError.
+
+    ``heeded``: the feature gates that have an effect; setting any other produces a warning. ``strict``:
+    unknown keys and feature gates are errors instead of warnings.
+    """
+    if not path:
+        return _checked(config.Loaded(AgentConfig(), []), "the defaults", heeded, strict)
+    return _checked(config.load(path, AgentConfig, strict=strict), path, heeded, strict)
+
+
+def _checked(
+    loaded: config.Loaded[AgentConfig], source: str, heeded: Collection[str], strict: bool
+) -> Settings:
+    value = loaded.value
+    check(1 <= value.api_port <= 65535, "apiPort", source, value.api_port, "a port is 1 to 65535")
+    check(0 <= value.tunnel_port <= 65535, "tunnelPort", source, value.tunnel_port, "a port is 0 to 65535")
+    check(
+        value.default_mtu == 0 or 576 <= value.default_mtu <= 65535,
+        "defaultMTU",
+        source,
+        value.default_mtu,
+        "write 0 (derived from the transport device) or 576 to 65535",
+    )
+    check(
+        value.tunnel_type in TUNNEL_TYPES,
+        "tunnelType",
+        source,
+        value.tunnel_type,
+        f"write one of {', '.join(TUNNEL_TYPES)}",
+    )
+    check(
+        value.ovs_datapath_type in DATAPATHS,
+        "ovsDatapathType",
+        source,
+        value.ovs_datapath_type,
+        "write system (the kernel's datapath) or netdev (userspace)",
+    )
+    check(
+        (value.ovs_datapath_type, value.tunnel_type) != ("netdev", "stt"),
+        "tunnelType",
+        source,
+        value.tunnel_type,
+        "Open vSwitch's userspace datapath (ovsDatapathType: netdev) has geneve, vxlan and gre",
+    )
+    check(
+        value.traffic_encap_mode.lower() in [mode.value.lower() for mode in TrafficMode],
+        "trafficEncapMode",
+        source,
+        value.traffic_encap_mode,
+        f"write one of {', '.join(mode.value for mode in TrafficMode)}",
+    )
+    check(
+        not value.no_snat or value.traffic_encap_mode.lower() in ("noencap", "networkpolicyonly"),
+        "noSNAT",
+        source,
+        value.no_snat,
+        "only with trafficEncapMode noEncap do routers know the pods' addresses; write false",
+    )
+    check(value.node_type in NODE_TYPES, "nodeType", source, value.node_type, "write k8sNode or externalNode")
+    new_pods = value.new_pods_without_controller
+    check(new_pods in ("Wait", "Start"), "newPodsWithoutController", source, new_pods, "write Wait or Start")
+    check(
+        value.policy_wait_timeout > 0,
+        "policyWaitTimeout",
+        source,
+        value.policy_wait_timeout,
+        "write a number of seconds above 0",
+    )
+    check(
+        1 <= value.packet_in_rate <= 1_000_000,
+        "packetInRate",
+        source,
+        value.packet_in_rate,
+        "write how many packets a second the agent may get of each kind, at least 1",
+    )
+    for key, text in (("serviceCIDR", value.service_cidr), ("serviceCIDRv6", value.service_cidr_v6)):
+        check(not text or is_cidr(text), key, source, text, "write a CIDR, or nothing")
+    for text in filter(None, map(str.strip, value.pod_cidrs.split(","))):
+        check(is_cidr(text), "podCIDRs", source, text, "write CIDRs with commas between them, or nothing")
+    port = value.cluster_port
+    check(0 <= port <= 65535, "clusterPort", source, port, "write the number of a port, or 0 for 10351")
+    for text in value.transport_interface_cidrs:
+        check(is_cidr(text), "transportInterfaceCIDRs", source, text, "write subnets such as 192.0.2.0/24")
+    minimum = value.fqdn_cache_min_ttl
+    check(minimum >= 0, "fqdnCacheMinTTL", source, minimum, "write 0 or more")
+    if value.api_address:
+        check_address(value.api_address, "apiAddress", source)
+    value.flow_exporter.inherit({key: getattr(value, key) for key in OLD_KEYS})
+    if value.l7_flow_exporter:
+        value.feature_gates = {"L7FlowExporter": True, **value.feature_gates}
+    gates = FeatureGates("A", value.feature_gates, source, strict=strict)
+    if value.node_type == "externalNode":
+        value.external_node.check(source, gates)
+        # A copy of the redirect would send the packets that return from the bridge into it again.
+        remedy = "it is not supported with nodeType externalNode; remove it"
+        check(not value.protect_nftables, "protectNFTables", source, True, remedy)
+    _check_encryption(value, source, gates)
+    _check_bridging(value, source, gates)
+    _check_multicluster(value, source, gates)
+    _check_host_network_mode(value.host_network_mode, source, gates)
+    for name in value.__struct_fields__:
+        if isinstance(section := getattr(value, name), FeatureSection):
+            section.check(source, gates, TrafficMode.parse(value.traffic_encap_mode))
+    remarks = notes(loaded, gates, heeded, source, "antrea-agent")
+    remarks += tuple(value.flow_exporter.settle(source, gates))
+    return Settings(
+        config=value,
+        gates=gates,
+        notes=remarks,
+        source=source,
+        node_name=value.node_name or os.environ.get("NODE_NAME", "") or os.uname().nodename.lower(),
+        pod_name=os.environ.get("POD_NAME", ""),
+        namespace=value.antrea_namespace or os.environ.get("POD_NAMESPACE", "") or "kube-system",
+        minimum_tls=tls.minimum_version(value.tls_min_version, source),
+        cipher_suites=tuple(tls.cipher_suites(value.tls_cipher_suites, source)),
+    )
+
+
+def _check_host_network_mode(mode: str, source: str, gates: FeatureGates) -> None:
+    given = "hostNetworkMode", source, mode
+    check(mode.lower() in ("", "iptables", "nftables"), *given, "write iptables or nftables")
+    permitted = mode.lower() != "nftables" or gates.enabled("NFTablesHostNetworkMode")
+    check(permitted, *given, "enable the feature gate NFTablesHostNetworkMode, or write iptables")
+
+
+def _check_bridging(value: AgentConfig, source: str, gates: FeatureGates) -> None:
+    mode = value.traffic_encap_mode
+    for satisfied, remedy in (
+        (gates.enabled("AntreaIPAM"), "AntreaIPAM feature gate must be enabled to configure bridging mode"),
+        (mode.lower() == "noencap", f"Bridging mode requires 'noEncap' TrafficEncapMode, current: {mode}"),
+        (value.no_snat, "Bridging mode requires noSNAT"),
+        (value.antrea_proxy.balances(gates), "Bridging mode requires antreaProxy.enable"),
+        (value.encryption == "none", "Bridging mode requires trafficEncryptionMode none"),
+    ):
+        check(satisfied or not value.enable_bridging_mode, "enableBridgingMode", source, True, remedy)
+
+
+def _check_multicluster(value: AgentConfig, source: str, gates: FeatureGates) -> None:
+    if not value.multicluster.is_enabled(gates):
+        return
+    for satisfied, remedy in (
+        (value.antrea_proxy.balances(gates), "multi-cluster Services require antreaProxy.enable"),
+        (value.encryption == "none", "it requires trafficEncryptionMode none within the cluster"),
+    ):
+        check(satisfied, "multicluster.enableGateway", source, "true", remedy)
+    if value.multicluster.encrypted:
+        for satisfied, remedy in (
+            (value.ovs_datapath_type == "system", "it requires ovsDatapathType system"),
+            (value.tunnel_type != "stt", "it requires tunnelType geneve, vxlan or gre"),
+        ):
+            check(satisfied, "multicluster.trafficEncryptionMode", source, "wireGuard", remedy)
+
+
+def _check_encryption(value: AgentConfig, source: str, gates: FeatureGates) -> None:
+    key, mode = "trafficEncryptionMode", value.traffic_encryption_mode
+    check(mode.lower() in ("none", "ipsec", "wireguard"), key, source, mode, "write ipsec, wireGuard or none")
+    if value.encryption == "none":
+        required = os.environ.get("ANTREA_REQUIRE_ENCRYPTION")  # a user's file replaces the overlay's
+        remedy = f"ANTREA_REQUIRE_ENCRYPTION is set; write {required}, or use an overlay without encryption"
+        check(not required, key, source, mode, remedy)
+        return
+    given, off = (key, source, mode), "none"
+    if value.enable_ipsec_tunnel:
+        given, off = ("enableIPSecTunnel", source, "true"), "false"
+        check(mode.lower() != "wireguard", *given, f"{key} says {mode}; leave one of them out")
+    check(value.node_type != "externalNode", *given, f"nothing of an external node is encrypted; write {off}")
+    readable = f"with trafficEncapMode {value.traffic_encap_mode} no tunnel could be encrypted; write {off}"
+    check(value.traffic_encap_mode.lower() == "encap", *given, readable)
+    userspace = f"only tunnels of the kernel can be encrypted; write ovsDatapathType: system, or {off} here"
+    check(value.ovs_datapath_type == "system", *given, userspace)
+    kind, port = value.tunnel_type, value.tunnel_port
+    check(kind != "stt", "tunnelType", source, kind, "it cannot be encrypted; write geneve, vxlan or gre")
+    if value.encryption == "ipsec":
+        usual = port in (0, TUNNEL_PORTS.get(kind, port))
+        check(usual, "tunnelPort", source, port, "Open vSwitch's IPsec knows only the usual port; write 0")
+        value.ipsec.check(source, gates)

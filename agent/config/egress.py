@@ -1,0 +1,45 @@
+"""Sections ``egress`` and ``memberlist`` of antrea-agent.conf."""
+
+from __future__ import annotations
+
+from ipaddress import ip_network
+
+from msgspec import field
+
+from agent.config.section import FeatureSection, is_cidr
+from agent.net.model import IPNetwork, TrafficMode
+from runtime.config import check
+from runtime.features import FeatureGates
+
+MOST_IPS = 255  # the number of Egress marks
+
+
+class Egress(FeatureSection):
+    except_cidrs: list[str] = field(name="exceptCIDRs", default_factory=list)
+    max_egress_ips_per_node: int = field(name="maxEgressIPsPerNode", default=MOST_IPS)
+    snat_fully_random_ports: bool | None = None
+    unique_mac_for_sub_interfaces: bool | None = field(name="uniqueMACForSubInterfaces", default=None)
+
+    @property
+    def exceptions(self) -> list[IPNetwork]:
+        """The destinations that are exempt from Egresses, and so see the Node's address."""
+        return [ip_network(text, strict=False) for text in self.except_cidrs]
+
+    @property
+    def most_ips(self) -> int:
+        """The maximum number of ExternalIPPool addresses on a Node, unless its annotation overrides it."""
+        return self.max_egress_ips_per_node or MOST_IPS
+
+    def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
+        for text in self.except_cidrs:
+            check(is_cidr(text), "egress.exceptCIDRs", source, text, f"Egress Except CIDR {text} is invalid")
+        number, key = self.max_egress_ips_per_node, "egress.maxEgressIPsPerNode"
+        check(
+            number <= MOST_IPS, key, source, number, f"maxEgressIPsPerNode cannot be greater than {MOST_IPS}"
+        )
+        check(number >= 0, key, source, number, "write 0 or more")
+
+
+class Memberlist(FeatureSection):
+    gossip_verify_outgoing: bool | None = None
+    gossip_verify_incoming: bool | None = None

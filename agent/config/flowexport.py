@@ -1,0 +1,108 @@
+"""Section ``flowExporter`` of antrea-agent.conf."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+
+from agent.config.section import FeatureSection
+from agent.net.model import TrafficMode
+from runtime.config import check
+from runtime.durations import duration
+from runtime.features import FeatureGates
+
+# Antrea 1.x has these keys at the top level of the file.
+OLD_KEYS = (
+    "flow_collector_addr",
+    "flow_poll_interval",
+    "active_flow_export_timeout",
+    "idle_flow_export_timeout",
+)
+PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
+AGGREGATOR = "flow-aggregator/flow-aggregator"
+
+_ADDRESS = r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+/[\w.-]+|[\w.-]*))(?::(\d{0,5}))?(?::(tcp|udp|tls|grpc|))?"
+
+
+def split_address(text: str) -> tuple[str, int, str]:
+    """Parse ``HOST[:PORT][:PROTOCOL]``, with defaults for the missing parts. Raises ValueError."""
+    found = re.fullmatch(_ADDRESS, text, re.ASCII)
+    if found is None or not 0 < int(found[3] or 1) <= 65535:
+        raise ValueError(
+            "write HOST:PORT, with a name, an IPv4 address, [an IPv6 address] or NAMESPACE/SERVICE"
+        )
+    protocol = found[4] or "tls"
+    return (
+        found[1] or found[2] or AGGREGATOR,
+        int(found[3] or (14739 if protocol == "grpc" else 4739)),
+        protocol,
+    )
+
+
+class FlowExporter(FeatureSection):
+    enable: bool | None = None
+    flow_collector_addr: str = ""
+    flow_poll_interval: str = ""
+    active_flow_export_timeout: str = ""
+    idle_flow_export_timeout: str = ""
+    protocol_filter: list[str] | None = None
+    max_counted_connections: int = 10_000  # antrea-py only; for the userspace datapath
+
+    def inherit(self, old: Mapping[str, str]) -> None:
+        """Fill unset keys from the Antrea 1.x keys. An old collector address implies ``enable``."""
+        if self.enable is None and old["flow_collector_addr"]:
+            self.enable = True
+        for key, value in old.items():
+            setattr(self, key, getattr(self, key) or value)
+
+    @property
+    def poll(self) -> float:
+        return _seconds(self.flow_poll_interval or "5s")
+
+    @property
+    def active(self) -> float:
+        return _seconds(self.active_flow_export_timeout or "5s")
+
+    @property
+    def idle(self) -> float:
+        return _seconds(self.idle_flow_export_timeout or "15s")
+
+    def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
+        most, key = self.max_counted_connections, "flowExporter.maxCountedConnections"
+        check(0 <= most <= 1_000_000, key, source, most, "write 0 to 1000000")
+
+    def settle(self, source: str, gates: FeatureGates) -> Iterator[str]:
+        """Discard invalid values and yield a warning for each. They never prevent startup: a mistake in flow
+        export settings must not take down a Node's network during an upgrade.
+        """
+        if not gates.enabled("FlowExporter"):
+            if self.enable or gates.enabled("L7FlowExporter"):
+                yield f"No flows are exported: that needs the feature gate FlowExporter in {source}, too."
+            return
+
+        def wrong(key: str, value: str, result: str, remedy: str) -> str:
+            return f"flowExporter.{key} in {source} has {value!r}, {result}: {remedy}."
+
+        try:
+            split_address(self.flow_collector_addr)
+        except ValueError as error:
+            self.enable, remedy = False, f"{error}, then :tcp, :udp, :tls or :grpc"
+            yield wrong("flowCollectorAddr", self.flow_collector_addr, "where no flows can be sent", remedy)
+        for name, key, least in (
+            ("flow_poll_interval", "flowPollInterval", 1),
+            ("active_flow_export_timeout", "activeFlowExportTimeout", 0),
+            ("idle_flow_export_timeout", "idleFlowExportTimeout", 0),
+        ):
+            if (text := getattr(self, name)) and _seconds(text) < least:
+                setattr(self, name, "")
+                yield wrong(key, text, "so the default is used", f"write {least}s or more, such as 30s")
+        for name in self.protocol_filter or ():
+            if name.lower() not in PROTOCOLS:
+                yield wrong("protocolFilter", name, "which selects nothing", "write tcp, udp or sctp")
+
+
+def _seconds(text: str) -> float:
+    with suppress(ValueError):
+        return duration(text)
+    return -1

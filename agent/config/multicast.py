@@ -1,0 +1,51 @@
+"""Section ``multicast`` of antrea-agent.conf."""
+
+from __future__ import annotations
+
+import re
+
+from agent.config.section import FeatureSection
+from agent.net.model import TrafficMode
+from runtime.config import check
+from runtime.durations import duration
+from runtime.features import FeatureGates
+
+MAX_INTERFACES = 31
+INTERFACE_NAME = re.compile(r"[\w.@+-]{1,15}", re.ASCII)
+
+
+class Multicast(FeatureSection):
+    enable: bool = False
+    multicast_interfaces: list[str] = []
+    igmp_query_versions: list[int] = []
+    igmp_query_interval: str = ""
+
+    def is_enabled(self, gates: FeatureGates) -> bool:
+        return self.enable and gates.enabled("Multicast")
+
+    @property
+    def query_version(self) -> int:
+        """The highest configured version. A lower one would downgrade every Pod, and IGMPv1 has no leave."""
+        return max(self.igmp_query_versions, default=3)
+
+    @property
+    def query_interval(self) -> float:
+        return duration(self.igmp_query_interval or "125s")
+
+    def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
+        if not self.is_enabled(gates):
+            return
+        remedy = "with trafficEncapMode networkPolicyOnly the primary CNI plugin routes packets; write false"
+        check(not mode.chained, "multicast.enable", source, "true", remedy)
+        for version in self.igmp_query_versions:
+            check(version in (1, 2, 3), "multicast.igmpQueryVersions", source, version, "write 1, 2 or 3")
+        try:
+            valid = 1 <= self.query_interval <= 8 * 3600
+        except ValueError:
+            valid = False
+        remedy = "write a duration from 1s to 8h"
+        check(valid, "multicast.igmpQueryInterval", source, self.igmp_query_interval, remedy)
+        key, names = "multicast.multicastInterfaces", self.multicast_interfaces
+        check(len(names) <= MAX_INTERFACES, key, source, names, f"list at most {MAX_INTERFACES} interfaces")
+        for name in names:
+            check(bool(INTERFACE_NAME.fullmatch(name)), key, source, name, "write a name such as eth1")

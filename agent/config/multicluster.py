@@ -1,0 +1,58 @@
+"""Section ``multicluster`` of antrea-agent.conf."""
+
+from __future__ import annotations
+
+from msgspec import field
+
+from agent.config.section import FeatureSection
+from agent.config.wireguard import WireGuard
+from agent.net.model import TrafficMode
+from apis.multicluster.names import is_dns_label
+from runtime.config import check
+from runtime.features import FeatureGates
+
+WIREGUARD_PORT = 51821
+
+
+class GatewayWireGuard(WireGuard):
+    port: int = WIREGUARD_PORT  # the same in all member clusters; 0 means the default
+
+
+class Multicluster(FeatureSection):
+    enable: bool = False  # Antrea 1.x's name of enableGateway
+    enable_gateway: bool = False
+    namespace: str = ""  # of the member's antrea-mc-controller; default: the agent's
+    enable_stretched_network_policy: bool = False
+    enable_pod_to_pod_connectivity: bool = False
+    traffic_encryption_mode: str = ""
+    wire_guard: GatewayWireGuard = field(default_factory=GatewayWireGuard)
+
+    @property
+    def has_gateway(self) -> bool:
+        return self.enable_gateway or self.enable
+
+    def is_enabled(self, gates: FeatureGates) -> bool:
+        """Return whether this Node forwards traffic to other clusters."""
+        return self.has_gateway and gates.enabled("Multicluster")
+
+    def stretches_policies(self, gates: FeatureGates) -> bool:
+        """Return whether packets carry label identities, for rules with ``scope: ClusterSet``."""
+        return self.enable_stretched_network_policy and self.is_enabled(gates)
+
+    @property
+    def encrypted(self) -> bool:
+        return self.traffic_encryption_mode.lower() == "wireguard"
+
+    def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
+        if not gates.enabled("Multicluster"):
+            return
+        if not self.is_enabled(gates):
+            key, remedy = "multicluster.enableStretchedNetworkPolicy", "set multicluster.enableGateway too"
+            check(not self.enable_stretched_network_policy, key, source, "true", remedy)
+            return
+        encryption, port = self.traffic_encryption_mode, self.wire_guard.port
+        valid = encryption.lower() in ("", "none", "wireguard")
+        check(valid, "multicluster.trafficEncryptionMode", source, encryption, "write wireGuard or none")
+        check(0 <= port <= 65535, "multicluster.wireGuard.port", source, port, "a port is 1 to 65535")
+        valid = not self.namespace or is_dns_label(self.namespace)
+        check(valid, "multicluster.namespace", source, self.namespace, "write the name of a Namespace")

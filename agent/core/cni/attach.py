@@ -1,0 +1,280 @@
+"""Attach Pods to br-int and detach them: the steps of CNI ADD, DEL and CHECK.
+
+    ADD:  address → veth → OVS port → interface store → the Pod's policies realized → the Pod's own flows
+    DEL:  interface store → the Pod's own flows → OVS port → veth → address
+
+A Pod has no connectivity without its own flows (Classifier, SpoofGuard, L2Forwarding), so policies apply from
+its first packet. An ofport or address is released only when no flow refers to it.
+
+Each step is idempotent. An interrupted request is finished or undone by the container's next request.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Collection
+from contextlib import suppress
+from dataclasses import replace
+from typing import TypeVar
+
+from agent.core.cni.announce import announce
+from agent.core.cni.check import check
+from agent.core.cni.dependencies import CNIDependencies, Committer, PodFlows, PoolIPAM
+from agent.core.cni.detach import Detacher
+from agent.core.cni.errors import CONFIG_INTERFACE_FAILURE, IPAM_FAILURE, TRY_AGAIN_LATER, CNIError
+from agent.core.cni.ipam import HostLocalIPAM, NoFreeAddress
+from agent.core.cni.mirrorpods import MirrorPods
+from agent.core.cni.naming import host_interface_name
+from agent.core.cni.offline import OfflineGate
+from agent.core.cni.pods import LocalPod
+from agent.core.cni.readiness import PolicyWait
+from agent.core.cni.recovery import InterfaceRecovery
+from agent.core.cni.requests import Request
+from agent.core.cni.results import Attachment, add_result
+from agent.core.interfaces import InterfaceStore
+from agent.core.policies.readiness import Readiness
+from agent.datapath.ovs.bridge import OVSBridge, random_mac
+from agent.host import veth
+from agent.host.netlink import Netlink, NetworkNamespaceGone
+from agent.net.model import IPAddress, IPInterface, NodeConfig, PodInterface, PoolSubnet
+from agent.net.wellknown import POOL_MAC_PREFIX
+from runtime import log
+
+logger = log.get(__name__)
+
+T = TypeVar("T")
+
+
+class PodAttacher:
+    """Carries out CNI commands. ``CNIServer`` serializes the calls for each container."""
+
+    def __init__(
+        self,
+        *,
+        node: NodeConfig,
+        bridge: OVSBridge,
+        interfaces: InterfaceStore,
+        ipam: HostLocalIPAM,
+        netlink: Netlink,
+        connectivity: PodFlows,
+        programmer: Committer,
+        readiness: PolicyWait,
+        mirrors: MirrorPods | None = None,
+        offline: OfflineGate | None = None,
+        policy_wait_timeout: float = 5.0,
+        disable_tx_checksum_offload: bool = False,
+        pools: PoolIPAM | None = None,
+    ) -> None:
+        self._parts = CNIDependencies(
+            node, bridge, interfaces, ipam, netlink, connectivity, programmer, pools
+        )
+        self._detacher = Detacher(self._parts)
+        self._inheritance = InterfaceRecovery(self._parts, self._detacher)
+        self._readiness = readiness
+        self._mirrors = mirrors
+        self._offline = offline
+        self._policy_wait_timeout = policy_wait_timeout
+        # The userspace datapath does not fill in checksums that the pod's kernel leaves to "hardware".
+        self._checksum_offload = not (node.userspace_datapath or disable_tx_checksum_offload)
+        self._announcements: set[asyncio.Task[None]] = set()
+
+    @property
+    def chained(self) -> bool:
+        """Whether Antrea is chained after a primary CNI plugin, which creates the Pod's interface."""
+        return self._parts.node.traffic_mode.chained
+
+    def result(self, request: Request, attachment: Attachment) -> bytes:
+        """Return the JSON result of ADD."""
+        return add_result(request, attachment, self._mtu(request))
+
+    def _mtu(self, request: Request) -> int:
+        return request.config.mtu or self._parts.node.mtu
+
+    async def attach(self, request: Request) -> Attachment:
+        """Attach a Pod. On failure, roll back and raise CNIError; DEL cleans up if the rollback fails."""
+        existing = self._parts.existing(request)
+        if existing is not None:
+            attachment = await self._intact(request, existing)
+            if attachment is not None:
+                await self._await_policies(request)
+                return attachment
+            logger.info(
+                "The interface %s of %s/%s is incomplete, recreating it", existing.name, *existing.key
+            )
+            await self.detach(request)
+        if self._parts.pools and (
+            found := await self._or_undone(request, self._parts.pools.allocate(request))
+        ):
+            ip, subnet = found
+            return await self._or_undone(request, self._connect(request, (ip,), subnet))
+        try:
+            addresses = await asyncio.to_thread(
+                self._parts.ipam.allocate, request.container_id, request.ifname
+            )
+        except (NoFreeAddress, OSError) as error:
+            raise CNIError(
+                IPAM_FAILURE, f"No address for {request.namespace}/{request.pod}: {error}"
+            ) from error
+        return await self._or_undone(request, self._connect(request, addresses))
+
+    async def _or_undone(self, request: Request, attaching: Awaitable[T]) -> T:
+        """Await ``attaching``. If it fails, roll back and raise CNIError."""
+        try:
+            return await attaching
+        except BaseException as error:
+            await self._undo(request)
+            if isinstance(error, CNIError) or not isinstance(error, Exception):
+                raise
+            raise CNIError(
+                CONFIG_INTERFACE_FAILURE, f"{request.namespace}/{request.pod} cannot be attached: {error}"
+            ) from error
+
+    async def _connect(
+        self, request: Request, ips: tuple[IPAddress, ...], subnet: PoolSubnet | None = None
+    ) -> Attachment:
+        name = host_interface_name(request.pod, request.container_id, request.ifname)
+        # A pool address keeps its MAC, so neighbor caches stay valid when it moves to another Pod.
+        mac = (POOL_MAC_PREFIX + ips[0].packed).hex(":") if subnet else random_mac()
+        mtu = self._mtu(request)
+        addresses, gateways = self._parts.addressing(ips, subnet)
+        if subnet:
+            await self._detach_previous_owner(ips)
+        if (port := self._parts.bridge.port(name)) is not None:
+            if port.leads_elsewhere(request.container_id, request.ifname):
+                raise CNIError(
+                    CONFIG_INTERFACE_FAILURE,
+                    f"The name {name} for {request.namespace}/{request.pod} is taken by the container "
+                    f"{port.external_ids['container-id']}: the pod's next sandbox gets another one",
+                )
+            # Left by an interrupted attempt, so its ofport cannot be trusted.
+            await self._parts.bridge.delete_port(name)
+        host_mac = await self._parts.netlink.run(
+            lambda ipr: veth.create_pair(ipr, name, request.ifname, request.netns, mac, mtu)
+        )
+        await self._parts.netlink.run(
+            lambda ipr: veth.configure(
+                ipr, request.ifname, addresses, gateways, checksum_offload=self._checksum_offload
+            ),
+            request.netns,
+        )
+        interface = PodInterface(
+            name=name,
+            namespace=request.namespace,
+            pod=request.pod,
+            container_id=request.container_id,
+            mac=mac,
+            ips=tuple(address.ip for address in addresses),
+            ofport=0,
+            pod_uid=request.pod_uid,
+            ifname=request.ifname,
+            subnet=subnet,
+        )
+        await self._plug(request, interface)
+        self._announce(request, mac, addresses)
+        return Attachment(name, host_mac, mac, addresses, gateways)
+
+    async def _detach_previous_owner(self, ips: tuple[IPAddress, ...]) -> None:
+        """Detach a sandbox whose pool address the controller released because its Pod is gone."""
+        for other in [*self._parts.interfaces, *self.stale.values()]:
+            if other.subnet and other.ips == ips:
+                await self._detacher.remove(other.container_id, [other.name])
+
+    async def _plug(self, request: Request, interface: PodInterface) -> None:
+        """Add the host veth to the bridge, wait for the Pod's policies, and install the Pod's flows."""
+        self._detacher.stale.pop(interface.name, None)  # the name has a pod again
+        ofport = await self._parts.bridge.add_pod_port(interface, request.netns)
+        interface = replace(interface, ofport=ofport)
+        self._parts.interfaces.add(interface)
+        await self._await_policies(request)
+        self._parts.connectivity.install_pod(interface)
+        await self._commit(interface.name)
+
+    async def _await_policies(self, request: Request) -> None:
+        deadline = time.monotonic() + self._policy_wait_timeout
+        uid = request.pod_uid
+        if self._mirrors is not None:
+            uid = await self._mirrors.uid(request, self._policy_wait_timeout)
+        readiness = await self._readiness.wait(uid, max(0.0, deadline - time.monotonic()))
+        if readiness is Readiness.FROM_DISK and self._offline is not None:
+            await self._offline.check(request.namespace, request.pod, uid)
+        if readiness is Readiness.TIMED_OUT:
+            raise CNIError(
+                TRY_AGAIN_LATER,
+                f"The policies for {request.namespace}/{request.pod} were not realized within "
+                f"{self._policy_wait_timeout:g} s, please retry later",
+            )
+
+    async def _intact(self, request: Request, interface: PodInterface) -> Attachment | None:
+        """Return the attachment from an earlier ADD if it is intact, or None."""
+        addresses, gateways = self._parts.addressing(interface.ips, interface.subnet)
+        port = self._parts.bridge.port(interface.name)
+        if port is None or port.ofport != interface.ofport:
+            return None
+        try:
+            await self._parts.netlink.run(
+                lambda ipr: veth.check(ipr, request.ifname, interface.mac, addresses, gateways), request.netns
+            )
+            host_mac = await self._parts.netlink.run(lambda ipr: veth.mac_address(ipr, interface.name))
+        except (veth.WrongInterface, NetworkNamespaceGone, OSError):
+            return None
+        if host_mac is None:
+            return None
+        self._parts.connectivity.install_pod(interface)
+        await self._commit(interface.name)
+        return Attachment(interface.name, host_mac, interface.mac, addresses, gateways)
+
+    async def _commit(self, name: str) -> None:
+        """Commit the desired flows. Raises CNIError if OVS rejects a flow of this Pod."""
+        result = await self._parts.programmer.commit()
+        for failure in getattr(result, "failures", ()):
+            if any(name in owner for owner in failure.owners):
+                raise CNIError(CONFIG_INTERFACE_FAILURE, str(failure))
+
+    async def _undo(self, request: Request) -> None:
+        """Roll back a failed ADD. The runtime's DEL cleans up anything that remains."""
+        try:
+            await self.detach(request)
+        except Exception as error:
+            logger.warning("Undoing a failed ADD of %s/%s: %s", request.namespace, request.pod, error)
+
+    def _announce(self, request: Request, mac: str, addresses: tuple[IPInterface, ...]) -> None:
+        async def quietly() -> None:
+            with suppress(OSError, NetworkNamespaceGone, TimeoutError):
+                await announce(self._parts.netlink, request.netns, request.ifname, mac, addresses)
+
+        task = asyncio.create_task(quietly(), name=f"announce {request.namespace}/{request.pod}")
+        self._announcements.add(task)
+        task.add_done_callback(self._announcements.discard)
+
+    # The other commands are implemented in their own modules.
+
+    @property
+    def stale(self) -> dict[str, PodInterface]:
+        """The interfaces found at startup whose Pods are gone, by port name."""
+        return self._detacher.stale
+
+    async def detach(self, request: Request) -> None:
+        """Handle CNI DEL: detach the container if it is attached. Raises CNIError."""
+        await self._detacher.detach(request)
+
+    async def check(self, request: Request, previous: Collection[IPInterface], mac: str) -> None:
+        """Handle CNI CHECK: raise CNIError unless the Pod's network is as ADD set it up."""
+        await check(self._parts, request, previous, mac)
+
+    async def restore(self, pods: Collection[LocalPod] | None) -> None:
+        """Adopt the Pod interfaces that the previous agent attached. See ``InterfaceRecovery.restore``."""
+        await self._inheritance.restore(pods)
+
+    async def discard(self, interface: PodInterface) -> None:
+        """Detach an interface whose Pod was gone at startup, if it is still stale. Raises CNIError."""
+        await self._inheritance.discard(interface)
+
+    async def owners(self) -> list[tuple[str, str]]:
+        """Return (container ID, interface name) for every address reservation and OVS port."""
+        return await self._inheritance.owners()
+
+    async def close(self) -> None:
+        for task in list(self._announcements):
+            task.cancel()
+        await asyncio.gather(*self._announcements, return_exceptions=True)

@@ -1,0 +1,54 @@
+"""Antrea's own traffic, which Node policies never block (from upstream's network requirements).
+
+Otherwise a drop-all rule would break the Pod network and cut the agent off from the controller, so the rule
+could never be removed.
+"""
+
+from __future__ import annotations
+
+from agent.config import AgentConfig
+from agent.config.multicluster import WIREGUARD_PORT
+from agent.net.model import TrafficMode
+from agent.net.wellknown import GOSSIP_PORT as CLUSTER_PORT
+
+CONTROLLER_PORT = 10349
+HEALTH_PORT = 10256  # AntreaProxy's health check port, the same as kube-proxy's
+IKE_PORTS = (500, 4500)
+_TUNNEL_PORTS = {"geneve": ("udp", 6081), "vxlan": ("udp", 4789), "stt": ("tcp", 7471)}
+
+
+def exceptions(config: AgentConfig, mode: TrafficMode) -> tuple[str, ...]:
+    """Return nftables matches for the exempt traffic, valid in both directions."""
+    found = ["meta l4proto esp"] if config.encryption == "ipsec" else []
+    if _has_tunnel(config, mode) and config.tunnel_type not in _TUNNEL_PORTS:
+        found.append("meta l4proto gre")
+    ports = exempt_ports(config, mode)
+    found += [f"{protocol} dport {{ {', '.join(map(str, sorted(ports[protocol])))} }}" for protocol in ports]
+    return tuple(found)
+
+
+def exempt_ports(config: AgentConfig, mode: TrafficMode) -> dict[str, set[int]]:
+    """Return the destination ports that always pass, by protocol."""
+    cluster = config.cluster_port or CLUSTER_PORT
+    ports = {"tcp": {CONTROLLER_PORT, config.api_port, cluster}, "udp": {cluster}}
+    address, _, port = config.controller_address.rpartition(":")
+    if address and port.isdecimal():
+        ports["tcp"].add(int(port))
+    proxy = config.antrea_proxy
+    if proxy.proxy_all and not proxy.disable_service_health_check_server:
+        health = proxy.service_health_check_server_bind_address.rpartition(":")[2]
+        ports["tcp"].add(int(health or HEALTH_PORT))
+    if config.encryption == "wireguard":
+        ports["udp"].add(config.wire_guard.port)
+    if config.multicluster.has_gateway and config.multicluster.encrypted:
+        ports["udp"].add(config.multicluster.wire_guard.port or WIREGUARD_PORT)
+    if config.encryption == "ipsec":
+        ports["udp"].update(IKE_PORTS)
+    if _has_tunnel(config, mode) and config.tunnel_type in _TUNNEL_PORTS:
+        protocol, usual = _TUNNEL_PORTS[config.tunnel_type]
+        ports[protocol].add(config.tunnel_port or usual)
+    return ports
+
+
+def _has_tunnel(config: AgentConfig, mode: TrafficMode) -> bool:
+    return mode.tunnels or config.multicluster.has_gateway

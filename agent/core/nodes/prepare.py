@@ -1,0 +1,169 @@
+"""Create the bridge, the gateway and, if the traffic mode needs it, the tunnel port.
+
+All steps are idempotent. Existing ports keep their ofports and MAC addresses.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+from pathlib import Path
+
+import msgspec
+
+from agent.core.nodes.objects import NodeFacts
+from agent.datapath.ovs.bridge import OVSBridge
+from agent.datapath.ovs.ports import UPLINK_OFPORT
+from agent.host.gateway import configure_gateway, settings_of, with_prefix, write_settings
+from agent.host.netlink import Netlink
+from agent.host.transport import MissingPrerequisite, find_transport
+from agent.net.model import IPNetwork, NodeConfig, TrafficMode
+from agent.net.mtu import pod_mtu
+from runtime import log
+from runtime.errors import ConfigurationError
+
+logger = log.get(__name__)
+
+_GATEWAY_TRIES = 10
+_GATEWAY_PAUSE = 0.2
+
+
+class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """The part of antrea-agent.conf that concerns the node's own network, by upstream's key names."""
+
+    ovs_run_dir: Path = Path("/var/run/openvswitch")  # ovsRunDir
+    bridge: str = "br-int"  # ovsBridge
+    datapath_type: str = "system"  # ovsDatapathType: system or netdev
+    host_gateway: str = "antrea-gw0"  # hostGateway
+    tunnel: str = "antrea-tun0"
+    tunnel_type: str = "geneve"  # tunnelType
+    tunnel_port: int = 0  # tunnelPort
+    tunnel_csum: bool = False  # tunnelCsum
+    default_mtu: int = 0  # defaultMTU
+    encryption: str = "none"  # trafficEncryptionMode, in lower case
+    esp_in_udp: bool = False  # ipsec.udpEncapsulation
+    traffic_mode: TrafficMode = TrafficMode.ENCAP  # trafficEncapMode
+    no_snat: bool = False  # noSNAT
+    random_ports: bool = False  # snatFullyRandomPorts
+    transport_interface: str = ""  # transportInterface
+    transport_subnets: tuple[IPNetwork, ...] = ()  # transportInterfaceCIDRs
+    antrea_policy: bool = True  # featureGates: AntreaPolicy
+    proxy: bool = False  # antreaProxy.enable
+    proxy_all: bool = False  # antreaProxy.proxyAll
+    multicast: bool = False  # multicast.enable
+    dsr: bool = False  # featureGates: LoadBalancerModeDSR
+    egress: bool = False  # featureGates: Egress
+    traffic_shaping: bool = False  # featureGates: EgressTrafficShaping
+    flow_export: bool = False  # featureGates: FlowExporter
+    bgp: bool = False  # featureGates: BGPPolicy
+    traffic_control: bool = False  # featureGates: TrafficControl
+    bridging: bool = False  # enableBridgingMode
+    multicluster: bool = False  # multicluster.enableGateway
+    multicluster_wireguard: bool = False  # multicluster.trafficEncryptionMode
+
+
+async def prepare_node(
+    settings: NodeSettings, node: NodeFacts, bridge: OVSBridge, netlink: Netlink
+) -> NodeConfig:
+    """Create the bridge, gateway and tunnel port, and return the resulting NodeConfig.
+
+    Raises MissingPrerequisite (no Node IP for a family, no transport device), ConfigurationError (the Pod
+    CIDR is too small), DatabaseError and OSError.
+    """
+    chained = settings.traffic_mode.chained
+    pod_cidrs = () if chained else node.pod_cidrs
+    families = {ip.version for ip in node.node_ips}
+    for cidr in pod_cidrs:
+        if cidr.version not in families:
+            raise MissingPrerequisite(
+                f"Node {node.name} has the podCIDR {cidr} but no IPv{cidr.version} address of its own: "
+                "give the Node an InternalIP of that family, or no podCIDR of it."
+            )
+        if cidr.num_addresses < 4:
+            raise ConfigurationError(
+                f"The podCIDR {cidr} of Node {node.name} has no room for a gateway and pods."
+            )
+    transport = await netlink.run(
+        lambda ipr: find_transport(
+            ipr,
+            settings.transport_interface,
+            node.node_ips,
+            settings.host_gateway,
+            settings.transport_subnets,
+        )
+    )
+    ipv6 = any(ip.version == 6 for ip in node.node_ips)
+    mtu = pod_mtu(
+        transport.mtu,
+        default_mtu=settings.default_mtu,
+        traffic_mode=settings.traffic_mode,
+        tunnel_type=settings.tunnel_type,
+        encryption="wireguard" if settings.multicluster_wireguard else settings.encryption,
+        esp_in_udp=settings.esp_in_udp,
+        ipv6=ipv6,
+        multicluster=settings.multicluster,
+    )
+    await bridge.ensure()
+    tunnel_ofport = 0
+    if settings.traffic_mode.tunnels or settings.multicluster:
+        tunnel = await bridge.ensure_tunnel(
+            settings.tunnel,
+            tunnel_type=settings.tunnel_type,
+            port=settings.tunnel_port,
+            csum=settings.tunnel_csum,
+        )
+        tunnel_ofport = tunnel.ofport
+    else:
+        await bridge.remove_tunnel()
+    gateway = await bridge.ensure_gateway(settings.host_gateway, mtu=mtu)
+    gateway_ips = transport.ips if chained else tuple(cidr[1] for cidr in pod_cidrs)
+    addresses = with_prefix(gateway_ips, pod_cidrs)
+    for attempt in range(_GATEWAY_TRIES):  # vswitchd creates the device a moment after it numbers the port
+        try:
+            await netlink.run(lambda ipr: configure_gateway(ipr, gateway.name, addresses, mtu))
+            break
+        except (LookupError, OSError):
+            if attempt == _GATEWAY_TRIES - 1:
+                raise
+            await asyncio.sleep(_GATEWAY_PAUSE)
+    settings_wanted = settings_of(gateway.name, {ip.version for ip in gateway_ips})
+    for problem in (await asyncio.to_thread(write_settings, settings_wanted)).values():
+        logger.warning("%s", problem)
+    meters = bridge.userspace or has_meters(os.uname().release)
+    egress = settings.egress and settings.traffic_mode.tunnels
+    return NodeConfig(
+        name=node.name,
+        transport_ips=transport.ips,
+        pod_cidrs=pod_cidrs,
+        gateway_name=gateway.name,
+        gateway_mac=gateway.mac,
+        gateway_ips=gateway_ips,
+        gateway_ofport=gateway.ofport,
+        tunnel_ofport=tunnel_ofport,
+        userspace_datapath=bridge.userspace,
+        meters=meters,
+        mtu=mtu,
+        traffic_mode=settings.traffic_mode,
+        transport_subnets=transport.subnets,
+        no_snat=settings.no_snat or chained,
+        ipsec=settings.encryption == "ipsec",
+        random_ports=settings.random_ports,
+        antrea_policy=settings.antrea_policy,
+        uplink_ofport=UPLINK_OFPORT if settings.bridging else None,
+        proxy=settings.proxy,
+        multicast=settings.multicast,
+        proxy_all=settings.proxy and settings.proxy_all,
+        dsr=settings.proxy and settings.dsr and settings.traffic_mode is TrafficMode.ENCAP,
+        egress=egress,
+        traffic_shaping=egress and settings.traffic_shaping and meters,
+        bgp=settings.bgp,
+        multicluster=settings.multicluster,
+        traffic_control=settings.traffic_control,
+        flow_export=settings.flow_export,
+    )
+
+
+def has_meters(release: str) -> bool:
+    """Return whether the kernel datapath supports meters: Linux 4.18 or later, as upstream assumes."""
+    return tuple(int(number) for number in re.findall(r"\d+", release)[:2]) >= (4, 18)

@@ -1,0 +1,250 @@
+"""Maintain the watch on the controller.
+
+The multiplexed watch ``/agentwatch`` is tried first. On 404 or 403 (upstream's controller), the agent falls
+back to separate watches, which are mutually unordered and cannot resume. The EgressGroup watch is optional.
+
+A stream that ends is reopened, with jittered backoff if it was short-lived. An expired version (410), a lost
+event or undecodable data causes a full resync.
+
+With several controller replicas, missing heartbeats trigger a failover (`agent.core.policies.heartbeat`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager
+from typing import Protocol
+
+from agent.core.policies.cache import UnknownGroup
+from agent.core.policies.heartbeat import HeartbeatMonitor
+from agent.core.policies.objects import OF_POLICIES, Kind, Policy
+from agent.core.policies.stream import Item, Snapshot, StreamError, WatchStream
+from client.errors import ApiError, ConnectionFailed
+from runtime import log
+from runtime.backoff import Backoff
+from runtime.clustersize import period_factor
+from runtime.pace import Pace
+
+logger = log.get(__name__)
+
+MULTIPLEXED = "/agentwatch"
+GROUP_PATH = "/apis/controlplane.antrea.io/v1beta2"
+ACCEPT = "application/vnd.kubernetes.protobuf;stream=watch, application/vnd.kubernetes.protobuf"
+
+IDLE = 180.0  # seconds without a byte: our controller sends a bookmark about once a minute
+BATCH = 200
+PIECE = 1 << 12  # bytes that are decoded at once: some 25 policies
+LARGE = 1 << 14  # an event of more bytes is decoded in a thread: on the loop it could take 10 ms
+STABLE = 5.0  # seconds that a stream must last to reset the backoff
+
+
+class Source(Protocol):
+    """The subset of ``RestClient`` that watching needs."""
+
+    def stream(
+        self,
+        path: str,
+        *,
+        query: Mapping[str, str] | None = None,
+        accept: str = ACCEPT,
+        idle_timeout: float | None = None,
+    ) -> AbstractAsyncContextManager[AsyncIterable[bytes]]: ...
+
+
+Connect = Callable[[], Awaitable[Source]]  # called for each connection: the controller may move
+Apply = Callable[[list[Item]], Awaitable[None]]
+
+
+class Watcher:
+    """Watches the controller until cancelled. ``apply`` receives event batches and may raise UnknownGroup.
+    ``avoid`` is called when a controller fails; ``several`` returns whether others may exist.
+    ``cluster_size`` returns the number of Nodes, or 0 if it is not known.
+    """
+
+    def __init__(
+        self,
+        node: str,
+        connect: Connect,
+        apply: Apply,
+        *,
+        on_change: Callable[[bool], None] | None = None,
+        avoid: Callable[[], None] = lambda: None,
+        several: Callable[[], bool] = lambda: False,
+        known: Mapping[str, Policy] | None = None,
+        cluster_size: Callable[[], int] = lambda: 0,
+    ) -> None:
+        self._cluster_size = cluster_size
+        self._node = node
+        self._connect = connect
+        self._apply = apply
+        self._on_change = on_change
+        self._avoid = avoid
+        self._several = several
+        self._known = known
+        self._attention = HeartbeatMonitor()
+        self._source: Source | None = None
+        self._version: str | None = None
+        self._open: set[Kind] = set()
+        self._trouble = ""
+        self.multiplexed: bool | None = None  # None: no controller has answered yet
+        self.snapshots = 0
+
+    @property
+    def connected(self) -> bool:
+        """All streams that policies need are open."""
+        return self._open >= OF_POLICIES
+
+    async def run(self) -> None:
+        self._version = None  # after a crash, what was read may not have been applied
+        backoff = Backoff(initial=0.1, maximum=5.0)
+        while True:
+            started = time.monotonic()
+            source = None
+            try:
+                source = await self._connect()
+                if source is not self._source:  # another controller, which has other versions
+                    self._source, self._version = source, None
+                await self._follow(source)
+            except (ApiError, ConnectionFailed, StreamError, UnknownGroup) as error:
+                if source is not None and _should_fail_over(error):
+                    self._avoid()
+                if not isinstance(error, ConnectionFailed) and not _is_temporary(error):
+                    self._version = None
+                self._report(str(error))
+            if time.monotonic() - started > STABLE:
+                backoff.reset()
+            await backoff.wait()
+
+    async def _follow(self, source: Source) -> None:
+        try:
+            await self._multiplexed(source)
+        except ApiError as error:
+            # Upstream's controller authorizes before it routes, so an unknown path can give 403.
+            if error.status not in (403, 404):
+                raise
+            if self.multiplexed is not False:
+                logger.info("The controller has no %s: using its separate watches", MULTIPLEXED)
+            self.multiplexed = False
+            await self._separate()
+
+    async def _multiplexed(self, source: Source) -> None:
+        stream = WatchStream(Kind, self._version, self._known)
+        query = {"nodeName": self._node}
+        if stream.version is not None:
+            query["resourceVersion"] = stream.version
+        if self._several():
+            query["beats"] = "1"
+            if (factor := period_factor(self._cluster_size())) > 1:
+                query["beatFactor"] = str(factor)
+        try:
+            await self._read(source, MULTIPLEXED, query, stream)
+        finally:
+            self._version = stream.version if stream.synced else None
+
+    async def _separate(self) -> None:
+        """Run upstream's separate watches, reopening each as it ends, until one cannot be opened."""
+        tasks = [asyncio.create_task(self._one(kind)) for kind in Kind]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            for task in done:
+                task.result()
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _one(self, kind: Kind) -> None:
+        backoff, patience = Backoff(initial=0.1, maximum=5.0), Backoff(initial=5.0, maximum=300.0)
+        while True:
+            source = await self._connect()
+            started = time.monotonic()
+            stream = WatchStream((kind,), known=self._known)
+            query = {"watch": "true", "fieldSelector": f"nodeName={self._node}"}
+            try:
+                await self._read(source, f"{GROUP_PATH}/{kind.value}", query, stream)
+            except (StreamError, UnknownGroup) as error:
+                self._report(str(error))
+            except ApiError as error:
+                if kind in OF_POLICIES or error.status not in (403, 404):
+                    raise
+                logger.info("Failed to watch EgressGroups, retrying later: %s", error)
+                await patience.wait()
+                continue
+            if time.monotonic() - started > STABLE:
+                backoff.reset()
+            await backoff.wait()
+
+    async def _read(self, source: Source, path: str, query: Mapping[str, str], stream: WatchStream) -> None:
+        multiplexed = path == MULTIPLEXED
+        opened = source.stream(path, query=query, accept=ACCEPT, idle_timeout=IDLE if multiplexed else None)
+        beats, factor = "beats" in query, int(query.get("beatFactor", 1))
+        if beats:
+            opened = self._attention.monitor(opened, lambda: stream.synced, factor)
+        async with opened as chunks:
+            if multiplexed:
+                self.multiplexed = True
+            try:
+                self._mark_open(stream.kinds, True)
+                pace = Pace()
+                async for chunk in chunks:
+                    await self._feed(stream, chunk, pace)
+                    if beats and stream.synced and period_factor(self._cluster_size()) >= 2 * factor:
+                        return  # the Nodes were listed or have doubled: resume with fewer heartbeats
+            finally:
+                self._mark_open(stream.kinds, False)
+
+    async def _feed(self, stream: WatchStream, chunk: bytes, pace: Pace) -> None:
+        """Decode a chunk and apply its events in batches of about BATCH."""
+        items: list[Item] = []
+        at = 0
+        while at < len(chunk):
+            if stream.pending > LARGE:
+                # Decode a large object in a thread, to keep the event loop responsive.
+                piece = chunk[at : at + 4 * LARGE]
+                items += await asyncio.to_thread(stream.feed, piece)
+            else:
+                piece = chunk[at : at + PIECE]
+                items += stream.feed(piece)
+            at += len(piece)
+            if len(items) >= BATCH or (items and at == len(chunk)):
+                await self._apply(items)
+                self.snapshots += sum(isinstance(item, Snapshot) for item in items)
+                items = []
+            if pace.due():
+                await pace.yield_to_loop()
+
+    def _mark_open(self, kinds: Iterable[Kind], is_open: bool) -> None:
+        before = self.connected
+        if is_open:
+            self._open |= set(kinds)
+        else:
+            self._open -= set(kinds)
+        if self.connected != before:
+            if self.connected:
+                logger.info(
+                    "Connected to the controller (%s)",
+                    "one stream" if self.multiplexed else "separate streams",
+                )
+                self._trouble = ""
+            if self._on_change is not None:
+                self._on_change(self.connected)
+
+    def _report(self, trouble: str) -> None:
+        """Log a watch error. Repeats are logged only at verbosity 2."""
+        level = log.V(2) if trouble == self._trouble else log.V(0)
+        logger.log(level, "Failed to watch the controller, keeping the current policies: %s", trouble)
+        self._trouble = trouble
+
+
+def _should_fail_over(error: Exception) -> bool:
+    """Return whether the error is specific to this replica, so that another one may work."""
+    if isinstance(error, ApiError):
+        return error.status >= 500 or error.status == 429
+    return isinstance(error, ConnectionFailed)
+
+
+def _is_temporary(error: Exception) -> bool:
+    """Return whether the API error leaves the resourceVersion valid for resuming."""
+    return isinstance(error, ApiError) and error.status != 410 and error.status != 400

@@ -1,0 +1,120 @@
+"""Watch EndpointSlices and index them by Service.
+
+AntreaProxy needs all of them. Without it, only the few Services with an external IP and externalTrafficPolicy
+Local matter. To limit API load, the watch then selects just those, and restarts when more are needed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection
+
+from agent.core.services.slices import SERVICE_LABEL, Slice, read_slice
+from client.reflector import Reflector
+from client.resources import ENDPOINT_SLICES
+from client.rest import RestClient
+from client.table import Table
+
+MOST_NAMES = 100  # in a selector; beyond that, all EndpointSlices are watched
+
+
+class EndpointSlices(Table[Slice]):
+    """A cache of EndpointSlices, which ``run`` keeps up to date."""
+
+    def __init__(self, client: RestClient, *, everything: bool) -> None:
+        """Create the cache. ``everything`` watches all Services, not only those passed to ``follow``."""
+        super().__init__("EndpointSlice", read_slice)
+        self._client = client
+        self._everything = everything
+        self._of: dict[str, dict[str, Slice]] = {}  # by the Service, then by the slice's key
+        self._wanted: frozenset[str] = frozenset()
+        self._asked: frozenset[str] = frozenset()  # Services that the watch selects
+        self._listed: frozenset[str] = frozenset()  # Services whose slices are synced
+        self._wake = asyncio.Event()
+        self._service_listeners: list[Callable[[str], None]] = []
+        self.on_object(self._sort)
+
+    def of(self, service: str) -> Collection[Slice]:
+        """The slices of a Service (namespace/name), in no order."""
+        return self._of.get(service, {}).values()
+
+    def on_service(self, listener: Callable[[str], None]) -> None:
+        """Call ``listener`` with a Service's namespace/name when its slices are synced or change."""
+        self._service_listeners.append(listener)
+
+    def follow(self, services: Collection[str]) -> None:
+        """Set the Services to watch, as namespace/name."""
+        if self._wanted != services:
+            self._wanted = frozenset(services)
+            self._wake.set()
+
+    def nodes(self, service: str, version: int) -> frozenset[str] | None:
+        """Return the Nodes with a usable endpoint of this IP family, or None if not synced yet."""
+        if not (self.synced if self._everything else service in self._listed):
+            return None
+        return frozenset(
+            endpoint.node
+            for part in self.of(service)
+            if part.version == version
+            for endpoint in part.endpoints
+            if endpoint.usable and endpoint.node
+        )
+
+    def _sort(self, key: str, before: Slice | None, now: Slice | None) -> None:
+        if before is not None:
+            slices = self._of[before.service]
+            del slices[key]
+            if not slices:
+                del self._of[before.service]
+        if now is not None:
+            self._of.setdefault(now.service, {})[key] = now
+        self._notify_services({part.service for part in (before, now) if part is not None})
+
+    def _notify_services(self, services: Collection[str]) -> None:
+        for service in services:
+            for listener in self._service_listeners:
+                listener(service)
+
+    async def list_finished(self) -> None:
+        asked = self._wanted if self._everything else self._asked
+        found, self._listed = asked - self._listed, asked
+        await super().list_finished()
+        self._notify_services(found)
+
+    async def run(self) -> None:
+        """Watch until cancelled."""
+        if self._everything:
+            await Reflector(self._client, ENDPOINT_SLICES.path(), self, label_selector=SERVICE_LABEL).run()
+        while True:
+            if not self._wanted:
+                await self._next_change()
+                continue
+            self._asked = self._wanted
+            reflector = Reflector(
+                self._client, ENDPOINT_SLICES.path(), self, label_selector=selector(self._asked)
+            )
+            tasks = [
+                asyncio.create_task(reflector.run(), name="endpoints of external IPs"),
+                asyncio.create_task(self._until_others_are_wanted()),
+            ]
+            try:
+                done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+                for task in done:
+                    task.result()
+            finally:
+                for task in tasks:
+                    task.cancel()
+                await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _until_others_are_wanted(self) -> None:
+        while self._wanted and self._wanted <= self._asked:
+            await self._next_change()
+
+    async def _next_change(self) -> None:
+        self._wake.clear()
+        await self._wake.wait()
+
+
+def selector(services: Collection[str]) -> str:
+    names = sorted({service.partition("/")[2] for service in services})
+    return f"{SERVICE_LABEL} in ({','.join(names)})" if len(names) <= MOST_NAMES else SERVICE_LABEL

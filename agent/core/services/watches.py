@@ -1,0 +1,54 @@
+"""The agent's watches of Services, EndpointSlices and ServiceCIDRs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+from agent.core.services.clusterips import ClusterIPs
+from agent.core.services.endpoints import EndpointSlices
+from agent.core.services.objects import Service, read_service
+from agent.net.model import IPAddress, IPNetwork
+from client.controller import SERVICE as CONTROLLER
+from client.reflector import Reflector
+from client.resources import SERVICE_CIDRS, SERVICES
+from client.rest import RestClient
+from client.table import Table
+from runtime.tasks import Supervisor
+
+
+class ServiceWatches:
+    """The Service, EndpointSlice and ServiceCIDR watches that features share.
+
+    Subscribe before ``start``, with ``on_object``, ``part`` or ``on_service``.
+    """
+
+    def __init__(
+        self, client: RestClient, *, all_endpoints: bool, service_cidrs: Iterable[IPNetwork] = ()
+    ) -> None:
+        """Create the watches. ``all_endpoints`` watches the EndpointSlices of every Service.
+
+        ``service_cidrs`` are the configured Service CIDRs.
+        """
+        self._client = client
+        self.services: Table[Service] = Table("Service", read_service)
+        self.cluster_ips = ClusterIPs(service_cidrs)
+        self.cluster_ips.follow(self.services)
+        self.endpoints = EndpointSlices(client, everything=all_endpoints)
+
+    def control_plane(self, namespace: str) -> list[IPAddress]:
+        """Return the IPs of the Kubernetes API and of the antrea-controller in ``namespace``."""
+        found: list[IPAddress] = []
+        with suppress(ValueError):  # a host name; the endpoints below cover it
+            found.append(ip_address(urlsplit(self._client.endpoint.url).hostname or ""))
+        for service in ("default/kubernetes", f"{namespace}/{CONTROLLER}"):
+            found += {endpoint.ip for part in self.endpoints.of(service) for endpoint in part.endpoints}
+        return found
+
+    def start(self, supervisor: Supervisor) -> None:
+        supervisor.start("services", Reflector(self._client, SERVICES.path(), self.services).run)
+        supervisor.start("endpoints", self.endpoints.run)
+        ranges = Reflector(self._client, SERVICE_CIDRS.path(), self.cluster_ips.ranges, optional=True)
+        supervisor.start("service-cidrs", ranges.run)

@@ -1,0 +1,54 @@
+"""Build flows from named tables, matches and actions.
+
+build.flow(CLASSIFIER, 190, in_port(3), do=(PKT_SOURCE.load(FROM_POD),), goto=SPOOF_GUARD)
+"""
+
+from __future__ import annotations
+
+from agent.datapath.openflow.codec import actions as a
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec.flow import Flow
+from agent.datapath.pipeline import registers as r
+from agent.datapath.pipeline.cookies import Category, cookie
+from agent.datapath.pipeline.tables import TRAFFIC_CONTROL, Layout, Stage, Table
+
+HIGH, NORMAL, LOW, MISS = 210, 200, 190, 0
+
+
+class Builder:
+    """Builds one feature's flows, filling in table numbers and the feature's cookie."""
+
+    def __init__(self, layout: Layout, round_number: int, category: Category) -> None:
+        self.layout = layout
+        self.cookie = cookie(round_number, category)
+
+    def flow(
+        self,
+        table: Table,
+        priority: int,
+        *match: bytes,
+        do: tuple[bytes, ...] = (),
+        goto: Table | Stage | None = None,
+    ) -> Flow:
+        """Build a flow. Without ``do`` and ``goto`` it drops. A stage as ``goto`` means its first table."""
+        target = self.layout.first(goto) if isinstance(goto, Stage) else goto
+        number = None if target is None else self.layout.number(target)
+        body = a.instructions(*do, goto_table=number)
+        return Flow.of(self.layout.number(table), priority, m.match(*match), body, self.cookie)
+
+    def deliver(self, port: int | None = None) -> bytes:
+        """Return the actions that output a packet to ``port``, by default TARGET_PORT.
+
+        Use them for all traffic to Pods: a plain output action would bypass the Pod's TrafficControl.
+        """
+        if TRAFFIC_CONTROL not in self.layout:
+            return a.output_field(r.TARGET_PORT.field) if port is None else a.output(port)
+        target = b"" if port is None else r.TARGET_PORT.load(port)
+        return target + r.DELIVERING.load(1) + a.resubmit(self.layout.number(TRAFFIC_CONTROL))
+
+    def next(self, table: Table) -> Table:
+        """The table that follows. Raises LookupError after the last one."""
+        following = self.layout.next(table)
+        if following is None:
+            raise LookupError(f"{table.name} is the last table of its pipeline")
+        return following

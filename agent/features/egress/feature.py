@@ -1,0 +1,131 @@
+"""The agent feature for Egress IPs and Service external IPs."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+
+from agent.config import Settings
+from agent.core.context import Agent
+from agent.core.feature import Feature
+from agent.core.providers import EgressProvider, RoutedEncryption, TunnelEncryption
+from agent.features.egress import cleanup
+from agent.features.egress.externalips import ExternalIPs
+from agent.features.egress.flows import EgressFlows
+from agent.features.egress.hostips import EgressRoutes, HostAddresses
+from agent.features.egress.hostips.routes import TABLES
+from agent.features.egress.memberlist.client import Memberlist
+from agent.features.egress.parts import Datapath, Handover
+from agent.features.egress.snat import SourceNAT
+from agent.host.hostwatch import HostSubscription
+from agent.host.mac_mark import MACMark
+from agent.net.model import IPAddress
+from agent.net.wellknown import GOSSIP_PORT, STT_PORT, TUNNEL_PORTS
+from runtime import log
+from runtime.tasks import Supervisor
+
+logger = log.get(__name__)
+
+
+class Egress(Feature, EgressProvider):
+    """Egress and ServiceExternalIP. Loaded regardless of the gates, to clean up after a previous agent."""
+
+    gates = ("Egress", "EgressSeparateSubnet", "EgressTrafficShaping", "ServiceExternalIP")
+
+    @classmethod
+    def is_enabled(cls, settings: Settings) -> bool:
+        return True
+
+    def __init__(self, agent: Agent) -> None:
+        super().__init__(agent)
+        settings, node, netlink = agent.settings, agent.node, agent.host
+        value = settings.config
+        if settings.gates.enabled("Egress") and not node.egress:
+            logger.info("Egress needs a tunnel between nodes: with this trafficEncapMode it has no effect")
+        gossip = Memberlist(
+            node.name,
+            node.transport_ips[0],
+            value.cluster_port or GOSSIP_PORT,
+            value.memberlist.gossip_verify_incoming is not False,
+            value.memberlist.gossip_verify_outgoing is not False,
+            settings.run_dir / "memberlist",
+        )
+        unique_macs = value.egress.unique_mac_for_sub_interfaces is not False
+        host = HostAddresses(netlink, node, unique_macs=unique_macs)
+        concern = HostSubscription(routing_tables=TABLES)
+        datapath, handover = None, None
+        if node.egress:
+            from agent.features.egress.handover.coordinator import Coordinator
+
+            tunnel_port = value.tunnel_port or {**TUNNEL_PORTS, "stt": STT_PORT}.get(value.tunnel_type, 0)
+            copies = settings.run_dir / "egress-connections"
+            handover = Coordinator(node, agent.nodes, gossip, host, agent.supervisor, tunnel_port, copies)
+            datapath = _datapath(agent, host, concern, handover)
+        self.ips = ExternalIPs(
+            settings,
+            agent.kube,
+            agent.nodes,
+            gossip,
+            host,
+            watches=agent.services,
+            groups=agent.policies,
+            interfaces=agent.interfaces,
+            datapath=datapath,
+            handover=handover,
+        )
+        if self.ips.egress is not None:
+            concern.on_change = self.ips.egress.resync_host
+            netlink.watch.follow(concern)
+            self.local_ips = self.ips.egress.local_ips
+        # With encryption, Egress depends on a feature that starts later.
+        self.starts_early = datapath is not None and datapath.carry is None
+        self.egresses = self.ips.egress
+        self.api_handlers = self.ips.answers
+
+    def switch_is_empty(self) -> None:
+        self.ips.hold_back()
+
+    def start(self, supervisor: Supervisor) -> None:
+        self.ips.start(supervisor)
+
+    async def wait_synced(self) -> None:
+        await self.ips.known()
+
+    async def after_prune(self) -> None:
+        agent = self.agent
+        if self.ips.egress is None:  # and no flow marks packets any more
+            agent.supervisor.start("no-egress", lambda: cleanup.remove(agent.host, agent.node))
+
+    async def before_traffic(self, pod_uid: str) -> bool:
+        await self.ips.before_traffic(pod_uid)
+        return True
+
+
+def _datapath(agent: Agent, host: HostAddresses, concern: HostSubscription, handover: Handover) -> Datapath:
+    """Build the Egress datapath components, and subscribe ``concern`` to changes of their host state."""
+    settings, node, netlink, ends = agent.settings, agent.node, agent.host, agent.underlay
+    value, programmer = settings.config, agent.switch.programmer
+    crossing = MACMark(node)
+    flows = EgressFlows(programmer, node, ends.follow) if ends else EgressFlows(programmer, node)
+    flows.install_static(value.egress.exceptions)
+    random = value.egress.snat_fully_random_ports
+    random = value.snat_fully_random_ports if random is None else random
+    source_nat = SourceNAT(node, crossing, netlink, fully_random=random)
+    source_nat.again = concern.notify
+    source_nat.has_imported = handover.has_imported
+    source_nat.guard_chains = handover.guard_chains
+    concern.tables = (source_nat.table, crossing.table)
+    routes = EgressRoutes(netlink, node, crossing.rule_match, concern)
+    return Datapath(host, routes, source_nat, flows, crossing, programmer, ends, _carry(agent, flows))
+
+
+def _carry(agent: Agent, flows: EgressFlows) -> Callable[[Mapping[IPAddress, str]], Awaitable[None]] | None:
+    """Return a callback that passes each Egress IP's Node to WireGuard or IPsec; None without encryption."""
+    if (wireguard := agent.find(RoutedEncryption)) is not None:
+        return wireguard.carry
+    if (ipsec := agent.find(TunnelEncryption)) is None:
+        return None
+
+    async def to_their_nodes(owners: Mapping[IPAddress, str]) -> None:
+        flows.ends = {ip: ipsec.end_of(node) for ip, node in owners.items()}
+
+    return to_their_nodes

@@ -1,0 +1,108 @@
+"""SNAT marked packets to their Egress IP.
+
+A dedicated nftables table runs before the Node's masquerading, even with noSNAT. It applies only to forwarded
+packets, because host processes may use marks of their own. Packets with an unknown mark are dropped, so that
+they never leave with the Node IP.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Callable, Collection
+
+from agent.features.egress.connections import flush_snat_connections
+from agent.features.egress.model import LocalIP
+from agent.host.mac_mark import MASK, MACMark
+from agent.host.netlink import Netlink
+from agent.host.nft import Table
+from agent.net.model import IPAddress, NodeConfig
+from runtime import log
+
+logger = log.get(__name__)
+
+TABLE = "inet antrea-egress"
+HANDOVER_TABLE = "inet antrea-egress-handover"  # see ``handover.guard``
+PAUSES = (0.2, 0.5, 1.0, 2.0, 4.0)
+"""Seconds between attempts to flush an IP's stale connections. A later flush would mostly hit new ones."""
+
+
+class SourceNAT:
+    """Maintains the Egress SNAT table. ``fully_random`` randomizes source ports (snatFullyRandomPorts)."""
+
+    def __init__(
+        self, node: NodeConfig, crossing: MACMark, netlink: Netlink, *, fully_random: bool = False
+    ) -> None:
+        self._node = node
+        self._crossing = crossing
+        self._fully_random = fully_random
+        self._netlink = netlink
+        self.table = Table(TABLE)
+        self._present: frozenset[IPAddress] | None = None  # not known before the first time
+        self._unforgotten: frozenset[IPAddress] = frozenset()  # IPs that still need a conntrack flush
+        self._pauses = iter(PAUSES)
+        self.again: Callable[[float], None] = lambda pause: None
+        """A callback that schedules another ``apply`` after the given number of seconds."""
+        self.has_imported: Callable[[IPAddress], bool] = lambda ip: False
+        """Whether a new IP's conntrack entries were handed over by its old owner, and must be kept."""
+        self.guard_chains: Callable[[Collection[IPAddress]], str] = lambda ips: ""
+        """Returns further chains for the table, which protect the IPs' connections during a failover."""
+
+    async def apply(self, ips: Collection[LocalIP]) -> None:
+        """Replace the SNAT rules with those for ``ips``, and flush the conntrack entries of new IPs. Raises
+        NftError, OSError or TimeoutError, leaving the rules unchanged.
+        """
+        present = frozenset(local.ip for local in ips)
+        await self.table.replace(self.chains(ips) + self.guard_chains(present))
+        if self._present is not None and (new := present - self._present):
+            self._unforgotten, self._pauses = self._unforgotten | new, iter(PAUSES)
+        self._present = present
+        self._unforgotten = frozenset(ip for ip in self._unforgotten & present if not self.has_imported(ip))
+        if self._unforgotten:
+            await self._forget(self._unforgotten)
+
+    async def _forget(self, ips: Collection[IPAddress]) -> None:
+        try:
+            count = await self._netlink.run(lambda _: flush_snat_connections(ips))
+        except (OSError, TimeoutError) as error:
+            logger.warning(
+                "Failed to flush conntrack for %s; connections may hang: %s", ", ".join(map(str, ips)), error
+            )
+            if (pause := next(self._pauses, None)) is not None:
+                self.again(pause)
+                return
+        else:
+            if count:
+                logger.info("Flushed %d stale conntrack entries of returning Egress IPs", count)
+        self._unforgotten = frozenset()
+
+    def chains(self, ips: Collection[LocalIP]) -> str:
+        gateway, random = self._node.gateway_name, " fully-random" if self._fully_random else ""
+        families = [
+            (local, "ip" if local.ip.version == 4 else "ip6")
+            for local in sorted(ips, key=lambda local: local.mark)
+        ]
+        known = [0, *(local.mark for local, _ in families)]
+        lines = [
+            "  chain postrouting {",
+            "    type nat hook postrouting priority srcnat - 1; policy accept;",
+            f'    oifname "{gateway}" accept',
+            "    fib saddr type local accept",
+        ]
+        for local, family in families:
+            lines.append(f"    {self._crossing.nft_match(local.mark)} snat {family} to {local.ip}{random}")
+        lines += [
+            "  }",
+            "  chain forward {",
+            "    type filter hook forward priority filter; policy accept;",
+            f'    iifname != "{gateway}" accept',
+            f'    oifname "{gateway}" accept',
+            f"    meta mark and {MASK:#x} != {{ {', '.join(hex(mark) for mark in known)} }} drop",
+        ]
+        # If a subnet's policy routes (``EgressRoutes``) are missing, drop its packets rather than use the
+        # Node's default gateway.
+        for local, family in families:
+            if (subnet := local.subnet) is not None:
+                network = ipaddress.ip_network((subnet.gateway, subnet.prefix_length), strict=False)
+                match = self._crossing.nft_match(local.mark)
+                lines.append(f"    {match} rt {family} nexthop != {network} drop")
+        return "".join(f"{line}\n" for line in (*lines, "  }"))

@@ -1,0 +1,235 @@
+"""Write Egress statuses and events: which Node has the IP, or why none does.
+
+The owning Node writes once its datapath is ready; for an unassigned IP, one elected agent does. Unchanged
+statuses are not written. Patches carry a resourceVersion, which protects other conditions such as
+IPAllocated.
+
+During a partition, two Nodes may both claim an IP. Each rewrites an overwritten status after a delay, which
+is much shorter on the majority side, so that side prevails.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any
+
+from agent.features.egress.inputs import Egress
+from apis.antrea.egresses import EgressStatus
+from apis.kubernetes.meta import Condition
+from client.errors import ApiError, ConnectionFailed
+from client.events import Subject, event
+from client.resources import EGRESSES
+from client.rest import RestClient
+from client.table import Table
+from runtime import log
+from runtime.backoff import Backoff
+from runtime.timeouts import wait_for
+from runtime.workqueue import ReconcileLoop
+
+logger = log.get(__name__)
+
+IP_ASSIGNED = "IPAssigned"
+REPORTER = "AntreaAgentEgressController"
+INSIST, DOUBT = 1.0, 60.0  # seconds before rewriting a status: majority side, minority side
+FLUSH_TIMEOUT = 2.0  # seconds
+MOST_EVENTS = 1024  # queue limit; the oldest are dropped
+
+
+def assignment(status: EgressStatus) -> Condition | None:
+    """Return the IPAssigned condition, if any."""
+    return next((one for one in status.conditions or () if one.type == IP_ASSIGNED), None)
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """The desired status of an Egress. ``ip`` is empty if ``node`` is."""
+
+    node: str = ""
+    ip: str = ""
+    problem: str = ""
+    managed: bool = False  # only an IP from a pool gets a condition
+    wanted: str | None = field(default=None, compare=False)  # the address that the Egress had at that time
+    instead_of: str | None = field(default=None, compare=False)  # only while the status names this node
+
+    @property
+    def condition(self) -> Condition | None:
+        if self.problem:
+            message = f"Failed to assign the IP to EgressNode: {self.problem}"
+            return Condition(IP_ASSIGNED, "False", None, "AssignmentError", message)
+        if self.managed and self.node:
+            message = "EgressIP is successfully assigned to EgressNode"
+            return Condition(IP_ASSIGNED, "True", None, "Assigned", message)
+        return None
+
+    def is_in(self, status: EgressStatus) -> bool:
+        """Return whether ``status`` already matches this report, ignoring timestamps."""
+        there, wanted = assignment(status), self.condition
+        same = (there is None) == (wanted is None) and (
+            there is None
+            or wanted is None
+            or (there.status, there.reason, there.message) == (wanted.status, wanted.reason, wanted.message)
+        )
+        return same and (status.egress_node, status.egress_ip) == (self.node, self.ip)
+
+    def patch(self, egress: Egress) -> dict[str, Any]:
+        """Return the status patch, conditional on the Egress's resourceVersion."""
+        wanted = self.condition
+        conditions = [] if wanted is None else [wanted]
+        for one in egress.status.conditions or ():
+            if one.type != IP_ASSIGNED:
+                conditions.append(one)
+            elif wanted is not None:
+                kept = one.last_transition_time if one.status == wanted.status else None
+                wanted.last_transition_time = kept
+        if wanted is not None and wanted.last_transition_time is None:
+            wanted.last_transition_time = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+        return {
+            "metadata": {"resourceVersion": egress.version},
+            "status": {"egressNode": self.node, "egressIP": self.ip, "conditions": conditions},
+        }
+
+
+@dataclass(slots=True)
+class _Refusal:
+    """Retry state for a status update that the API server rejected."""
+
+    report: Report
+    backoff: Backoff
+    until: float = 0.0  # when it is tried again
+
+
+class Reporter:
+    """Writes the latest desired Egress statuses, with retries. Start it with ``run``."""
+
+    def __init__(
+        self,
+        client: RestClient,
+        node: str,
+        egresses: Table[Egress],
+        sees_majority: Callable[[], bool],
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        """Create the reporter. ``sees_majority`` returns whether gossip shows most Nodes as alive."""
+        self._client = client
+        self._hears_most = sees_majority
+        self._clock = clock
+        self._said: dict[str, tuple[Report, float]] = {}  # what was written last, and when
+        self._refused: dict[str, _Refusal] = {}
+        self._node = node
+        self._egresses = egresses
+        self._reports: Mapping[str, Report] = {}
+        self._written: dict[
+            str, str
+        ] = {}  # last patched resourceVersion; wait for the watch to deliver the next
+        self._events: deque[tuple[Subject, dict[str, Any]]] = deque(maxlen=MOST_EVENTS)
+        self._loop = ReconcileLoop(
+            "egress-status", self._write_all, expected=(ConnectionFailed,), log_level=log.V(1)
+        )
+        egresses.on_change(self._loop.trigger)
+
+    def report(self, reports: Mapping[str, Report]) -> None:
+        """Replace the statuses that this agent should write, by Egress name."""
+        self._reports = reports
+        self._loop.trigger()
+
+    def event(self, egress: Egress, *, assigned: bool) -> None:
+        """Queue an IPAssigned or IPUnassigned Event for the Egress."""
+        if assigned:
+            reason, note = (
+                "IPAssigned",
+                f"Assigned Egress {egress.name} with IP {egress.text} on Node {self._node}",
+            )
+        else:
+            reason = "IPUnassigned"
+            note = f"Unassigned Egress {egress.name} with IP {egress.text} from Node {self._node}"
+        self._queue_event(egress, reason, note, "Normal")
+
+    def connections_lost(self, egress: Egress, message: str) -> None:
+        """Queue a warning that the Egress's IP has moved without some of its connections."""
+        logger.warning("Egress %s: %s", egress.name, message)
+        self._queue_event(egress, "HandoverIncomplete", message, "Warning")
+
+    async def flush_events(self) -> None:
+        """Try once to send the queued Events, after ``run`` has been cancelled."""
+        with suppress(ConnectionFailed, TimeoutError):
+            await wait_for(self._send_events(), FLUSH_TIMEOUT)
+
+    def _queue_event(self, egress: Egress, reason: str, note: str, kind: str) -> None:
+        about = Subject(EGRESSES.api_version, "Egress", egress.name, egress.uid)
+        made = event(about, REPORTER, self._node, "NodeAssignment", reason, note, kind)
+        self._events.append((about, made))
+        self._loop.trigger()
+
+    async def run(self) -> None:
+        """Write statuses and events until cancelled."""
+        await self._loop.run()
+
+    def _pause(self, name: str, report: Report) -> float:
+        """Return the seconds to wait before repeating a rejected or overwritten status; 0 for a new one."""
+        if (refusal := self._refused.get(name)) is not None and refusal.report == report:
+            return max(0.0, refusal.until - self._clock())
+        said, when = self._said.get(name, (None, 0.0))
+        if said != report:
+            return 0.0
+        return max(0.0, when + (INSIST if self._hears_most() else DOUBT) - self._clock())
+
+    def _patience(self) -> float | None:
+        """Return the seconds until the next retry, if any. Never 0, because the watch may lag."""
+        waits = [
+            self._pause(name, report)
+            for name, report in self._reports.items()
+            if (name in self._said or name in self._refused)
+            and (egress := self._egresses.objects.get(name)) is not None
+            and not report.is_in(egress.status)
+        ]
+        return max(0.2, min(waits)) if waits else None
+
+    async def _write_all(self) -> float | None:
+        """Write all outdated Egress statuses, and return the seconds until a retry is due, if any.
+
+        A rejected status does not delay the others.
+        """
+        for kept in (self._written, self._said, self._refused):
+            for name in kept.keys() - self._reports.keys():
+                del kept[name]
+        for name, report in list(self._reports.items()):
+            egress = self._egresses.objects.get(name)
+            if egress is None or report.is_in(egress.status) or self._written.get(name) == egress.version:
+                continue
+            if report.wanted not in (None, egress.text):
+                continue  # the IP has changed; a new report will follow
+            if report.instead_of not in (None, egress.status.egress_node):
+                continue  # another node has the address by now
+            if self._pause(name, report):
+                continue
+            try:
+                path = EGRESSES.path(name, subresource="status")
+                await self._client.patch(path, report.patch(egress))
+                self._written[name] = egress.version
+                self._said[name] = report, self._clock()
+                self._refused.pop(name, None)
+            except ApiError as error:
+                if error.status not in (404, 409):  # the watch will deliver the change
+                    logger.warning("The status of Egress %s cannot be written: %s", name, error)
+                    self._put_off(name, report)
+        await self._send_events()
+        return self._patience()
+
+    def _put_off(self, name: str, report: Report) -> None:
+        refusal = self._refused.setdefault(name, _Refusal(report, Backoff(initial=0.2, maximum=30.0)))
+        refusal.report, refusal.until = report, self._clock() + refusal.backoff.next()
+
+    async def _send_events(self) -> None:
+        """Send the queued Events. Rejected ones are not retried."""
+        while self._events:
+            about, made = self._events[0]
+            try:
+                await self._client.create(about.path, made)
+            except ApiError as error:
+                logger.warning("An event about Egress %s was refused: %s", about.name, error)
+            self._events.popleft()

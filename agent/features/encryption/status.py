@@ -1,0 +1,107 @@
+"""Report each peer's encryption state in an AntreaAgentInfo condition, in metrics and in the log."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from runtime import log
+
+logger = log.get(__name__)
+
+CONDITION = "TrafficEncrypted"
+NAMED = 10  # nodes in one sentence, and sentences in one message; the metrics have all
+
+
+class Problem(NamedTuple):
+    reason: str  # one word, for programs
+    message: str  # what is wrong, and what helps
+
+
+NEGOTIATING = Problem("Negotiating", "keys are being agreed on")
+
+
+class Status(Collector):
+    """The encryption status. ``mode`` (IPsec or WireGuard) prefixes each message; antctl relies on that."""
+
+    def __init__(self, mode: str) -> None:
+        self._mode = mode
+        self._peers: Mapping[str, Problem | None] | None = None
+        self._own: Problem | None = None
+        self._gap: Problem | None = None
+        self.dropped: dict[str, int] = {}  # packets, by reason
+
+    def update(self, peers: Mapping[str, Problem | None], own: Problem | None = None) -> None:
+        """Record each peer's problem (None if established) and this Node's ``own``, and log changes."""
+        before = self._peers or {}
+        changed = {name: now for name, now in peers.items() if now != before.get(name, NEGOTIATING)}
+        if own is not None and own != self._own:
+            logger.warning("%s: %s", self._mode, own.message)
+        for problem, names in _grouped(changed).items():
+            say = logger.info if problem in (None, NEGOTIATING) else logger.warning
+            say("%s: %s", self._mode, _sentence(problem, names))
+        self._peers, self._own = peers, own
+
+    def set_gap(self, gap: Problem | None) -> None:
+        """Record a problem that could leak plaintext even though all peers are established."""
+        if gap is not None and gap != self._gap:
+            logger.warning("%s: %s", self._mode, gap.message)
+        self._gap = gap
+
+    def condition(self) -> dict[str, str]:
+        groups = _grouped(self._peers or {})
+        problems = sorted(filter(None, groups), key=lambda problem: (problem == NEGOTIATING, problem))
+        sentences = [_sentence(each, groups[each]) for each in (*problems[:NAMED], None) if each in groups]
+        if self._own is not None:
+            problems.insert(0, self._own)
+            if self._own not in groups:
+                sentences.insert(0, self._own.message)
+        if self._gap is not None:
+            problems.append(self._gap)
+            sentences.append(self._gap.message)
+        if self._peers is None:
+            status, reason, sentences = "Unknown", "Starting", ["the other Nodes are not known yet"]
+        elif problems:
+            status, reason = "False", problems[0].reason
+        else:
+            status, reason = "True", "Established"
+        message = f"{self._mode}: {'; '.join(sentences) or 'there is no other Node'}"
+        return {"type": CONDITION, "status": status, "reason": reason, "message": message}
+
+    def collect(self) -> Iterable[Metric]:
+        peers = GaugeMetricFamily(
+            "antrea_agent_encryption_peer_up",
+            "Whether keys have been agreed on with each other Node.",
+            labels=("mode", "node", "reason"),
+        )
+        for name, problem in (self._peers or {}).items():
+            peers.add_metric((self._mode.lower(), name, problem.reason if problem else ""), problem is None)
+        yield peers
+        dropped = CounterMetricFamily(
+            "antrea_agent_encryption_dropped_packets",
+            "Packets that were dropped because they would have been readable between Nodes.",
+            labels=("reason",),
+        )
+        for reason, packets in self.dropped.items():
+            dropped.add_metric((reason,), packets)
+        yield dropped
+
+    def describe(self) -> Iterable[Metric]:
+        return ()
+
+
+def _grouped(peers: Mapping[str, Problem | None]) -> dict[Problem | None, list[str]]:
+    groups: dict[Problem | None, list[str]] = {}
+    for name, problem in peers.items():
+        groups.setdefault(problem, []).append(name)
+    return groups
+
+
+def _sentence(problem: Problem | None, names: Collection[str]) -> str:
+    listed = ", ".join(sorted(names)[:NAMED])
+    if len(names) > NAMED:
+        listed += f" and {len(names) - NAMED} more"
+    return f"not established with {listed} ({problem.message})" if problem else f"encrypted with {listed}"

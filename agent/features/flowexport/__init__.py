@@ -1,0 +1,19 @@
+"""Export records of this Node's connections to flow collectors (feature gate FlowExporter).
+
+kernel, or userspace + counters ─┐             ┌▶ destination ─▶ a collector
+denied ──────────────────────────┼▶ tracker ───┤
+http ────────────────────────────┘     ▲       └▶ destination ─▶ another one
+                                    describing: Pods, Services, rules, Egress
+
+feature      lifecycle hooks
+exporter     connects the components and polls conntrack
+connection   per-connection state
+backlog      schedules each collector's records
+entries      parses conntrack netlink messages
+places       classifies IPs
+clock        converts monotonic time to wall-clock time
+flows        OpenFlow flows that identify allowed connections and denied packets
+history      past owners of IPs and rule IDs
+targets      FlowExporterDestinations and collector connections
+metrics      metrics and loss counters
+"""

@@ -1,0 +1,199 @@
+"""Assemble the flow exporter, and poll conntrack while at least one destination is configured."""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+import time
+from contextlib import suppress
+from typing import Any
+
+from agent.core.context import Agent
+from agent.core.providers import BridgingProvider, EgressProvider, NodePortProvider, UsedEgress
+from agent.datapath.openflow import packetins
+from agent.datapath.openflow.connection import OpenFlowError
+from agent.datapath.pipeline.client import ProgrammerError
+from agent.datapath.pipeline.cookies import Category
+from agent.datapath.pipeline.packet_in_flows import DENIED_METER, meter
+from agent.datapath.pipeline.unixctl import UnixctlError
+from agent.features.flowexport import flows, metrics, targets
+from agent.features.flowexport.counters import Counters
+from agent.features.flowexport.denied import Denied
+from agent.features.flowexport.describing import Describer
+from agent.features.flowexport.destination import Destination
+from agent.features.flowexport.history import Pods, Rules
+from agent.features.flowexport.http.listener import Listener
+from agent.features.flowexport.http.mirror import Mirror
+from agent.features.flowexport.http.requests import Requests
+from agent.features.flowexport.kernel import KernelConntrack, Lookups
+from agent.features.flowexport.places import AddressClassifier
+from agent.features.flowexport.tracker import Tracker
+from agent.features.flowexport.userspace import UserspaceConntrack
+from client.reflector import Reflector
+from client.resources import FLOW_EXPORTER_DESTINATIONS, NAMESPACES, PODS
+from client.table import Table
+from runtime import log
+from runtime.tasks import Supervisor
+
+logger = log.get(__name__)
+
+CONFIGURED = "flowCollectorAddr"  # the name of that destination; no object can have it
+PATIENCE = 10.0  # seconds for which the last agent's flows are kept while the API does not answer
+
+
+class Exporter:
+    def __init__(self, agent: Agent) -> None:
+        node, switch = agent.node, agent.switch
+        self._agent, self._section = agent, agent.settings.config.flow_exporter
+        self._programmer = switch.programmer
+        self._losses, self._lookups = metrics.Losses(), Lookups()
+        pods, rules, self._places = Pods(), Rules(), AddressClassifier(node, agent.settings.pod_cidrs)
+        if bridging := agent.find(BridgingProvider):
+            self._places.is_pool_ip = bridging.is_pool_ip
+        agent.interfaces.subscribe(pods.follow)
+        agent.services.services.on_object(self._places.follow_service)
+        switch.policies.on_rule = rules.follow
+        self._nodes_changed = asyncio.Event()
+        agent.nodes.on_change(self._nodes_changed.set)
+        self._node_port_local = agent.find(NodePortProvider)
+        egress = agent.find(EgressProvider)
+        self._egresses = egress.egresses if egress is not None else None
+        self._no_egress = tuple(agent.settings.config.egress.exceptions) if self._egresses else ()
+
+        self._tracker = Tracker(
+            Describer(node.name, pods, self._places, self._lookups.find, self._egress, self._local_service),
+            rules,
+        )
+        self._denied = Denied(self._tracker, self._programmer.layout, self._losses)
+        self._tracker.denied = self._denied.known
+        switch.packet_ins.on(packetins.Category.DENIED, self._denied.handle)
+        self._counters = Counters(self._programmer, self._section.max_counted_connections)
+        self._conntrack: KernelConntrack | UserspaceConntrack = (
+            UserspaceConntrack(self._tracker, self._programmer.restoration.control, self._counters)
+            if node.userspace_datapath
+            else KernelConntrack(self._tracker, self._lookups)
+        )
+        self._requests: Requests | None = None
+
+        self._dialer = targets.Dialer(agent.kube, agent.services, node.name)
+        self._configured = {CONFIGURED: targets.configured(self._section)} if self._section.enable else {}
+        self._objects = Table("FlowExporterDestination", targets.read_destination)
+        self._tables: list[Table[Any]] = [self._objects]
+        self._running: dict[str, tuple[Destination, asyncio.Task[None]]] = {}
+        self._wake = asyncio.Event()
+        self._objects.on_change(self._want)
+        self._complaint = ""
+        if node.meters:
+            self._programmer.want_meter("flow-export", meter(DENIED_METER, switch.packet_ins.rate))
+        self._want()
+
+    def start(self, supervisor: Supervisor) -> None:
+        path = FLOW_EXPORTER_DESTINATIONS.path()
+        supervisor.start("destinations", Reflector(self._agent.kube, path, self._objects, optional=True).run)
+        supervisor.start("polls", lambda: self._run(supervisor))
+        if self._agent.settings.gates.enabled("L7FlowExporter"):
+            self._start_http(supervisor)
+
+    def _start_http(self, supervisor: Supervisor) -> None:
+        agent, here = self._agent, f"spec.nodeName={self._agent.node.name}"
+        mirror, self._requests = (
+            Mirror(self._programmer, agent.interfaces),
+            Requests(self._tracker, self._losses),
+        )
+        self._tables += mirror.pods, mirror.namespaces
+        supervisor.start("pods", Reflector(agent.kube, PODS.path(), mirror.pods, field_selector=here).run)
+        supervisor.start("namespaces", Reflector(agent.kube, NAMESPACES.path(), mirror.namespaces).run)
+        supervisor.start("mirror", mirror.run)
+        supervisor.start("suricata", Listener(agent, mirror.needed, self._requests.take, self._losses).run)
+
+    async def known(self) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PATIENCE):
+                while not all(table.synced for table in self._tables):
+                    await asyncio.sleep(0.1)
+
+    def _want(self) -> None:
+        node, on = self._agent.node, bool(self._configured or self._objects.objects)
+        build = self._programmer.builder(Category.FLOW_EXPORT)
+        waking = () if node.userspace_datapath else flows.waking(build)
+        self._programmer.set_flows("flow-export", [*flows.static(build, node.meters, on), *waking])
+        self._counters.want(on and node.userspace_datapath)
+        self._wake.set()
+
+    async def _run(self, supervisor: Supervisor) -> None:
+        self._wake.set()
+        while self._agent.nodes.known is None or not self._agent.services.services.synced:
+            await asyncio.sleep(0.1)
+        self._nodes_changed.set()
+        while True:
+            began = time.monotonic()
+            if self._nodes_changed.is_set():
+                self._nodes_changed.clear()
+                await self._places.set_nodes(list((self._agent.nodes.known or {}).values()))
+            if self._wake.is_set():
+                self._wake.clear()
+                await self._follow(supervisor)
+            if self._running:
+                await self._poll()
+                taken = time.monotonic() - began  # polls get half of the time at most
+                await asyncio.sleep(max(self._section.poll - taken, taken))
+            else:
+                await self._conntrack.forget()
+                self._lookups.close()
+                await self._wake.wait()
+                self._tracker.since = time.monotonic()
+
+    async def _follow(self, supervisor: Supervisor) -> None:
+        wanted = self._configured | self._objects.objects
+        changed: dict[str, Destination] = {}
+        for name, (destination, task) in list(self._running.items()):
+            if wanted.get(name) != destination.target:
+                del self._running[name]
+                task.cancel()
+                await asyncio.wait([task])
+                if name in wanted:
+                    destination.redirect(wanted[name])
+                    changed[name] = destination
+                else:
+                    destination.give_up()
+        for name in wanted.keys() - self._running.keys():
+            target = wanted[name]
+            logger.info(
+                "Flows for %s go to %s, port %d, by %s", name, target.host, target.port, target.protocol
+            )
+            destination = changed.get(name) or Destination(
+                name, target, self._dialer.connect, self._section.poll, self._losses
+            )
+            destination.backlog.living = self._conntrack.known
+            self._running[name] = destination, supervisor.start("destination", destination.run)
+        self._tracker.backlogs = [destination.backlog for destination, _ in self._running.values()]
+        await self._programmer.commit()
+
+    async def _poll(self) -> None:
+        self._tracker.begin_poll()
+        try:
+            with metrics.POLL.time():
+                await self._conntrack.poll()
+            self._complaint = ""
+        except (OSError, UnixctlError, ProgrammerError, OpenFlowError) as error:
+            if str(error) != self._complaint:
+                logger.warning("Failed to poll conntrack for flow export: %s", error)
+            self._complaint = str(error)
+        if self._requests is not None:
+            await self._requests.join()
+        await self._denied.expire()
+        metrics.OURS.set(len(self._conntrack.known))
+        metrics.DENIED.set(len(self._denied.known))
+        self._losses.log_pending()
+        for destination, _ in self._running.values():
+            destination.polled(self._tracker.now)
+
+    def _local_service(self, protocol: int, pod_ip: bytes, node_port: int) -> str:
+        provider = self._node_port_local
+        return provider.service_name(protocol, pod_ip, node_port) if provider else ""
+
+    def _egress(self, source: bytes, destination: bytes) -> UsedEgress | None:
+        pod, outside = ipaddress.ip_address(source), ipaddress.ip_address(destination)
+        if self._egresses is None or any(outside in network for network in self._no_egress):
+            return None
+        return self._egresses.used_by(pod, 0)

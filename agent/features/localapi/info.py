@@ -1,0 +1,162 @@
+"""Report the agent's state at ``/agentinfo`` and in its AntreaAgentInfo object."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime
+from typing import Any
+
+import msgspec
+
+from agent.core.interfaces import InterfaceStore
+from agent.core.policies.controller import PolicyController
+from agent.net.model import NodeConfig
+from apis.antrea import packetpath, sourcenat
+from client.errors import ApiError, ConnectionFailed
+from client.overwrite import overwrite
+from client.resources import AGENT_INFOS
+from client.rest import RestClient
+from runtime import log, version
+
+logger = log.get(__name__)
+
+PERIOD = 60.0  # seconds between heartbeats
+SOON = 2.0  # seconds between checks for changes
+RETRY = 5.0
+
+
+class Sources(msgspec.Struct, frozen=True):
+    """The inputs from which ``AgentInfo`` is built."""
+
+    node: NodeConfig
+    pod_name: str
+    namespace: str
+    bridge: str
+    api_port: int
+    transport: Mapping[str, Any]  # from ``transport_info``
+    interfaces: InterfaceStore
+    policies: PolicyController
+    ovs_version: Callable[[], str]  # empty while OVSDB is away
+    flow_counts: Callable[[], dict[str, int]]
+    openflow_connected: Callable[[], bool]
+    node_ports: range = range(0)  # of NodePortLocal; none where it is off
+    conditions: Sequence[Callable[[], dict[str, str]]] = ()  # of features, without the time
+
+
+class AgentInfo:
+    """The present state of the process as the fields of an AntreaAgentInfo."""
+
+    def __init__(self, sources: Sources) -> None:
+        self._sources = sources
+
+    def document(self, *, flows: bool = True) -> dict[str, Any]:
+        """Return the ``/agentinfo`` response in upstream's field order. ``flows`` adds costly flow counts."""
+        s = self._sources
+        document: dict[str, Any] = {"version": version.FULL, "podRef": {}}
+        if s.pod_name:
+            document["podRef"] = {"kind": "Pod", "namespace": s.namespace, "name": s.pod_name}
+        document["nodeRef"] = {"kind": "ExternalNode" if s.node.external else "Node", "name": s.node.name}
+        document["nodeSubnets"] = [str(cidr) for cidr in s.node.pod_cidrs]
+        ovs = {"version": s.ovs_version(), "bridgeName": s.bridge, "flowTable": flows and s.flow_counts()}
+        document["ovsInfo"] = {key: value for key, value in ovs.items() if value}
+        cache = s.policies.cache
+        numbers = {
+            "networkPolicyNum": len(cache.policies),
+            "addressGroupNum": len(cache.address_groups),
+            "appliedToGroupNum": len(cache.applied_to_groups),
+        }
+        document["networkPolicyControllerInfo"] = {key: value for key, value in numbers.items() if value}
+        if len(s.interfaces):
+            document["localPodNum"] = len(s.interfaces)
+        document["agentConditions"] = self.conditions()
+        document["apiPort"] = s.api_port
+        if s.node_ports:
+            document["nodePortLocalPortRange"] = f"{s.node_ports[0]}-{s.node_ports[-1]}"
+        device = dict(s.transport)
+        document["networkInfo"] = {
+            **{
+                key: device.pop(key)
+                for key in ("transportInterface", "transportInterfaceMTU")
+                if key in device
+            },
+            "podMTU": s.node.mtu,
+            **device,
+        }
+        return document
+
+    def conditions(self) -> list[dict[str, str]]:
+        s = self._sources
+        now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        states = {
+            "AgentHealthy": True,
+            "ControllerConnectionUp": s.policies.connected,
+            "OVSDBConnectionUp": bool(s.ovs_version()),
+            "OpenflowConnectionUp": s.openflow_connected(),
+        }
+        return [
+            {"type": name, "status": "True" if up else "False", "lastHeartbeatTime": now}
+            for name, up in states.items()
+        ] + [{**condition(), "lastHeartbeatTime": now} for condition in s.conditions]
+
+    def fingerprint(self) -> str:
+        """Return a string for change detection, which ignores heartbeat times and flow counts."""
+        document = self.document(flows=False)
+        document["agentConditions"] = [{**c, "lastHeartbeatTime": ""} for c in document["agentConditions"]]
+        return repr(document)
+
+
+class InfoWriter:
+    """Keeps this Node's AntreaAgentInfo up to date.
+
+    If the CRD is missing (404), it retries at long intervals, because the CRD may be installed later.
+    """
+
+    def __init__(
+        self,
+        client: RestClient,
+        info: AgentInfo,
+        node: str,
+        ca: Callable[[], bytes],
+        nat: sourcenat.SourceNAT,
+        path: packetpath.PacketPath | None = None,
+    ) -> None:
+        self._client = client
+        self._info = info
+        self._node = node
+        self._annotations = {sourcenat.ANNOTATION: msgspec.json.encode(nat).decode()}
+        if path is not None:
+            self._annotations[packetpath.ANNOTATION] = msgspec.json.encode(path).decode()
+        self._ca = ca  # PEM of the local API's certificate
+
+    async def run(self) -> None:
+        """Write the object on changes and every PERIOD, until cancelled."""
+        complaint = ""
+        while True:
+            written = self._info.fingerprint()
+            try:
+                await self._write()
+                complaint = ""
+                await self._wait_for_change(written)
+            except (ApiError, ConnectionFailed) as error:
+                if str(error) != complaint:
+                    logger.warning("AntreaAgentInfo %s cannot be written: %s", self._node, error)
+                complaint = str(error)
+                await asyncio.sleep(PERIOD if getattr(error, "status", 0) == 404 else RETRY)
+
+    async def _wait_for_change(self, written: str) -> None:
+        for _ in range(int(PERIOD / SOON)):
+            await asyncio.sleep(SOON)
+            if self._info.fingerprint() != written:
+                return
+
+    async def _write(self) -> None:
+        document = {
+            "apiVersion": AGENT_INFOS.api_version,
+            "kind": "AntreaAgentInfo",
+            "metadata": {"name": self._node, "annotations": self._annotations},
+            **self._info.document(),
+            "apiCABundle": base64.b64encode(self._ca()).decode(),
+        }
+        await overwrite(self._client, AGENT_INFOS, document)

@@ -1,0 +1,1 @@
+"""Start network policy enforcement (``agent.core.policies``) and export its metrics."""

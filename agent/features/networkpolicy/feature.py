@@ -1,0 +1,90 @@
+"""The agent feature that enforces Pod and Node network policies and handles their packet-ins."""
+
+from __future__ import annotations
+
+from agent.config import Settings
+from agent.config.limits import SHARED_RESOURCES
+from agent.core.context import Agent
+from agent.core.feature import Feature
+from agent.core.packets import resolver
+from agent.core.packets.handling import PacketHandling, audit_file
+from agent.core.packets.podnames import PodNames
+from agent.core.policies.fallback import SUFFIX
+from agent.core.policies.wire import rule_of
+from agent.datapath.pipeline.namespace_meters import NamespaceMeters
+from agent.features.networkpolicy.metrics import AgentCollector
+from runtime.tasks import Supervisor
+
+
+class NetworkPolicies(Feature):
+    """Network policy enforcement. Always enabled, because Kubernetes NetworkPolicies need no gate."""
+
+    gates = ("AntreaPolicy", "NodeNetworkPolicy")
+    on_external_nodes = True
+
+    @classmethod
+    def is_enabled(cls, settings: Settings) -> bool:
+        return True
+
+    def __init__(self, agent: Agent) -> None:
+        super().__init__(agent)
+        self._policies, self._switch = agent.policies, agent.switch
+        self._names = PodNames(agent.kube, lambda: (agent.nodes.known or {}).values())
+        config, file = agent.settings.config, audit_file(agent.settings)
+        percent = config.namespace_limits.packet_in_percent
+        meters = NamespaceMeters(
+            agent.switch.programmer, config.packet_in_rate, percent, agent.interfaces.namespace_at
+        )
+        agent.switch.policies.use_meters(meters)
+        self._packets = PacketHandling(
+            agent.switch.packet_ins,
+            agent.switch.programmer,
+            agent.interfaces,
+            agent.switch.policies.rule_info,
+            agent.policies,
+            file,
+            resolver.server(agent.settings.config.dns_server_override),
+            self._names.get,
+            meters.general_meters,
+        )
+        self.metric_collectors = [
+            AgentCollector(agent.interfaces, agent.policies, agent.switch.programmer, self._packets)
+        ]
+        SHARED_RESOURCES.track("fqdn_cache_names", agent.policies.cache.namespace_names.name_usage)
+        SHARED_RESOURCES.track("fqdn_cache_addresses", agent.policies.cache.namespace_names.address_usage)
+        flows = agent.switch.policies
+        SHARED_RESOURCES.track("priorities", lambda: flows.priority_usage(baseline=False))
+        SHARED_RESOURCES.track("baseline_priorities", lambda: flows.priority_usage(baseline=True))
+        SHARED_RESOURCES.track("conjunction_ids", agent.policies.reconciler.conjunctions.usage)
+        SHARED_RESOURCES.track("rule_queue", agent.policies.cache.backlog.usage)
+        SHARED_RESOURCES.track("meters", meters.usage)
+        SHARED_RESOURCES.track("groups", agent.switch.groups.usage)
+        SHARED_RESOURCES.track("packet_in_queue", agent.switch.packet_ins.usage)
+        SHARED_RESOURCES.track("audit_log", file.volume.usage)
+        agent.api.api.health.add(
+            "watcher",
+            lambda: None if agent.policies.connected else "the controller is not connected",
+            live=False,
+        )
+
+    async def restore(self) -> None:
+        self._packets.start(self.agent.supervisor)
+        if self._switch.ids.trusted:
+            installed = {rule_of(key) for key, _ in self._switch.ids.items() if not key.endswith(SUFFIX)}
+            self._policies.reconciler.was_installed = lambda rule_id: rule_id in installed
+        await self._policies.restore()
+        self._policies.start(self.agent.supervisor)
+        await self._policies.wait_for_state()
+
+    def start(self, supervisor: Supervisor) -> None:
+        supervisor.start("pod-names", self._names.run)
+        self._policies.start_reconciling(supervisor)
+        self.agent.rules.start(supervisor, self.agent.host, self._policies.reconsider)
+
+    async def wait_synced(self) -> None:
+        if not self._policies.disk.has_state:
+            await self._policies.synced.wait()  # without saved state, stale flows cannot be identified
+
+    def drop_stale_state(self) -> None:
+        self._switch.ids.retain({rule.id for rule in self._policies.reconciler.installed})
+        self._switch.priorities.forget_unused()

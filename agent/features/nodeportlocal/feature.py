@@ -1,0 +1,95 @@
+"""The NodePortLocal agent feature, which maps Node ports to ports of local Pods."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from agent.config import Settings
+from agent.core.context import Agent
+from agent.core.feature import Feature
+from agent.core.providers import NodePortProvider
+from agent.features.nodeportlocal.announcer import Announcer
+from agent.features.nodeportlocal.connections import ConntrackCleaner
+from agent.features.nodeportlocal.controller import NodePortLocal as Controller
+from agent.features.nodeportlocal.objects import Pod, read_pod, read_service
+from agent.features.nodeportlocal.rules import TABLE
+from agent.host import nft
+from agent.host.hostwatch import HostSubscription
+from client.reflector import Reflector
+from client.resources import PODS, SERVICES
+from client.rest import RestClient
+from client.table import Table
+from runtime import log
+from runtime.backoff import Backoff
+from runtime.tasks import Supervisor
+
+logger = log.get(__name__)
+
+
+class NodePortLocal(Feature, NodePortProvider):
+    gates = ("NodePortLocal",)
+    controller: Controller | None = None  # set by ``start``
+
+    @classmethod
+    def is_enabled(cls, settings: Settings) -> bool:
+        return bool(settings.config.node_port_local.ports(settings.gates))
+
+    @classmethod
+    async def clean_up_disabled(cls, agent: Agent) -> None:
+        await remove(agent.kube, agent.settings.node_name)
+
+    def start(self, supervisor: Supervisor) -> None:
+        kube, settings, watch = self.agent.kube, self.agent.settings, self.agent.host.watch
+        own = supervisor.child("node-port-local")
+        services = Table("Service", read_service)
+        own.start("services", Reflector(kube, SERVICES.path(), services).run)
+        pods, following = pods_of(kube, settings.node_name)
+        announcer, table = Announcer(kube, pods), nft.Table(TABLE)
+        ports = settings.config.node_port_local.ports(settings.gates)
+        self.controller = controller = Controller(
+            settings.node_name,
+            ports,
+            services,
+            pods,
+            self.agent.nodes,
+            table,
+            announcer,
+            ConntrackCleaner(ports),
+        )
+        watch.follow(HostSubscription(controller.wake, tables=(table,)))
+        own.start("watch", watch.start)
+        own.start("pods", following.run)
+        own.start("controller", controller.run)
+        own.start("announcer", announcer.run)
+
+    def service_name(self, protocol: int, pod_ip: bytes, node_port: int) -> str:
+        return self.controller.service_name(protocol, pod_ip, node_port) if self.controller else ""
+
+
+async def remove(kube: RestClient, node: str) -> None:
+    """Remove the NodePortLocal rules and the annotations of this Node's Pods, retrying until done."""
+    backoff, level = Backoff(initial=1.0, maximum=60.0), logging.WARNING
+    while True:
+        try:
+            await nft.Table(TABLE).remove()
+            break
+        except (nft.NftError, OSError, TimeoutError) as error:
+            logger.log(level, "Failed to remove the unused nftables table %s: %s", TABLE, error)
+            level = log.V(2)  # once is enough for a feature that is off
+            await backoff.wait()
+    pods, following = pods_of(kube, node)
+    announcer = Announcer(kube, pods)
+    announcer.want({})
+    tasks = [asyncio.create_task(following.run()), asyncio.create_task(announcer.run())]
+    try:
+        await announcer.complete.wait()
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def pods_of(kube: RestClient, node: str) -> tuple[Table[Pod], Reflector]:
+    pods = Table("Pod", read_pod)
+    return pods, Reflector(kube, PODS.path(), pods, field_selector=f"spec.nodeName={node}")

@@ -1,0 +1,1 @@
+"""Start the controller that maintains flows and routes to other Nodes (``agent.core.nodes``)."""

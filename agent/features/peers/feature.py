@@ -1,0 +1,58 @@
+"""The agent feature that maintains routes, tunnels and flows to other Nodes' Pods."""
+
+from __future__ import annotations
+
+from agent.core.context import Agent
+from agent.core.feature import Feature
+from agent.datapath.pipeline.client import Moment
+from agent.datapath.underlay import remove_underlay
+from agent.features.peers import restored
+from client.reflector import Reflector
+from client.resources import NODES
+from runtime import log
+from runtime.tasks import OnCrash, Supervisor
+from runtime.timeouts import wait_for
+
+logger = log.get("agent")
+
+PATIENCE = 60.0  # seconds before warning that Nodes have not synced
+
+
+class Peers(Feature):
+    starts_early = True
+
+    def __init__(self, agent: Agent) -> None:
+        super().__init__(agent)
+        if (underlay := agent.underlay) is not None:
+            restoration = agent.switch.programmer.restoration
+            restoration.on(Moment.BEFORE_FLOWS, "the tunnels' way out", underlay.restore)
+            agent.api.api.health.add("tunnel", lambda: underlay.problem, live=False)
+
+    async def restore(self) -> None:
+        if self.agent.underlay is not None:
+            self.agent.supervisor.start("underlay", self.agent.underlay.run)
+
+    def switch_is_empty(self) -> None:
+        programmer, synced = self.agent.switch.programmer, self.agent.nodes.synced
+        if programmer.restoration.restored and not synced.is_set():
+            restored.pause(programmer)
+
+    def start(self, supervisor: Supervisor) -> None:
+        if self.agent.underlay is None:
+            supervisor.start("no-underlay", lambda: remove_underlay(self.agent.switch.database))
+        supervisor.start("peers-watch", Reflector(self.agent.kube, NODES.path(), self.agent.nodes).run)
+        supervisor.start("peers", self.agent.nodes.run)
+        programmer, synced = self.agent.switch.programmer, self.agent.nodes.synced
+        supervisor.start("restored-connections", lambda: restored.resume(programmer, synced), OnCrash.REPORT)
+
+    async def wait_synced(self) -> None:
+        """Wait indefinitely for Nodes to sync, so that existing flows survive an API outage."""
+        synced = self.agent.nodes.synced
+        try:
+            await wait_for(synced.wait(), PATIENCE)
+        except TimeoutError:
+            logger.warning("Nodes have not synced yet; keeping the previous agent's flows until they have")
+            await synced.wait()
+
+    async def on_ovs_restart(self) -> None:
+        self.agent.nodes.datapath_restarted()

@@ -1,0 +1,122 @@
+"""The agent feature that serves CNI requests and recovers existing Pod interfaces."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from agent.core.cni.attach import PodAttacher
+from agent.core.cni.chained import ChainedAttacher
+from agent.core.cni.conflist import publish_while_well
+from agent.core.cni.ipam import HostLocalIPAM
+from agent.core.cni.mirrorpods import MirrorPods
+from agent.core.cni.offline import OfflineGate
+from agent.core.cni.pods import LocalPod, list_local_pods
+from agent.core.cni.secondary import SecondaryInterfaces
+from agent.core.cni.server import CNIServer
+from agent.core.context import Agent
+from agent.core.feature import Feature
+from agent.core.policies.readiness import Readiness
+from agent.core.providers import BridgingProvider, IPAMPluginProvider
+from agent.host.files import CONFIGURATIONS, CONFLIST
+from runtime import log
+from runtime.backoff import Backoff
+from runtime.pool_metrics import PoolCollector
+from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
+
+logger = log.get("agent")
+
+PATIENCE = 5.0  # seconds for the Kubernetes API to list this node's pods
+
+
+class BeforeTraffic:
+    """Delays CNI ADD until the Pod's policies are realized and all ``before_traffic`` hooks have run."""
+
+    def __init__(self, agent: Agent) -> None:
+        self._agent = agent
+
+    async def wait(self, pod_uid: str, timeout: float) -> Readiness:
+        readiness = await self._agent.policies.readiness.wait(pod_uid, timeout)
+        if readiness is not Readiness.TIMED_OUT:
+            for feature in self._agent.every(Feature):
+                if not await feature.before_traffic(pod_uid):
+                    return Readiness.TIMED_OUT
+        return readiness
+
+
+class Pods(Feature):
+    def __init__(self, agent: Agent) -> None:
+        super().__init__(agent)
+        value, node = agent.settings.config, agent.node
+        offline = None
+        if value.new_pods_without_controller == "Wait":
+            offline = OfflineGate(
+                agent.kube,
+                agent.settings.namespace,
+                agent.policies.readiness,
+                agent.policies.cache.policies.values,
+            )
+        ipam = HostLocalIPAM(Path(value.cni_data_dir) / "antrea", node.pod_cidrs)
+        if not node.traffic_mode.chained:
+            self.metric_collectors = [PoolCollector("antrea_agent_pod_cidr", ipam.usage)]
+        bridging, pools = agent.find(BridgingProvider), agent.find(IPAMPluginProvider)
+        attacher = (ChainedAttacher if node.traffic_mode.chained else PodAttacher)(
+            node=node,
+            bridge=agent.switch.bridge,
+            interfaces=agent.interfaces,
+            ipam=ipam,
+            netlink=agent.host,
+            connectivity=agent.switch.pods,
+            programmer=agent.switch.programmer,
+            readiness=BeforeTraffic(agent),
+            mirrors=MirrorPods(agent.kube),
+            offline=offline,
+            pools=bridging.pool_pods if bridging else None,
+            policy_wait_timeout=value.policy_wait_timeout,
+            disable_tx_checksum_offload=value.disable_tx_checksum_offload,
+        )
+        self._server = CNIServer(
+            agent.settings.cni_socket,
+            attacher,
+            agent.interfaces,
+            netns_prefix=value.host_proc_path_prefix,
+            ipam_plugin=pools.ipam_plugin if pools else None,
+        )
+
+    async def restore(self) -> None:
+        await self._server.restore(await self._list())
+        self.agent.supervisor.on_close("the CNI server", self._server.stop)
+        await self._server.start()
+
+    async def _list(self) -> list[LocalPod] | None:
+        """List this Node's Pods. Return None if the API fails or is slow, so that startup can continue."""
+        try:
+            return await wait_for(list_local_pods(self.agent.kube, self.agent.node.name), PATIENCE)
+        except TimeoutError:
+            logger.warning("Timed out listing this Node's Pods; keeping all existing Pod interfaces")
+            return None
+
+    def start(self, supervisor: Supervisor) -> None:
+        self._server.secondary = self.agent.find(SecondaryInterfaces)
+        self._server.ready.set()
+        settings = self.agent.settings
+        if (staged := settings.run_dir / CONFLIST).exists():
+            published = Path("/", settings.config.host_proc_path_prefix, CONFIGURATIONS, CONFLIST)
+            supervisor.start("conflist", lambda: publish_while_well(staged, published, self._problem))
+
+    def _problem(self) -> str | None:
+        if not self.agent.switch.programmer.has_flows:
+            return "ovs-vswitchd does not answer; see the log of antrea-ovs"
+        return self.agent.underlay.problem if self.agent.underlay else None
+
+    async def after_prune(self) -> None:
+        """Delete stale Pod interfaces. Their flows are gone now, so their port numbers can be reused."""
+        if not await self._server.discard_stale():
+            self.agent.supervisor.start("stale-pods", self._discard_later)
+
+    async def _discard_later(self) -> None:
+        """Retry deleting stale interfaces, because no CNI DEL may ever arrive for them."""
+        backoff = Backoff()
+        await backoff.wait()
+        while not await self._server.discard_stale():
+            await backoff.wait()

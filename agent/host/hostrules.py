@@ -1,0 +1,155 @@
+"""The Node's nftables rules for traffic that leaves the Pod network, or enters it from the host.
+
+The table (inet antrea) is replaced in one transaction whenever its text changes:
+
+- Pod traffic to addresses outside all Pod CIDRs is masqueraded (Antrea v2.7), unless noSNAT is set.
+- A packet that has an Egress mark but was not translated to the Egress IP is dropped.
+- On the kernel datapath, packets from the host to its Pods get mark bit 31, which exempts kubelet's probes
+  from policies. The userspace datapath does not see marks and matches the gateway's address instead.
+  Forwarded packets that are masqueraded to that address get a fixed TTL, so that policies still apply.
+- The userspace datapath only taps the host ends of veth pairs, so packets arriving there are dropped before
+  the host stack handles them (see also veth.py). Its tunnel packets are forwarded without connection tracking
+  (agent.datapath.underlay).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable
+
+from agent.host.mac_mark import MASK
+from agent.host.nft import NftError, Table
+from agent.host.unmasqueraded import flush_unmasqueraded
+from agent.net.model import IPNetwork, NodeConfig, RemoteNode
+from agent.net.wellknown import MASQUERADED_TTL
+from runtime import log
+
+logger = log.get(__name__)
+
+TABLE = "inet antrea"
+HOST_LOCAL_MARK = 0x80000000
+UNDERLAY = "antrea-underlay"
+HOST_ENDS = 0x616E  # the link group of the pods' host ends
+
+
+class HostRules:
+    """Maintains the nftables table. If nothing has changed, ``reconcile`` costs one listing."""
+
+    def __init__(self, config: NodeConfig) -> None:
+        self._config = config
+        self.table = Table(TABLE)
+        self._complaint = ""
+        self._known = False  # whether the table has been set
+        self._missed = False  # unmasqueraded conntrack entries may need flushing
+        self.failed = False  # the last ``reconcile`` failed and should be retried soon
+
+    async def reconcile(self, peers: Iterable[RemoteNode]) -> None:
+        """Update the table. A failure is logged once, not raised: Pod-to-Pod traffic works without it."""
+        outside = [cidr for peer in peers for cidr in peer.pod_cidrs]
+        try:
+            if self.table.disturbed() or (not self._known and not await self.table.exists()):
+                self._missed = True
+            await self.table.replace(await asyncio.to_thread(chains, self._config, outside))
+            self._known = True
+            if self._missed and not self._config.no_snat:
+                await self._flush_unmasqueraded([*self._config.pod_cidrs, *outside])
+        except (NftError, OSError, RuntimeError, TimeoutError) as error:
+            self.failed = True
+            if str(error) != self._complaint:
+                self._complaint = str(error)
+                logger.error(
+                    "The rules of nftables table %s cannot be set: %s; %s", TABLE, error, self._lost()
+                )
+            return
+        self._complaint, self._missed, self.failed = "", False, False
+
+    async def _flush_unmasqueraded(self, inside: Collection[IPNetwork]) -> None:
+        count = await asyncio.to_thread(flush_unmasqueraded, self._config.pod_cidrs, inside)
+        if count:
+            logger.info("Flushed %d connections that started while the masquerade rule was missing", count)
+
+    def _lost(self) -> str:
+        lost = [] if self._config.no_snat else ["pods do not reach addresses outside the cluster"]
+        if not self._config.userspace_datapath:
+            lost.append("policies apply to kubelet's probes as well")
+        else:
+            lost.append("connections that the node masquerades to its pods skip ingress policies")
+        return ", and ".join(lost)
+
+
+def _order(cidr: IPNetwork) -> tuple[int, int, int]:
+    return cidr.version, int(cidr.network_address), cidr.prefixlen
+
+
+def _label_masqueraded(config: NodeConfig) -> list[str]:
+    """Return chains that give MASQUERADED_TTL to forwarded packets with the gateway's address.
+
+    The origin is known only before source NAT and the address only after it, so a mark links the two chains.
+    A MAC address cannot be the label: setting one needs the egress hook of Linux 5.16.
+    """
+    to_bridge = f'oifname "{config.gateway_name}"'
+    lines = [
+        "  chain before_snat {",
+        "    type filter hook postrouting priority mangle; policy accept;",
+        f"    {to_bridge} meta mark set meta mark and {HOST_LOCAL_MARK - 1:#x}",
+        f"    {to_bridge} fib saddr type local meta mark set meta mark or {HOST_LOCAL_MARK:#x}",
+        "  }",
+        "  chain after_snat {",
+        "    type filter hook postrouting priority 200; policy accept;",
+    ]
+    for address in config.gateway_ips:
+        family, ttl = ("ip", "ip ttl") if address.version == 4 else ("ip6", "ip6 hoplimit")
+        mark = f"{to_bridge} {family} saddr {address} meta mark and {HOST_LOCAL_MARK:#x}"
+        lines += [
+            f"    {mark} == 0 {ttl} set {MASQUERADED_TTL}",
+            f"    {mark} != 0 {ttl} {MASQUERADED_TTL} {ttl} set {MASQUERADED_TTL + 1}",
+        ]
+    return [*lines, "  }"]
+
+
+def ruleset(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
+    """Return the nft script that replaces the table."""
+    return Table(TABLE).text(chains(config, peer_cidrs))
+
+
+def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
+    """Return the table's chains as deterministic text."""
+    everything = sorted({*config.pod_cidrs, *peer_cidrs}, key=_order)
+    lines = []
+    if not config.userspace_datapath:
+        lines += [
+            "  chain output {",
+            "    type filter hook output priority mangle; policy accept;",
+            f'    oifname "{config.gateway_name}" fib saddr type local '
+            f"meta mark set meta mark or {HOST_LOCAL_MARK:#x}",
+            "  }",
+        ]
+    else:
+        lines += [
+            "  chain pods {",
+            "    type filter hook prerouting priority -450; policy accept;",
+            f"    iifgroup {HOST_ENDS} drop",
+            f'    iifname "{UNDERLAY}" notrack',
+            "  }",
+            *_label_masqueraded(config),
+        ]
+    if config.egress or not config.no_snat:
+        lines += ["  chain postrouting {", "    type nat hook postrouting priority srcnat; policy accept;"]
+    masquerade = "masquerade fully-random" if config.random_ports else "masquerade"
+    for own in config.pod_cidrs:
+        family = "ip" if own.version == 4 else "ip6"
+        inside = ", ".join(str(cidr) for cidr in everything if cidr.version == own.version)
+        if config.egress:
+            # Marked packets get here only if another process has removed the Egress SNAT table.
+            lines.append(
+                f'    {family} saddr {{ {inside} }} oifname != "{config.gateway_name}" '
+                f"meta mark and {MASK:#x} != 0 drop"
+            )
+        if not config.no_snat:
+            lines.append(
+                f'    {family} saddr {own} oifname != "{config.gateway_name}" '
+                f"{family} daddr != {{ {inside} }} {masquerade}"
+            )
+    if config.egress or not config.no_snat:
+        lines.append("  }")
+    return "".join(f"{line}\n" for line in lines)

@@ -1,0 +1,79 @@
+"""Netlink sockets, message headers and attributes, for the clients for which pyroute2 is too slow."""
+
+from __future__ import annotations
+
+import errno
+import socket
+import struct
+from collections.abc import Iterator
+
+NETFILTER, GENERIC = 12, 16  # NETLINK_*
+SOL_NETLINK = 270
+REQUEST, ACK, DUMP_INTERRUPTED, REPLACE, DUMP, CREATE = 0x01, 0x04, 0x10, 0x100, 0x300, 0x400  # NLM_F_*
+ERROR, DONE = 2, 3  # message types
+NESTED = 0x8000  # a flag in an attribute's type
+
+HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
+ATTRIBUTE = struct.Struct("=HH")  # length, type
+ROUTE = struct.Struct("=BBBBBBBBI")  # struct rtmsg
+
+Attributes = dict[int, bytes]
+
+
+def open_socket(protocol: int, timeout: float = 5.0) -> socket.socket:
+    """Return an unbound netlink socket. A timeout of 0 makes it non-blocking."""
+    sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol)
+    sock.settimeout(timeout)
+    return sock
+
+
+def message(kind: int, flags: int, sequence: int, body: bytes) -> bytes:
+    return HEADER.pack(HEADER.size + len(body), kind, flags, sequence, 0) + body
+
+
+def malformed() -> OSError:
+    return OSError(errno.EBADMSG, "a netlink message has an invalid length")
+
+
+def headers(data: bytes) -> Iterator[tuple[int, tuple[int, ...]]]:
+    """Yield the offset and the ``HEADER`` fields of each message in a datagram. Raises OSError."""
+    offset, end, unpack = 0, len(data), HEADER.unpack_from
+    while offset < end:
+        header = unpack(data, offset) if offset + HEADER.size <= end else (0,)
+        if not HEADER.size <= header[0] <= end - offset:
+            raise malformed()
+        yield offset, header
+        offset += header[0] + 3 & ~3
+
+
+def error_code(data: bytes, offset: int = 0) -> int:
+    """Return the errno of the ERROR or DONE message at ``offset``; 0 means success."""
+    return -int(struct.unpack_from("=i", data, offset + HEADER.size)[0])
+
+
+def attribute(kind: int, value: bytes) -> bytes:
+    length = ATTRIBUTE.size + len(value)
+    return ATTRIBUTE.pack(length, kind) + value + bytes(-length % 4)
+
+
+def attributes(data: bytes) -> Attributes:
+    """Return the values of consecutive attributes by type, without the type's flag bits."""
+    found, offset, last = {}, 0, len(data) - 4
+    while offset <= last:
+        length, kind = ATTRIBUTE.unpack_from(data, offset)
+        if length < 4:
+            break
+        found[kind & 0x3FFF] = data[offset + 4 : offset + length]
+        offset += length + 3 & ~3
+    return found
+
+
+def array(data: bytes) -> Iterator[bytes]:
+    """Yield the values of consecutive attributes whose types have no meaning. Raises OSError."""
+    offset = 0
+    while offset + ATTRIBUTE.size <= len(data):
+        length, _ = ATTRIBUTE.unpack_from(data, offset)
+        if not ATTRIBUTE.size <= length <= len(data) - offset:
+            raise malformed()
+        yield data[offset + ATTRIBUTE.size : offset + length]
+        offset += length + 3 & ~3

@@ -1,0 +1,181 @@
+"""Replace or modify the agent's nftables tables, each in one transaction."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Callable
+from contextlib import suppress
+from typing import ClassVar, Protocol
+
+from runtime import subprocesses
+
+TIMEOUT = 10.0  # seconds
+COPY_SUFFIX = "-protected"  # see ``nft_protection``
+_COUNTER = re.compile(rb'^[^"\n]*\bcounter packets (\d+) bytes (\d+)', re.MULTILINE)  # not in a comment
+_NO_TABLE = re.compile(rb"^Error: (Could not process rule: )?No such file or directory", re.MULTILINE)
+
+
+class NftError(Exception):
+    """nft is missing, failed, or rejected the rules."""
+
+
+class NftMissing(NftError):
+    """The nft command is not installed."""
+
+
+class ProtectionLost(Exception):
+    """The owner of the protected copies has exited, and the kernel has deleted them."""
+
+
+async def version() -> str:
+    """Return the output of ``nft --version``. Raises NftError, OSError, TimeoutError."""
+    return (await _run("", "--version")).decode(errors="replace").strip()
+
+
+class Protection(Protocol):
+    """A process that changes a table together with its protected copy."""
+
+    port: int  # of its netlink socket
+
+    async def change(self, table: str, commands: str) -> None: ...
+
+
+class Table:
+    """Manages one nftables table, identified by family and name: ``Table("inet antrea")``."""
+
+    protection: ClassVar[Protection | None] = None  # set for the whole process by ``protect_tables``
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.writers: list[int] = []  # netlink ports of the agent's latest changes; nft's port is its PID
+        self._changing = 0
+        self._makers: set[int] = set()  # ports of writers not yet compared with ``writers``
+        self._disturbed = False
+        self._disturbances = 0
+        self._listen: Callable[[], None] = lambda: None
+        self._notify: Callable[[], None] = lambda: None
+        self._applied = ""
+        self._listing = b""  # nft's listing after the last replacement
+
+    def text(self, chains: str) -> str:
+        """Return the nft script that creates or replaces the table."""
+        return f"table {self.name}\ndelete table {self.name}\ntable {self.name} {{\n{chains}}}\n"
+
+    async def replace(self, chains: str) -> None:
+        """Make the table contain exactly these chains, undoing external changes. If it already does, this
+        costs one listing. Raises NftError, OSError, TimeoutError.
+        """
+        with suppress(NftError):  # a table that cannot be listed is still repaired; the next listing raises
+            if chains == self._applied and self._listing and await self._list() == self._listing:
+                return
+        self._applied, before = "", self._disturbances
+        await self.change(self.text(chains))
+        self._listing = await self._list()
+        self._listen()
+        if self._disturbances == before:  # otherwise the listing may include external changes
+            self._applied = chains
+
+    async def check(self, chains: str) -> None:
+        """Validate the chains with nft and the kernel without applying them. Raises like ``replace``."""
+        await _run(self.text(chains), "--check", "-f", "-")
+
+    async def exists(self) -> bool:
+        """Return whether the table or its protected copy exists. Raises like ``replace``."""
+        return await _exists(self.name) or bool(self.protection and await _exists(self.name + COPY_SUFFIX))
+
+    async def counters(self) -> list[tuple[int, int]]:
+        """Return packets and bytes for each rule with a counter, in order. Raises like ``replace``."""
+        listing = await _run("", "--terse", "list", "table", *self.name.split())
+        return [(int(packets), int(size)) for packets, size in _COUNTER.findall(listing)]
+
+    async def packets_by_comment(self) -> dict[str, int]:
+        """Return the packet counts summed by rule comment. Raises like ``replace``."""
+        listed = (await _run("", "list", "table", *self.name.split())).decode()
+        found: dict[str, int] = {}
+        for packets, comment in re.findall(r'counter packets (\d+) .*comment "(.*)"', listed):
+            found[comment] = found.get(comment, 0) + int(packets)
+        return found
+
+    async def change(self, commands: str) -> None:
+        """Run nft commands on the table in one transaction. Raises like ``replace``."""
+        if not self._changing:
+            self.writers.clear()
+        self._changing += 1
+        try:
+            if self.protection:
+                self.writers.append(self.protection.port)
+                with suppress(ProtectionLost):
+                    return await self.protection.change(self.name, commands)
+            await _run(commands, "-f", "-", writers=self.writers)
+        finally:
+            self._listen()  # the kernel queues its events before nft exits
+            self._changing -= 1
+            self._judge()
+
+    async def remove(self) -> None:
+        """Delete the table if it exists. Raises like ``replace``."""
+        self._applied = ""
+        await self.change(f"table {self.name}\ndelete table {self.name}\n")
+
+    # For ``agent.host.hostwatch``, which reports each change and the process that made it.
+
+    def follow(self, listen: Callable[[], None], tell: Callable[[], None]) -> None:
+        """Enable the detection of changes that other processes make to this table.
+
+        ``listen`` must pass pending nftables events to ``heard``. ``tell`` is called after such a change.
+        """
+        self._listen, self._notify = listen, tell
+
+    def heard(self, port: int) -> None:
+        """Record that the process with this netlink port changed the table."""
+        self._makers.add(port)
+        self._judge()
+
+    def invalidate(self) -> None:
+        """Make the table's owner write the whole table at its next sync."""
+        self._applied, self._disturbed = "", True
+        self._disturbances += 1
+
+    def disturbed(self) -> bool:
+        """Return whether another process has changed the table since the last call."""
+        disturbed, self._disturbed = self._disturbed, False
+        return disturbed
+
+    def _judge(self) -> None:
+        if self._changing:
+            return
+        makers, self._makers = self._makers, set()
+        if not makers.issubset(self.writers):
+            self._disturbed = True
+            self._disturbances += 1
+            self._notify()
+
+    async def _list(self) -> bytes:
+        """Return the table's listing without counters; empty if the table does not exist."""
+        return await _run("", "--stateless", "list", "table", *self.name.split())
+
+
+async def _exists(table: str) -> bool:
+    return bool(await _run("", "--terse", "list", "table", *table.split()))
+
+
+async def _run(text: str, *arguments: str, writers: list[int] | None = None) -> bytes:
+    """Run nft and return its output. Listing a missing table returns nothing; any other failure raises
+    NftError with nft's message."""
+    program = shutil.which("nft") or shutil.which("nft", path="/usr/sbin:/sbin")
+    if program is None:
+        raise NftMissing("the command nft is missing (Debian's package nftables)")
+    started = None if writers is None else writers.append
+    try:
+        process = await subprocesses.run(
+            [program, *arguments], stdin=text.encode(), timeout=TIMEOUT, started=started
+        )
+    except TimeoutError:
+        raise TimeoutError(f"nft has not finished within {TIMEOUT:g} s") from None
+    if process.returncode == 0:
+        return process.stdout
+    if "list" in arguments and _NO_TABLE.search(process.stderr):
+        return b""
+    message = process.stderr.decode(errors="replace").strip().replace("\n", " ")[:500]
+    raise NftError(message or f"nft {' '.join(arguments)} exited with status {process.returncode}")

@@ -1,0 +1,270 @@
+"""Data types shared by the agent's policy, Pod and Node logic and the flow pipeline.
+
+This module does no I/O and imports nothing else from the agent.
+"""
+
+from __future__ import annotations
+
+import enum
+import ipaddress
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+import msgspec
+
+IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
+IPInterface = ipaddress.IPv4Interface | ipaddress.IPv6Interface
+IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
+
+# Replaces the Pod key on an external node, which receives only its own ExternalEntity (whose name may
+# change).
+THIS_MACHINE = ("", "")
+
+
+class PoolSubnet(NamedTuple):
+    """The physical subnet of a Pod whose address comes from an IPPool."""
+
+    prefix_length: int
+    gateway: IPAddress
+    vlan: int
+
+
+@dataclass(frozen=True, slots=True)
+class PodInterface:
+    """A pod's attachment to br-int, as recorded in the external_ids of its OVS port."""
+
+    name: str  # the name of the OVS port and of the host end of the veth
+    namespace: str
+    pod: str
+    container_id: str
+    mac: str  # aa:bb:cc:dd:ee:ff
+    ips: tuple[IPAddress, ...]
+    ofport: int
+    pod_uid: str = ""
+    ifname: str = "eth0"  # the name inside the Pod
+    external: bool = False  # an external node's own interface; ``pod`` is its ExternalEntity
+    subnet: PoolSubnet | None = None  # only for a pool Pod in bridging mode
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """The Pod's (Namespace, name)."""
+        return THIS_MACHINE if self.external else (self.namespace, self.pod)
+
+
+class TrafficMode(enum.Enum):
+    """How pods' packets travel between nodes; the values are those of trafficEncapMode (Antrea v2.7)."""
+
+    ENCAP = "encap"  # through a tunnel
+    NO_ENCAP = "noEncap"  # routed, by the node within its subnet and by the network beyond
+    HYBRID = "hybrid"  # routed within a subnet, through a tunnel between subnets
+    POLICY_ONLY = "networkPolicyOnly"  # routed by the primary CNI plugin
+
+    @classmethod
+    def parse(cls, text: str) -> TrafficMode:
+        """Parse a mode name, ignoring case. Raises ValueError."""
+        for mode in cls:
+            if mode.value.lower() == text.lower():
+                return mode
+        raise ValueError(f"{text!r} is no traffic mode")
+
+    @property
+    def tunnels(self) -> bool:
+        """Whether there is a tunnel port."""
+        return self in (TrafficMode.ENCAP, TrafficMode.HYBRID)
+
+    @property
+    def chained(self) -> bool:
+        """Whether another CNI plugin gives pods their network, and this agent only enforces policies."""
+        return self is TrafficMode.POLICY_ONLY
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteNode:
+    """A peer Node's tunnel and routing data: one Pod CIDR and gateway address per IP family."""
+
+    name: str
+    transport_ips: tuple[IPAddress, ...]  # the tunnel endpoint or next hop
+    pod_cidrs: tuple[IPNetwork, ...]
+
+    @property
+    def gateway_ips(self) -> tuple[IPAddress, ...]:
+        """The Node's gateway (antrea-gw0) IPs: the first address of each Pod CIDR."""
+        return tuple(cidr[1] for cidr in self.pod_cidrs)
+
+
+@dataclass(frozen=True, slots=True)
+class NodeConfig:
+    """The local Node's network configuration, available once br-int, the gateway and any tunnel
+    port exist.
+    """
+
+    name: str
+    transport_ips: tuple[IPAddress, ...]
+    pod_cidrs: tuple[IPNetwork, ...]  # none where another CNI plugin gives pods their addresses
+    gateway_name: str  # antrea-gw0
+    gateway_mac: str
+    gateway_ips: tuple[IPAddress, ...]  # one of each family that pods may use
+    gateway_ofport: int
+    tunnel_ofport: int  # 0: there is no tunnel
+    uplink_ofport: int | None = None
+    external: bool = False  # an ExternalNode, named NAMESPACE/NAME: no pods, and nothing is routed
+    userspace_datapath: bool = False  # datapath_type=netdev: no marks across taps, SCTP stateless
+    meters: bool = True  # the datapath supports OpenFlow meters
+    antrea_policy: bool = True  # whether there are tables for Antrea-native policies (gate AntreaPolicy)
+    proxy: bool = False  # whether Services are balanced here (AntreaProxy), not by kube-proxy
+    proxy_all: bool = False  # also NodePorts and external addresses (antreaProxy.proxyAll)
+    dsr: bool = False  # direct server return to external clients (gate LoadBalancerModeDSR)
+    egress: bool = False  # whether pods may leave the cluster with Egress IPs (gate Egress, and a tunnel)
+    traffic_shaping: bool = False  # whether their bandwidth is limited (gate EgressTrafficShaping)
+    flow_export: bool = False  # the agent gets a copy of each denied packet (gate FlowExporter)
+    mtu: int = 1450  # of the gateway and of pods' interfaces, tunnel overhead already taken off
+    traffic_mode: TrafficMode = TrafficMode.ENCAP
+    transport_subnets: tuple[IPNetwork, ...] = ()  # of transport_ips; Nodes in them are on-link
+    no_snat: bool = False  # pods' packets leave the cluster with the pods' own addresses
+    random_ports: bool = False  # SNAT uses fully random source ports
+    ipsec: bool = False  # tunnels use only one address of each Node: ``agent.net.traffic.ipsec_end``
+    multicast: bool = False  # multicast.enable, and the gate Multicast
+    bgp: bool = False  # routers may send traffic for any Service address here (gate BGPPolicy)
+    traffic_control: bool = False  # whether there is a table for the gate TrafficControl
+    multicluster: bool = False  # multicluster.enableGateway, and the gate Multicluster
+
+    @property
+    def ipv4(self) -> bool:
+        return any(ip.version == 4 for ip in self.gateway_ips)
+
+    @property
+    def ipv6(self) -> bool:
+        return any(ip.version == 6 for ip in self.gateway_ips)
+
+
+class Direction(enum.Enum):
+    INGRESS = "In"
+    EGRESS = "Out"
+
+
+class Action(enum.Enum):
+    ALLOW = "Allow"
+    DROP = "Drop"
+    REJECT = "Reject"
+    PASS = "Pass"
+
+
+class OFPort(msgspec.Struct, frozen=True):
+    """An OpenFlow port of br-int, as the source of an egress rule or the destination of an ingress rule."""
+
+    number: int
+
+
+class ServiceName(NamedTuple):
+    """An address clause that matches traffic to any address of a Service. The datapath resolves it to the
+    Service's current OpenFlow group IDs.
+    """
+
+    namespace: str
+    name: str
+
+
+class IdentityBlock(msgspec.Struct, frozen=True, gc=False):
+    """The label identities that equal ``value`` in the bits of ``mask``, as a source in another cluster."""
+
+    value: int
+    mask: int
+
+
+Address = IPAddress | IPNetwork | OFPort | ServiceName | IdentityBlock
+
+
+def has_ipv6_groups(addresses: Iterable[Address]) -> bool:
+    """Return whether one of the addresses is a block of IPv6 multicast groups."""
+    return any(type(each) is ipaddress.IPv6Network and each.is_multicast for each in addresses)
+
+
+class ServicePort(msgspec.Struct, frozen=True):
+    """One protocol and port entry of a rule, with named ports resolved. If empty, it matches all traffic."""
+
+    protocol: str | None = None  # TCP, UDP, SCTP, ICMP, IGMP
+    port: int | None = None
+    end_port: int | None = None
+    icmp_type: int | None = None
+    icmp_code: int | None = None
+    src_port: int | None = None
+    src_end_port: int | None = None
+    group: IPAddress | None = None  # the destination of IGMP messages
+    igmp_type: int | None = None
+    igmp_group: str = ""  # the rule's groupAddress
+
+
+class L7Protocol(NamedTuple):
+    """One entry of a rule's l7Protocols. An empty field matches anything."""
+
+    name: str  # http or tls
+    host: str = ""  # for TLS, the server name
+    method: str = ""
+    path: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyReference:
+    """A reference to the original policy that a user created (a NetworkPolicyReference)."""
+
+    type: str  # K8sNetworkPolicy, AntreaNetworkPolicy, AntreaClusterNetworkPolicy …
+    namespace: str
+    name: str
+    uid: str
+
+    def __str__(self) -> str:
+        if self.type in ("AntreaClusterNetworkPolicy", "K8sClusterNetworkPolicy"):
+            return f"{self.type}:{self.name}"
+        return f"{self.type}:{self.namespace}/{self.name}"
+
+
+class Precedence(NamedTuple):
+    """The evaluation order of an Antrea-native rule; lower values are evaluated first."""
+
+    tier: int  # the priority of the policy's tier
+    policy: float  # the policy's priority in its tier
+    rule: int  # the rule's place in its policy
+
+    @property
+    def is_baseline(self) -> bool:
+        """Whether the rule is in one of the last two tiers, which are evaluated after Kubernetes policies."""
+        return self.tier in (253, 254)
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyRule:
+    """A rule ready for the datapath, with all names and group members resolved to addresses.
+
+    ``id`` identifies the policy, rule and resolved service variant. It is stable across restarts, and
+    conjunction IDs are stored under it. Empty ``sources`` or ``destinations`` match nothing; "any" is a /0
+    network for each IP family in use. ``isolated`` lists the ports (egress: sources, ingress: destinations)
+    that are subject to Kubernetes' default deny in this direction.
+    """
+
+    id: str
+    policy: PolicyReference
+    direction: Direction
+    sources: frozenset[Address]
+    destinations: frozenset[Address]
+    services: tuple[ServicePort, ...] = ()  # empty: any traffic
+    action: Action | None = Action.ALLOW  # None: only isolation (the synthetic deny rule)
+    isolated: frozenset[Address] = field(default_factory=frozenset)
+    precedence: Precedence | None = None  # None: a Kubernetes policy, whose rules have no order
+    enable_logging: bool = False
+    name: str = ""
+    log_label: str = ""
+    layer7: tuple[L7Protocol, ...] = ()  # restricts the requests that an Allow rule permits
+    asking: frozenset[OFPort] = frozenset()  # FQDN egress rules: Pods whose DNS responses are held
+    on_node: bool = False  # applied to the node itself instead of pods; that side of the rule is empty
+    staged: bool = False  # counted and logged, never enforced
+
+    def fail_closed(self) -> PolicyRule | None:
+        """Return a deny-only version of this rule, or None if omitting the rule allows no extra traffic."""
+        if self.staged:
+            return None
+        if self.isolated:
+            return replace(self, action=None)
+        if self.action is Action.PASS or self.layer7:
+            return replace(self, action=Action.DROP, layer7=())
+        return self if self.action in (Action.DROP, Action.REJECT) else None

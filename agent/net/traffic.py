@@ -1,0 +1,42 @@
+"""Choose the path to another Node's Pods for each traffic mode (Antrea v2.7).
+
+Flows, routes and the tunnel's neighbor entries all use this choice.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable
+
+from agent.net.model import IPAddress, IPNetwork, NodeConfig, RemoteNode, TrafficMode
+
+
+class Path(enum.Enum):
+    TUNNEL = "tunnel"
+    NEIGHBOUR = "neighbour"  # the node routes to the peer's own address, which is in its subnet
+    NETWORK = "network"  # the node has no route of its own: routers know the peer's pod CIDR
+
+
+def path_to(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> Path:
+    """Return the path from ``node`` to a Pod CIDR of ``peer``."""
+    if node.traffic_mode is TrafficMode.ENCAP:
+        return Path.TUNNEL
+    if next_hop(node, peer, cidr) is not None:
+        return Path.NEIGHBOUR
+    return Path.TUNNEL if node.traffic_mode is TrafficMode.HYBRID else Path.NETWORK
+
+
+def next_hop(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> IPAddress | None:
+    """The peer's address of the CIDR's family, if it is in a subnet of this node."""
+    for ip in peer.transport_ips:
+        if ip.version == cidr.version and any(
+            ip.version == subnet.version and ip in subnet for subnet in node.transport_subnets
+        ):
+            return ip
+    return None
+
+
+def ipsec_end(node: NodeConfig, addresses: Iterable[IPAddress]) -> IPAddress | None:
+    """Return the peer address that IPsec protects, preferring IPv4. It serves Pods of both families."""
+    families = {ip.version for ip in node.transport_ips}
+    return min((ip for ip in addresses if ip.version in families), key=lambda ip: ip.version, default=None)

@@ -1,0 +1,30 @@
+"""Fixed ports, addresses, packet marks and link names that several parts of the agent use."""
+
+import ipaddress
+import re
+
+TUNNEL_PORTS = {"geneve": 6081, "vxlan": 4789}  # the default UDP port of each tunnel type
+STT_PORT = 7471  # TCP
+FLOWTABLE = "inet antrea-flowtable"  # the nftables table of hostNetworkAcceleration
+GOSSIP_PORT = 10351  # the default of clusterPort
+
+# Virtual addresses, by IP version (Antrea v2.7). The first is the next hop from the host into the bridge, and
+# the source of packets that the bridge sends back to the host. The host translates the destination of
+# NodePort packets to the second.
+VIRTUAL_IP = {4: ipaddress.ip_address("169.254.0.253"), 6: ipaddress.ip_address("fc01::aabb:ccdd:eeff")}
+VIRTUAL_NODE_IP = {4: ipaddress.ip_address("169.254.0.252"), 6: ipaddress.ip_address("fc01::aabb:ccdd:eefe")}
+
+EGRESS_MARKS = range(1, 256)  # each identifies one local Egress IP between Open vSwitch and the host
+
+EGRESS_LINK = "antrea-egress0"
+VLAN_LINK = re.compile(r"antrea-ext\.[0-9]+")
+IPVS_LINK = "kube-ipvs0"  # kube-proxy assigns the addresses of all Services to it, on every Node
+
+# Userspace datapath: the TTL of packets that the host has forwarded and masqueraded to the gateway's address.
+MASQUERADED_TTL = 63
+
+SECONDARY_BRIDGE_ALIAS = "antrea-secondary-bridge"  # identifies its link, whose name the user chooses
+BIRD_CONFIG = "bgp/bird.conf"  # in the agent's run directory
+# Bridging mode: br-int's port to the physical network, and the bytes before the IP in a pool Pod's MAC.
+BRIDGING_PORT = "antrea-wire"
+POOL_MAC_PREFIX = bytes.fromhex("a6e7")
