@@ -1,1 +1,1 @@
-"""PacketCaptures. They are checked and stored, and nothing is captured."""
+"""Admit PacketCaptures, relay their files from the agents, and serve LocalPacketCaptures."""

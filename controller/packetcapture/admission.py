@@ -1,16 +1,17 @@
-"""PacketCapture: whoever has packets sent to a file server must be allowed to read the Secret used for it."""
+"""Validate PacketCaptures: a user who sets a file server must be allowed to read its credentials Secret."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable
 from typing import Annotated, Final
 
+from apis.antrea.packetcaptures import FILE_SERVER_SECRET
 from apis.gojson import Named, marshal, unmarshal
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict
 from controller.admission.objects import V1Alpha1
 from controller.admission.secret_access import Purpose, SecretAccess
 
-SECRET: Final = "antrea-packetcapture-fileserver-auth"  # in the namespace of antrea-controller
+SECRET: Final = FILE_SERVER_SECRET
 PURPOSE: Final = Purpose("file server authentication Secret", "used to authenticate to the file server")
 
 
