@@ -1,0 +1,1 @@
+"""NodeLatencyMonitor: ping the other Nodes, and report latency and loss."""
