@@ -1,0 +1,173 @@
+"""Forward multicast between antrea-gw0 and the Node's interfaces with nftables, and join groups there.
+
+Streams continue while no agent runs. The kernel leaves the agent's groups when it exits, so a rule drops
+those leave messages, and the interfaces are set to accept all multicast frames.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
+
+from pyroute2 import IPRoute
+from pyroute2.netlink.rtnl.ifinfmsg import IFF_ALLMULTI
+
+from agent.core.context import Agent
+from agent.features.multicast import igmp
+from agent.features.multicast.sockets import MembershipSockets
+from agent.host.gateway import link_index
+from agent.host.hostwatch import HostSubscription
+from agent.host.netlink import Netlink
+from agent.host.nft import NftError, Table
+from agent.host.transport import transport_devices
+from agent.net.model import NodeConfig, TrafficMode
+from runtime.tasks import Supervisor
+from runtime.workqueue import ReconcileLoop
+
+TABLE = "ip antrea-multicast"
+ALLMULTI = "allmulti"  # a directory with an empty file for each interface on which the agent set the flag
+_ROUTABLE = "ip daddr 224.0.1.0-239.255.255.255 ip protocol != 2"
+_FIRST_ROUTABLE = 0xE0000100
+_EXPECTED = (LookupError, NftError, OSError)
+
+
+class HostForwarding:
+    """``groups`` is a live view of the groups that have local members."""
+
+    def __init__(self, agent: Agent, directory: Path, groups: Collection[int]) -> None:
+        self._node = agent.node
+        self._netlink = agent.host
+        self._configured = agent.settings.config.multicast.multicast_interfaces
+        self._encrypted = agent.settings.encryption != "none"
+        self._directory = directory
+        self._groups = groups
+        self._table = Table(TABLE)
+        self._sockets = MembershipSockets()
+        self._interfaces: dict[str, int] = {}
+        self._transport = ""
+        self._protected: set[int] = set()  # the groups whose leave messages the table drops
+        self._links = ReconcileLoop("multicast-interfaces", self._sync_links, expected=_EXPECTED, resync=60)
+        self._joins = ReconcileLoop("multicast-joins", self._sync_joins, expected=_EXPECTED, cooldown=0.01)
+        self._rules = ReconcileLoop(
+            "multicast-nftables", self._sync_rules, expected=_EXPECTED, debounce=0.1, at_start=False
+        )
+        self._subscription = HostSubscription(self._links.trigger_now, tables=(self._table,), addresses=True)
+
+    def start(self, supervisor: Supervisor) -> None:
+        self._netlink.watch.follow(self._subscription)
+        supervisor.start("multicast-interfaces", self._links.run)
+        supervisor.start("multicast-joins", self._joins.run)
+        supervisor.start("multicast-nftables", self._rules.run)
+
+    def groups_changed(self) -> None:
+        self._joins.trigger()
+        self._rules.trigger()
+
+    async def _sync_links(self) -> None:
+        await self._netlink.watch.start()
+        self._transport, self._interfaces = await self._netlink.run(self._prepare_links)
+        self._joins.trigger_now()
+        self._rules.trigger_now()
+        if missing := sorted(set(self._configured) - self._interfaces.keys()):
+            raise LookupError(
+                f"multicast.multicastInterfaces lists {', '.join(missing)}, but this Node has no such "
+                "external interface: create it, or remove it from the list"
+            )
+
+    def _prepare_links(self, ipr: IPRoute) -> tuple[str, dict[str, int]]:
+        gateway = link_index(ipr, self._node.gateway_name)
+        transport = transport_devices(ipr, self._node.transport_ips, gateway).get(4)
+        if transport is None:
+            raise LookupError("no interface has this Node's IPv4 address: check transportInterface")
+        indexes = {transport, *(each for name in self._configured for each in ipr.link_lookup(ifname=name))}
+        self._subscription.links = frozenset((gateway, *indexes))
+        links = {index: ipr.get_links(index)[0] for index in indexes - {gateway}}
+        interfaces = {str(link.get("ifname")): index for index, link in links.items()}
+        (self._directory / ALLMULTI).mkdir(parents=True, exist_ok=True)
+        for name, index in interfaces.items():
+            if not links[index]["flags"] & IFF_ALLMULTI:
+                (self._directory / ALLMULTI / name).touch()
+                ipr.link("set", index=index, flags=IFF_ALLMULTI, change=IFF_ALLMULTI)
+        _reset_allmulti(ipr, self._directory, keep=interfaces)
+        return str(links[transport].get("ifname")), interfaces
+
+    def _routable_groups(self) -> set[int]:
+        return {group for group in self._groups if group >= _FIRST_ROUTABLE}
+
+    async def _sync_joins(self) -> None:
+        # A group is left only after the table has stopped dropping its leave message.
+        groups, indexes = self._routable_groups() | self._protected, list(self._interfaces.values())
+
+        def update() -> None:
+            joins = {(index, group) for index in indexes for group in groups}
+            self._sockets.retain(joins)
+            self._sockets.join(joins)
+
+        await asyncio.to_thread(update)
+
+    async def _sync_rules(self) -> None:
+        if not self._interfaces:
+            return
+        names, groups = sorted(self._interfaces), self._routable_groups()
+        # With encryption, Pods' packets leave in plain text only through explicitly listed interfaces.
+        outbound = [name for name in names if name in self._configured or not self._encrypted]
+        self._protected |= groups
+        try:
+            await self._table.replace(chains(self._node, self._transport, names, outbound, groups))
+        except NftError as error:
+            raise NftError(f"{error}; multicast needs the kernel module nft_dup_ipv4") from error
+        finally:
+            self._protected = groups
+            self._joins.trigger()
+
+
+def chains(
+    node: NodeConfig, transport: str, inbound: list[str], outbound: list[str], groups: Collection[int]
+) -> str:
+    """Return the table's chains. ``dup`` decrements the TTL in prerouting, and never copies a copy."""
+    pods = next(cidr for cidr in node.pod_cidrs if cidr.version == 4)
+    gateway = f'"{node.gateway_name}"'
+    interfaces = "{ " + ", ".join(f'"{name}"' for name in inbound) + " }"
+    routed, copy = f"{_ROUTABLE} ip ttl > 1", "dup to ip daddr device"
+    prerouting = [
+        "type filter hook prerouting priority -440; policy accept;",  # before defragmentation
+        f"{routed} iifname {interfaces} ip saddr != {pods} fib saddr type != local {copy} {gateway}",
+        *(f'{routed} iifname {gateway} ip saddr {pods} {copy} "{name}"' for name in outbound),
+    ]
+    output = [
+        "type filter hook output priority 300; policy accept;",  # after the Node's policies
+        f"{routed} oifname {interfaces} ip saddr != {pods} {copy} {gateway}",
+    ]
+    if node.traffic_mode is TrafficMode.ENCAP:
+        address = next(ip for ip in node.transport_ips if ip.version == 4)
+        output.append(f'{_ROUTABLE} oifname "{transport}" ip saddr {pods} ip saddr set {address}')
+    if groups:
+        joined = "{ " + ", ".join(map(hex, sorted(groups))) + " }"
+        message = f"ip protocol 2 oifname {interfaces} @th,0,8"
+        output += [
+            f"{message} {igmp.LEAVE} @th,32,32 {joined} drop",
+            f"{message} {igmp.REPORT_V3} @th,64,8 {igmp.TO_INCLUDE} @th,96,32 {joined} drop",
+        ]
+    return "".join(
+        f"  chain {name} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
+        for name, lines in (("prerouting", prerouting), ("output", output))
+    )
+
+
+def _reset_allmulti(ipr: IPRoute, directory: Path, keep: Collection[str] = ()) -> None:
+    for marker in directory.glob(f"{ALLMULTI}/*"):
+        if marker.name not in keep:
+            for index in ipr.link_lookup(ifname=marker.name):
+                ipr.link("set", index=index, flags=0, change=IFF_ALLMULTI)
+            marker.unlink()
+
+
+async def clean_up(netlink: Netlink, directory: Path) -> None:
+    """Remove the host state of a previous agent that had multicast enabled. Raises NftError, OSError."""
+    await Table(TABLE).remove()
+    await netlink.run(lambda ipr: _reset_allmulti(ipr, directory))
+    with suppress(FileNotFoundError):
+        await asyncio.to_thread(shutil.rmtree, directory)

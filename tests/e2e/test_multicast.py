@@ -1,0 +1,372 @@
+"""Multicast with real packets. Pods a and a2 are on node-1, b on node-2, and c on node-3."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import socket
+import struct
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from agent.net.frame import checksum
+from lab import apply, pods
+from lab.handle import Lab
+from tests.docs.pages import ROOT
+from tests.docs.reader import LabReader
+from tests.e2e.test_restarts import list_messages, wait_until_up
+from tests.support.lab import command, running_lab
+from tests.support.multicast import Host, delivers_once, drain, new_group, reach
+from tests.support.patience import stretched
+from tests.support.podnet import inside
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+
+NODES = {"a": "node-1", "a2": "node-1", "b": "node-2", "c": "node-3"}
+POLICIES = "/apis/crd.antrea.io/v1beta1/namespaces/default/networkpolicies"
+STATS = "/apis/stats.antrea.io/v1alpha1"
+IP_ADD_SOURCE_MEMBERSHIP = 39
+
+
+def until(read: Callable[[], Any], expected: Any = True) -> None:
+    deadline = time.monotonic() + stretched(60)
+    while (found := read()) != expected:
+        assert time.monotonic() < deadline, f"expected {expected}, found {found}"
+        time.sleep(0.2)
+
+
+class Cluster:
+    def __init__(self, lab: Lab) -> None:
+        self.lab, self.outside = lab, Host.outside(lab)
+        self.a, self.a2, self.b, self.c = self.add_pods(**NODES)
+        self.node1, self.node2 = (Host(str(lab.node_netns(f"node-{n}")), f"172.31.0.{n}") for n in (1, 2))
+
+    def api(self, request: Callable[[Any], Any]) -> Any:
+        async def run() -> Any:
+            async with self.lab.client() as client:
+                return await request(client)
+
+        return asyncio.run(run())
+
+    def get(self, path: str) -> Any:
+        return json.loads(self.api(lambda client: client.get(path)))
+
+    def delete(self, path: str) -> None:
+        self.api(lambda client: client.request("DELETE", path))
+
+    def add_pods(self, **nodes: str) -> list[Host]:
+        documents = [pods.pod(name, {"name": name}, node=node) for name, node in nodes.items()]
+        self.api(lambda client: apply.apply_all(client, documents))
+        keys = [f"default/{name}" for name in nodes]
+        ready = self.api(lambda client: self.lab.wait_pods_ready(client, keys, stretched(60)))
+        return [Host.of(pod) for name in nodes for pod in ready if pod.name == name]
+
+    def policy(self, pod: str, annotations: dict[str, str] | None = None, **rules: Any) -> None:
+        spec = {"priority": 1, "appliedTo": [{"podSelector": {"matchLabels": {"name": pod}}}], **rules}
+        metadata = {"name": pod, "annotations": annotations or {}}
+        body = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "NetworkPolicy", "metadata": metadata}
+        self.api(lambda client: client.create(POLICIES, body | {"spec": spec}))
+        if not annotations:
+            until(lambda: self.get(f"{POLICIES}/{pod}").get("status", {}).get("currentNodesRealized"), 1)
+
+    def run(self, node: str, line: str) -> str:
+        return self.lab.run_on_node(node, line.split(), stretched(60)).stdout
+
+    def flows(self, node: str, group: str = "224.0.0.0/4") -> int:
+        """Count the multicast pipeline's flows for groups."""
+        match = f"cookie=0x50000000000/0xff0000000000,ip,nw_dst={group}"
+        return self.run(node, f"ovs-ofctl -O OpenFlow15 dump-flows br-int {match}").count("nw_dst=")
+
+    def log(self, node: str, name: str = "antrea-agent.log") -> str:
+        return "".join(path.read_text() for path in self.lab.directory.node(node).log.rglob(name))
+
+    def members(self, group: str) -> list[str]:
+        items = self.get(f"{STATS}/multicastgroups")["items"]
+        return [pod["name"] for item in items if item["group"] == group for pod in item["pods"]]
+
+    def pod_counts(self, node: str) -> dict[str, list[str]]:
+        header, *rows = map(
+            str.split, self.run(node, f"{command('antctl')} get podmulticaststats").splitlines()
+        )
+        assert header == ["NAMESPACE", "NAME", "INBOUND", "OUTBOUND"]
+        return {row[1]: row[2:] for row in rows if row}
+
+    def rule_counts(self, policy: str) -> dict[str, int]:
+        stats = self.get(f"{STATS}/namespaces/default/antreanetworkpolicystats/{policy}")
+        return {rule["name"]: rule["trafficStats"]["packets"] for rule in stats.get("ruleTrafficStats", ())}
+
+    def verdict(self, pod: str, protocol: str) -> str:
+        spec = {"source": {"pod": {"name": pod}}, "destination": {"ip": "239.1.1.1"}, "protocol": protocol}
+        body = {"apiVersion": "reachability.antrea.io/v1alpha1", "kind": "ConnectionReview", "spec": spec}
+        path = "/apis/reachability.antrea.io/v1alpha1/connectionreviews"
+        return str(json.loads(self.api(lambda client: client.create(path, body)))["status"]["verdict"])
+
+    def restart(self, *nodes: str, **settings: Any) -> None:
+        starts = {node: self.log(node).count(f"node {node} is ready") for node in nodes}
+        for node in nodes:
+            path = self.lab.directory.node(node).agent_config
+            path.write_text(yaml.safe_dump(yaml.safe_load(path.read_text()) | settings))
+            self.lab.kill(f"{node}/antrea-agent")
+        until(lambda: all(self.log(node).count(f"node {node} is ready") > starts[node] for node in nodes))
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Cluster]:
+    with running_lab(
+        "mcast", nodes=3, family="dual", agent_config=ROOT / "docs/examples/multicast.conf"
+    ) as lab:
+        made = Cluster(lab)
+        yield made
+        for node in lab.directory.nodes():
+            assert not re.search(r'File ".*features/multicast', made.log(node))
+
+
+def exchange(cluster: Cluster, seen_outside: str) -> None:
+    """Send from a Pod, a Node and an outside host to receivers of all kinds."""
+    hosts = cluster.a, cluster.a2, cluster.b, cluster.c, cluster.node1, cluster.node2, cluster.outside
+    group = new_group()
+    with ExitStack() as stack:
+        receivers = [stack.enter_context(host.join(group)) for host in hosts]
+        assert delivers_once(cluster.a, *receivers) == [cluster.a.ip] * 4 + [seen_outside] * 3
+        for sender in (cluster.node1, cluster.outside):
+            assert delivers_once(sender, *receivers) == [sender.ip] * 7
+
+
+def test_every_member_gets_each_packet_once(cluster: Cluster) -> None:
+    exchange(cluster, seen_outside=cluster.node1.ip)
+
+
+def test_fragmented_datagrams_and_link_local_groups(cluster: Cluster) -> None:
+    group = new_group()
+    with cluster.b.join(group) as pod, cluster.outside.join(group) as outside:
+        for receiver in (pod, outside):
+            assert len(reach(cluster.a, receiver, size=4000)[-1][0]) == 4000
+    with cluster.b.join("224.0.0.251") as pod, cluster.outside.join("224.0.0.251") as outside:
+        delivers_once(cluster.a, pod)
+        assert drain(outside) == []
+
+
+@pytest.mark.parametrize("version", [1, 2, 3])
+def test_a_membership_ends_with_a_leave_or_with_the_pod(cluster: Cluster, version: int) -> None:
+    (pod,), group = cluster.add_pods(**{f"v{version}": "node-2"}), new_group()
+    with inside(pod.netns):
+        Path("/proc/sys/net/ipv4/conf/eth0/force_igmp_version").write_text(str(version))
+    with pod.join(group) as receiver:
+        delivers_once(cluster.a, receiver)
+        until(lambda: group in cluster.run("node-2", "ip maddr show dev br-phy").split())
+    if version == 1:  # has no leave message
+        cluster.delete("/api/v1/namespaces/default/pods/v1")
+    until(lambda: cluster.flows("node-1", group) + cluster.flows("node-2", group), 0)
+    until(lambda: group not in cluster.run("node-2", "ip maddr show dev br-phy").split())
+
+
+def test_a_source_specific_membership(cluster: Cluster) -> None:
+    with cluster.b.open() as receiver:
+        receiver.bind(("232.1.1.1", 5000))
+        request = b"".join(map(socket.inet_aton, ("232.1.1.1", cluster.b.ip, cluster.a.ip)))
+        receiver.setsockopt(socket.IPPROTO_IP, IP_ADD_SOURCE_MEMBERSHIP, request)
+        delivers_once(cluster.a, receiver)
+    until(lambda: cluster.flows("node-2", "232.1.1.1"), 0)
+
+
+def test_policies_and_statistics(cluster: Cluster) -> None:
+    sender, limited, free = cluster.add_pods(sender="node-1", limited="node-2", free="node-1")
+    public, muted, private = groups = [new_group() for _ in range(3)]
+
+    def data(name: str, action: str, group: str) -> dict[str, Any]:
+        return {"name": name, "action": action, "to": [{"ipBlock": {"cidr": f"{group}/32"}}]}
+
+    def igmp(name: str, action: str, **fields: Any) -> dict[str, Any]:
+        return {"name": name, "action": action, "protocols": [{"igmp": fields}], "enableLogging": True}
+
+    cluster.policy("sender", egress=[data("public", "Allow", public), data("muted", "Drop", muted)])
+    cluster.policy("free", {"policy.antrea.io/enforcement": "audit"}, egress=[igmp("trial", "Drop")])
+    reports = [igmp("private", "Drop", igmpType=0x22, groupAddress=private), igmp("others", "Allow")]
+    cluster.policy("limited", egress=reports, ingress=[igmp("queries", "Allow", igmpType=0x11)])
+    with ExitStack() as stack:
+        joined = {
+            (pod, group): stack.enter_context(pod.join(group)) for pod in (limited, free) for group in groups
+        }
+        until(lambda: list(map(cluster.members, groups)), [["free", "limited"]] * 2 + [["free"]])
+        until(lambda: [cluster.flows("node-1", group) for group in groups], [2, 2, 1])
+        until(lambda: cluster.flows("node-2", public), 2)
+        with cluster.b.join(new_group()) as other:
+            reach(cluster.a, other)  # the tunnel's neighbor is resolved
+        for group in groups:
+            sender.send(group, *[b"data"] * 10)
+        until(lambda: cluster.rule_counts("sender"), {"public": 10, "muted": 10})
+        until(lambda: set(cluster.rule_counts("limited")), {"private", "others", "queries"})
+        until(
+            lambda: list(map(cluster.pod_counts("node-1").get, ("sender", "free"))),
+            [["0", "20"], ["20", "0"]],
+        )
+        until(lambda: cluster.pod_counts("node-2")["limited"], ["10", "0"])
+        assert [len(drain(receiver)) for receiver in joined.values()] == [10, 0, 0, 10, 0, 10]
+        lines = ("private Egress Drop", "others Egress Allow", "queries Ingress Allow")
+        until(lambda: [line for line in lines if line not in cluster.log("node-2", "np.log")], [])
+        until(lambda: "trial Egress WouldDrop" in cluster.log("node-1", "np.log"))
+
+        # Changes apply to existing memberships, without waiting for the query interval.
+        cluster.delete(f"{POLICIES}/limited")
+        delivers_once(sender, joined[limited, private])
+        cluster.policy("limited", egress=[igmp("all", "Drop")], ingress=[igmp("silence", "Drop")])
+        until(lambda: cluster.members(public), ["free"])
+        with limited.open(socket.SOCK_RAW, socket.IPPROTO_IGMP) as listener:
+            until(lambda: "silence Ingress Drop" in cluster.log("node-2", "np.log"))
+            before = cluster.log("node-2", "np.log").count("silence Ingress Drop")
+            cluster.restart("node-2")  # queries every Pod
+            until(lambda: cluster.log("node-2", "np.log").count("silence Ingress Drop") > before)
+            assert {source for _, source in drain(listener)} <= {limited.ip}
+    until(lambda: cluster.members(public), [])
+
+
+def test_egress_isolation_applies_to_sending_but_not_to_joining(cluster: Cluster) -> None:
+    (pod,), allowed, denied = cluster.add_pods(isolated="node-1"), new_group(), new_group()
+    allow = {"action": "Allow", "to": [{"ipBlock": {"cidr": f"{allowed}/32"}}]}
+    cluster.policy("isolated", egress=[allow, {"action": "Drop"}])
+    with cluster.a.join(allowed) as first, cluster.a.join(denied) as second, pod.join(denied) as own:
+        delivers_once(cluster.a2, second, own)
+        pod.send(denied, b"denied")
+        delivers_once(pod, first)
+        assert b"denied" not in dict(drain(second))
+    assert cluster.verdict("isolated", "UDP") == "Denied"
+
+
+def test_a_rule_for_ipv6_groups_covers_link_local_senders(cluster: Cluster) -> None:
+    (pod,), groups = cluster.add_pods(six="node-1"), ("ff02::71", "ff05::71", "ff02::72", "ff05::72")
+    rules = [{"action": "Drop", "to": [{"ipBlock": {"cidr": f"{group}/128"}}]} for group in groups[:2]]
+    cluster.policy("six", egress=rules)
+    with inside(cluster.a.netns), socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as receiver:
+        receiver.bind(("::", 5006))
+        for group in groups:
+            request = socket.inet_pton(socket.AF_INET6, group) + struct.pack(
+                "I", socket.if_nametoindex("eth0")
+            )
+            receiver.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, request)
+        received = set()
+
+        def probe() -> set[tuple[str, str]]:
+            with inside(pod.netns), socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as sender:
+                for group in groups:
+                    with suppress(OSError):  # the link-local address is still tentative
+                        sender.sendto(group.encode(), (group, 5006, 0, socket.if_nametoindex("eth0")))
+            received.update((payload.decode(), source[:4]) for payload, source in drain(receiver))
+            return received - {("ff02::72", "fd00")}
+
+        until(probe, {("ff02::72", "fe80"), ("ff05::72", "fd00")})
+
+
+def test_the_manual_and_explain(cluster: Cluster, tmp_path: Path) -> None:
+    reader = LabReader(tmp_path, cluster.lab)
+    reader.follow("multicast.md")
+
+    until(lambda: cluster.verdict("camera", "UDP"), "Allowed")
+    assert cluster.verdict("viewer", "UDP") == cluster.verdict("camera", "TCP") == "Denied"
+
+
+def test_an_agents_restart_interrupts_no_stream(cluster: Cluster) -> None:
+    lab, group, later = cluster.lab, new_group(), new_group()
+    stored = Path(
+        yaml.safe_load(lab.directory.node("node-2").agent_config.read_text())["runDir"], "multicast"
+    )
+    number = int.from_bytes(socket.inet_aton(group))
+    with cluster.b.join(group) as b, cluster.a.join(group) as a, cluster.outside.join(group) as outside:
+
+        def streams() -> None:
+            delivers_once(cluster.b, a, outside)
+            delivers_once(cluster.a, b)
+            delivers_once(cluster.outside, b)
+
+        streams()
+        until(lambda: (stored / "memberships.json").read_text().count(str(number)), 2)
+        until(lambda: hex(number) in cluster.run("node-2", "nft list table ip antrea-multicast"))
+        with cluster.outside.open(socket.SOCK_RAW, socket.IPPROTO_IGMP) as router:
+            request = socket.inet_aton("224.0.0.22") + socket.inet_aton(cluster.outside.ip)
+            router.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, request)
+            lab.stop_process("node-2/antrea-agent")
+            list_messages(lab, "node-2")
+            streams()
+            with cluster.b.join(later) as missed:
+                lab.start_process("node-2/antrea-agent")
+                delivers_once(cluster.a, missed)
+            streams()
+            reports = []
+
+            def has_left(address: str) -> bool:
+                reports.extend(packet for packet, _ in drain(router))
+                return any(b"\3\0\0\0" + socket.inet_aton(address) in packet for packet in reports)
+
+            until(lambda: has_left(later))
+            assert not has_left(group)
+        changes = [
+            line for line in cluster.log("node-2", "ovs-vswitchd.log").splitlines() if "FLOW_MOD" in line
+        ]
+        assert any(f"nw_dst={later} " in line for line in changes)
+        assert not any(f"nw_dst={group} " in line for line in changes)
+
+        restarts = int(lab.process("node-2/ovs-vswitchd")["restarts"])
+        lab.kill("node-2/ovs-vswitchd")
+        wait_until_up(lab, "node-2/ovs-vswitchd", restarts)
+        for sender, receiver in ((cluster.a, b), (cluster.outside, b), (cluster.b, outside)):
+            reach(sender, receiver)
+
+
+def test_10000_joins_and_malformed_igmp_harm_no_other_pod(cluster: Cluster) -> None:
+    (greedy,) = cluster.add_pods(greedy="node-3")
+    with greedy.open(socket.SOCK_RAW, socket.IPPROTO_IGMP) as raw:
+        raw.sendto(b"\x22\0\0", ("224.0.0.22", 0))
+        for first in range(0xEE000000, 0xEE000000 + 10_000, 125):
+            body = struct.pack("!I", 125) + b"".join(struct.pack("!B3xI", 4, first + n) for n in range(125))
+            raw.sendto(b"\x22\0" + checksum(b"\x22\0" + body).to_bytes(2) + body, ("224.0.0.22", 0))
+    until(lambda: "Pod default/greedy: A Pod can join at most 1024" in cluster.log("node-3"))
+    assert "Pod default/greedy: the message is truncated" in cluster.log("node-3")
+    until(lambda: cluster.flows("node-1", "238.0.0.0/8"), 1024)
+    until(lambda: cluster.run("node-3", "ip maddr show dev br-phy").count(" 238."), 1024)
+    with cluster.c.join(new_group()) as receiver:
+        delivers_once(cluster.a, receiver)
+    cluster.delete("/api/v1/namespaces/default/pods/greedy")
+    until(lambda: cluster.flows("node-1", "238.0.0.0/8"), 0)
+
+
+@pytest.mark.parametrize("mode", ["hybrid", "noEncap"])
+def test_other_traffic_modes(cluster: Cluster, mode: str) -> None:
+    cluster.restart(*cluster.lab.directory.nodes(), trafficEncapMode=mode)
+    until(lambda: "saddr set" not in cluster.run("node-1", "nft list table ip antrea-multicast"))
+    for node in cluster.lab.directory.nodes():  # peers' flows are added and removed after the start
+        dump = "ovs-ofctl -O OpenFlow15 dump-flows br-int table=MulticastRouting"
+        until(lambda n=node, d=dump: cluster.run(n, d).count("nw_src="), 4 if mode == "hybrid" else 0)
+    exchange(cluster, seen_outside=cluster.a.ip)
+
+
+def test_a_second_interface_that_appears_later(cluster: Cluster) -> None:
+    cluster.restart("node-1", multicast={"enable": True, "multicastInterfaces": ["eth1"]})
+    until(lambda: "multicast.multicastInterfaces lists eth1" in cluster.log("node-1"))
+    control, group = cluster.lab.directory.control_netns, new_group()
+    for line in (
+        f"ip link add eth1 up type veth peer name studio netns {control}",
+        f"ip -n {control} addr add 192.0.2.2/24 dev studio",
+        f"ip -n {control} link set studio up",
+        f"nsenter --net={cluster.outside.netns} ethtool -K studio tx off",
+        "ip addr add 192.0.2.1/24 dev eth1",
+    ):
+        cluster.run("node-1", line)
+    studio = cluster.outside._replace(ip="192.0.2.2")
+    with studio.join(group) as second, cluster.node2.join(group) as first, cluster.a2.join(group) as pod:
+        delivers_once(cluster.a, first, second)
+        delivers_once(studio, pod)
+
+
+def test_disabling_the_gate_leaves_nothing_behind(cluster: Cluster) -> None:
+    assert "ALLMULTI" in cluster.run("node-1", "ip link")
+    cluster.restart("node-1", featureGates={"Multicast": False})
+    until(lambda: cluster.flows("node-1"), 0)
+    until(lambda: "antrea-multicast" not in cluster.run("node-1", "nft list tables"))
+    until(lambda: "ALLMULTI" not in cluster.run("node-1", "ip link"))
+    until(lambda: cluster.verdict("a", "UDP"), "Denied")
