@@ -1,1 +1,1 @@
-"""Addresses of IPPools for Pods. IPPools are checked, converted and stored; no Pod gets one."""
+"""IPPools: validation, reservations for StatefulSets, usage and leaks. Agents allocate the addresses."""

@@ -1,1 +1,1 @@
-"""AntreaNodeConfigs. They are checked and stored, and change no Node."""
+"""AntreaNodeConfigs, which the controller validates and agents apply."""

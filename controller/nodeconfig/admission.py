@@ -1,4 +1,4 @@
-"""AntreaNodeConfig: the VLANs that an interface of a secondary network's bridge lets through."""
+"""Validate the allowed VLANs of the secondary bridge interfaces in an AntreaNodeConfig."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import msgspec
 from apis.gojson import unmarshal
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from controller.admission.objects import LabelSelector, V1Alpha1
-from controller.nodeconfig.vlans import vlan_refusal
+from controller.nodeconfig.vlans import vlan_error
 
 
 class PhysicalInterfaceConfig(V1Alpha1):
@@ -35,7 +35,6 @@ class AntreaNodeConfig(V1Alpha1):
 
 
 def check(request: AdmissionRequest) -> Verdict:
-    """The handler."""
     if request.operation not in ("CREATE", "UPDATE"):
         return ALLOWED
     if request.object is None:
@@ -49,7 +48,7 @@ def _refusal(config: AntreaNodeConfig) -> str | None:
     for i, bridge in enumerate((network.ovs_bridges if network else None) or ()):
         for j, interface in enumerate(bridge.physical_interfaces or ()):
             for vlan in interface.allowed_vlans or ():
-                problem = vlan_refusal(vlan)
+                problem = vlan_error(vlan)
                 if problem is not None:
                     where = f"spec.secondaryNetwork.ovsBridges[{i}].physicalInterfaces[{j}].allowedVLANs"
                     return f"{where} is invalid: {problem}"

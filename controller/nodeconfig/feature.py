@@ -1,4 +1,4 @@
-"""AntreaNodeConfigs: what may be written."""
+"""The AntreaNodeConfig feature: admission. Agents apply the objects."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from controller.nodeconfig import admission
 
 class AntreaNodeConfig(Feature):
     gates = ("AntreaNodeConfig",)
-    built = False
     webhooks = ("/validate/antreanodeconfig",)
 
     def admit(self, path: str) -> Handler:

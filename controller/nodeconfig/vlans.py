@@ -7,11 +7,11 @@ from typing import Final
 from apis.gojson import quote
 
 MAXIMUM: Final = 4094
-_LARGEST: Final = 2**16 - 1  # what the number is read into
+_LARGEST: Final = 2**16 - 1  # Go parses into a uint16
 
 
-def vlan_refusal(text: str) -> str | None:
-    """Why the entry is no VLAN or range of them, in Antrea's words (the numbers' problems are Go's)."""
+def vlan_error(text: str) -> str | None:
+    """Return Antrea's error message if the text is not a valid VLAN ID or range."""
     text = text.strip()
     if "-" not in text:
         number = _number(text)
@@ -35,7 +35,7 @@ def _beyond(number: int) -> str | None:
 
 
 def _number(text: str) -> int | str:
-    """The number of decimal digits, or what Go says of the text."""
+    """Parse a decimal number, or return the error message of Go's ParseUint."""
     value = 0
     for digit in text:
         if digit not in "0123456789":

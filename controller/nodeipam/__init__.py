@@ -1,0 +1,1 @@
+"""NodeIPAM: allocate Pod CIDRs to Nodes, in place of kube-controller-manager."""

@@ -1,0 +1,302 @@
+"""The agents' allocator and the controller's reconciler, against an API server and with their own roles."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import random
+import subprocess
+import sys
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from dataclasses import dataclass
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any
+
+import pytest
+import pytest_asyncio
+import yaml
+
+from agent import config
+from agent.core import ippool_writer
+from agent.core.cni.errors import CNIError
+from agent.core.cni.requests import NetworkConfig, Request
+from agent.core.ippools import Owner, PoolAddress, PoolAllocator, PoolError
+from agent.features.antreaipam.plugin import IPAMPlugin
+from apis.antrea.ippools import NAMESPACE_LIMIT, POOLS, StatefulSetOwner
+from client import kubeconfig
+from client.errors import ConnectionFailed
+from client.ippools import read_pool
+from client.resources import IP_POOLS, PODS, STATEFUL_SETS
+from client.rest import MERGE_PATCH, RestClient
+from controller.antreaipam.caches import Caches
+from controller.antreaipam.reconciler import PoolReconciler
+from controller.informers.watches import Watches
+from runtime import metrics
+from runtime.errors import ConfigurationError
+from tests.controller.control_plane import ControlPlane, eventually
+from tests.deploy.monitoring import missing_metrics
+from tests.docs.pages import DOCS
+from tests.support.ippools import ip_pool, pod, stateful_set
+from tests.support.patience import stretched
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]
+
+
+@dataclass
+class Cluster:
+    plane: ControlPlane
+    agent: RestClient
+    controller: RestClient
+
+    async def holders(self, pool: str) -> dict[str, str]:
+        """Return the container ID, or else the phase, of each address."""
+        entries = (await read_pool(self.agent, pool)).status.ip_addresses
+        found = {e.ip_address: e.owner.pod.container_id if e.owner.pod else e.phase for e in entries}
+        assert len(found) == len(entries)
+        return found
+
+    async def wait_holders(self, pool: str, expected: dict[str, str]) -> None:
+        async def matches() -> bool:
+            return await self.holders(pool) == expected
+
+        await eventually(matches, f"{pool} has {expected}")
+
+    async def run_controller(self, grace: float = 0.2) -> None:
+        """Run a leader whose Pod cache stays empty, the worst case of a stale cache."""
+        watches = Watches()
+        caches = Caches(watches)
+        async with asyncio.TaskGroup() as group:
+            for reflector in watches.reflectors(self.controller).values():
+                group.create_task(reflector.run())
+            await PoolReconciler(self.controller, caches, "leader", grace).run()
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Cluster]:
+    plane = ControlPlane(tmp_path_factory.mktemp("plane"))
+    try:
+        await plane.start_api()
+        await plane.bootstrap()
+        await plane.create(*({"apiVersion": "v1", "kind": "Node", "metadata": {"name": n}} for n in "abc"))
+        async with (
+            RestClient(await kubeconfig.load(str(await plane.account("antrea-agent")))) as agent,
+            RestClient(await kubeconfig.load(str(await plane.account("antrea-controller")))) as controller,
+        ):
+            yield Cluster(plane, agent, controller)
+    finally:
+        await plane.end()
+
+
+@pytest.fixture(autouse=True)
+def timeout_for_a_busy_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ippool_writer, "TIMEOUT", stretched(ippool_writer.TIMEOUT))
+
+
+def owner(name: str, namespace: str = "default") -> Owner:
+    return Owner(namespace, name, name)
+
+
+async def stop(*tasks: asyncio.Task[Any]) -> None:
+    for task in tasks:
+        task.cancel()
+    for task in tasks:
+        with suppress(asyncio.CancelledError):
+            await task
+
+
+class Killed(Exception):
+    """The agent died, and its memory is lost."""
+
+
+class FaultyClient(RestClient):
+    """Kills its agent before or after a write, or loses the response."""
+
+    random: random.Random
+
+    async def patch(self, path: str, body: object, content_type: str = MERGE_PATCH) -> bytes:
+        fault = self.random.randrange(8)
+        if fault == 0:
+            raise Killed
+        response = await super().patch(path, body, content_type)
+        if fault in (1, 2):
+            raise Killed if fault == 1 else ConnectionFailed("the response was lost")
+        return response
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+async def test_no_address_is_held_twice_or_leaks_when_processes_die(cluster: Cluster, seed: int) -> None:
+    pool = f"faults-{seed}"
+    await cluster.plane.create(ip_pool(pool, f"10.1.{seed}.2", 200, f"10.1.{seed}.1/24"))
+    held: dict[str, str] = {}  # the running sandboxes by address
+
+    async def run_node(node: str) -> None:
+        choices = random.Random(f"{seed} {node}")
+        client = FaultyClient(cluster.agent.endpoint)
+        client.random = random.Random(choices.random())
+        async with client:
+            agent = PoolAllocator(client, node)
+            for number in range(10):
+                name = f"{node}-{seed}-{number}"
+                await cluster.plane.kube.create(PODS.path(namespace="default"), pod(name, node, {}))
+                fate = choices.choice(["runs", "deleted", "deleted without DEL"])
+                try:
+                    ip = str((await agent.allocate(pool, owner(name))).ip)
+                    assert held.setdefault(ip, name) == name
+                    assert (await cluster.holders(pool))[ip] == name
+                    if fate != "runs":
+                        del held[ip]
+                    if fate == "deleted":
+                        await agent.release(owner(name))
+                except Killed:
+                    agent = PoolAllocator(client, node)
+                if fate != "runs":
+                    await cluster.plane.kube.delete(PODS.path(name, "default"), {"gracePeriodSeconds": 0})
+                    deleted.add(name)
+
+    async def restart_controllers() -> None:
+        lifetimes = random.Random(seed)
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(lifetimes.uniform(0.1, 0.6)):
+                    await cluster.run_controller(grace=0.02)
+
+    deleted: set[str] = set()
+    controller = asyncio.create_task(restart_controllers())
+    try:
+        await asyncio.gather(*map(run_node, "abc"))
+        await stop(controller)
+        controller = asyncio.create_task(cluster.run_controller())
+        for node in "abc":  # agents release failed sandboxes; deleted Pods are left to the controller
+            agent = PoolAllocator(cluster.agent, node)
+            for _ in range(2):
+                await agent.release_leaked(lambda each: each.pod in {*held.values(), *deleted})
+        await cluster.wait_holders(pool, held)
+    finally:
+        await stop(controller)
+
+
+async def test_a_stateful_set_reserves_consecutive_addresses(cluster: Cluster) -> None:
+    agent = PoolAllocator(cluster.agent, "a")
+    await cluster.plane.create(ip_pool("sets", "10.2.0.1", 4, "10.2.0.254/24"))
+    await agent.allocate("sets", owner("fixed"), ip_address("10.2.0.2"))
+    await cluster.plane.create(stateful_set("db", 2, {POOLS: "sets"}))
+    controller = asyncio.create_task(cluster.run_controller(grace=3600))
+    try:
+        await cluster.wait_holders(
+            "sets", {"10.2.0.2": "fixed", "10.2.0.3": "Reserved", "10.2.0.4": "Reserved"}
+        )
+        available = "antrea_controller_ippool_available_addresses", {"ippool": "sets"}
+        await eventually(lambda: metrics.REGISTRY.get_sample_value(*available) == 1, "the metric is set")
+        assert missing_metrics("ippools", metrics.exposition()[1].decode()) == set()
+        replica = StatefulSetOwner("default", "db", 1)
+        assert str((await agent.allocate("sets", owner("old"), replica=replica)).ip) == "10.2.0.4"
+        with pytest.raises(PoolError, match="already allocated"):
+            await agent.allocate("sets", owner("new"), replica=replica)
+        await cluster.plane.kube.delete(STATEFUL_SETS.path("db", "default"))
+        await cluster.wait_holders("sets", {"10.2.0.2": "fixed", "10.2.0.4": "old"})
+    finally:
+        await stop(controller)
+
+
+async def test_overlapping_pools_never_allocate_the_same_address(cluster: Cluster) -> None:
+    agent = PoolAllocator(cluster.agent, "a")
+
+    async def allocate(pool: str, name: str, ip: str = "") -> str:
+        return str((await agent.allocate(pool, owner(name), ip_address(ip) if ip else None)).ip)
+
+    await cluster.plane.create(ip_pool("early", "10.6.0.2", 2, "10.6.0.1/24"))
+    assert await allocate("early", "e1") == "10.6.0.2"
+    await cluster.plane.create(ip_pool("late", "10.6.0.3", 2, "10.6.0.1/24"))  # no webhook runs here
+    assert await allocate("early", "e2") == "10.6.0.3"
+    assert await allocate("late", "l1") == "10.6.0.4"
+    for ip in ("", "10.6.0.3"):
+        with pytest.raises(PoolError, match="IPPool early"):
+            await allocate("late", "l2", ip)
+    ranges = [{"start": "10.6.0.2", "end": "10.6.0.3"}, {"start": "10.6.0.4", "end": "10.6.0.5"}]
+    await cluster.plane.kube.patch(IP_POOLS.path("early"), {"spec": {"ipRanges": ranges}})
+    assert await allocate("early", "e3") == "10.6.0.5"
+    await agent.release(owner("l1"))
+    await cluster.plane.kube.delete(IP_POOLS.path("late"))
+    assert await allocate("early", "e4") == "10.6.0.4"
+
+
+async def test_200_pods_on_20_nodes_get_addresses_at_once(cluster: Cluster) -> None:
+    await cluster.plane.create(ip_pool("burst", "10.3.0.0", 202, "10.3.0.1/24"))
+    agents = [PoolAllocator(cluster.agent, f"node-{number}") for number in range(20)]
+    found = await asyncio.gather(*(agents[n % 20].allocate("burst", owner(f"p{n}")) for n in range(200)))
+    assert await cluster.holders("burst") == {str(each.ip): f"p{n}" for n, each in enumerate(found)}
+    assert {str(each.ip) for each in found} == {f"10.3.0.{n}" for n in range(2, 202)}
+
+
+async def test_fixed_addresses_and_namespace_limits(cluster: Cluster) -> None:
+    pool = ip_pool("limited", "10.4.0.2", 9, "10.4.0.1/24")
+    pool["metadata"]["annotations"] = {NAMESPACE_LIMIT: "1"}
+    await cluster.plane.create(pool)
+    agent = PoolAllocator(cluster.agent, "a")
+
+    async def answers(_: PoolAddress) -> bool:
+        return True
+
+    first = await agent.allocate("limited", owner("first"))
+    assert await agent.allocate("limited", owner("first"), probe=answers) == first
+    for namespace, ip, error in (
+        ("default", "10.4.0.3", "Namespace default may have 1 addresses"),
+        ("other", "10.4.0.2", "already allocated"),
+        ("other", "10.4.0.99", "does not belong to IPPool limited"),
+        ("other", "10.4.0.3", "another host answers ARP"),
+    ):
+        with pytest.raises(PoolError, match=error):
+            await agent.allocate("limited", owner("second", namespace), ip_address(ip), probe=answers)
+    await PoolAllocator(cluster.agent, "a").release(owner("first"))  # after a restart
+    assert await cluster.holders("limited") == {}
+
+
+async def test_the_plugin_takes_one_address_per_family_or_none(cluster: Cluster) -> None:
+    await cluster.plane.create(
+        ip_pool("small", "10.5.0.2", 1, "10.5.0.1/24"),
+        ip_pool("spare", "10.5.0.3", 9, "10.5.0.1/24"),
+        ip_pool("six", "fd05::2", 2, "fd05::1/64"),
+    )
+    plugin = IPAMPlugin(PoolAllocator(cluster.agent, "a"))
+
+    async def add(name: str, **ipam: Any) -> list[str]:
+        raw = json.dumps({"ipam": ipam}).encode()
+        request = Request("ADD", name, "", "net1", NetworkConfig(), raw, "0.4.0", name, "default")
+        return [each["address"] for each in json.loads(await plugin.handle(request))["ips"]]
+
+    pools, static = ["six", "small", "spare"], [{"address": "192.0.2.1/24"}]
+    assert await add("x", ippools=pools, addresses=static) == ["10.5.0.2/24", "fd05::2/64", "192.0.2.1/24"]
+    assert await add("y", ippools=pools) == ["10.5.0.3/24", "fd05::3/64"]
+    for ipam, error in (
+        ({"ippools": pools}, "IPv6 address for Pod default/z: all IPPools exhausted"),
+        ({"ippools": ["../nodes"]}, "not a valid IPPool name"),
+        ({"addresses": [{"address": "192.0.2.1"}]}, "invalid address"),
+        ({}, "at least one Antrea IPPool"),
+    ):
+        with pytest.raises(CNIError, match=error):
+            await add("z", **ipam)
+    assert await cluster.holders("spare") == {"10.5.0.3": "y"}
+
+
+@pytest.mark.parametrize(
+    ("change", "error"),
+    [
+        ({"featureGates": {}}, "AntreaIPAM feature gate must be enabled"),
+        ({"trafficEncapMode": "encap", "noSNAT": False}, "requires 'noEncap'"),
+        ({"noSNAT": False}, "requires noSNAT"),
+    ],
+)
+async def test_bridging_mode_names_what_it_needs(tmp_path: Path, change: dict[str, Any], error: str) -> None:
+    path = tmp_path / "antrea-agent.conf"
+    path.write_text(yaml.safe_dump(yaml.safe_load((DOCS / "examples/bridging.conf").read_text()) | change))
+    with pytest.raises(ConfigurationError, match=error):
+        config.load(str(path))
+
+
+async def test_only_the_feature_classes_are_imported_without_the_gate() -> None:
+    program = "import sys, agent.registry, controller.features; print(*sys.modules)"
+    modules = (await asyncio.to_thread(subprocess.check_output, [sys.executable, "-c", program])).split()
+    assert {name.rpartition(b".")[2] for name in modules if b".antreaipam." in name} == {b"feature"}
+    assert b"agent.core.ippools" not in modules
