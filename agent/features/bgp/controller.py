@@ -1,0 +1,168 @@
+"""Reconcile BIRD's configuration with the Node's effective BGPPolicy."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Iterator
+from itertools import chain
+
+from agent.core.context import Agent
+from agent.core.providers import EgressProvider, ServiceProxy
+from agent.features.bgp import birdconfig
+from agent.features.bgp.bird import Bird, BirdError
+from agent.features.bgp.peering import SECRET, Passwords, Peering, read_passwords
+from agent.features.bgp.policy import Advertisements, Node, Policy, effective_policy, read_node, read_policy
+from agent.features.bgp.routes import (
+    CLUSTER_IP,
+    EGRESS_IP,
+    POD_CIDR,
+    Route,
+    ServiceRoutes,
+    host_route,
+    is_routable,
+)
+from agent.features.bgp.sessions import SessionMonitor
+from agent.net.wellknown import BIRD_CONFIG
+from client.reflector import Reflector
+from client.resources import BGP_POLICIES, NODES, SECRETS
+from client.table import Table
+from runtime.backoff import Backoff
+from runtime.pace import paced
+from runtime.tasks import Supervisor
+from runtime.workqueue import ReconcileLoop
+
+RESYNC = 60.0  # seconds between checks that the file still exists
+BIRD_START = 1.0  # seconds for the speaker's container to start BIRD
+
+
+class BGPController:
+    """Changes nothing until its inputs are synced, so that a restart withdraws no route."""
+
+    def __init__(self, agent: Agent) -> None:
+        self._agent = agent
+        self._bird = Bird(agent.settings.run_dir / BIRD_CONFIG)
+        self.synced = False
+        self.peering: Peering | None = None  # None if no policy selects the Node
+        self.routes: list[Route] = []
+        self.sessions = SessionMonitor(self._bird, agent.kube, agent.node.name)
+        self._stale = True  # whether the configuration must be rendered again
+        self._loaded = b""  # the configuration that BIRD has confirmed
+        self._loop = ReconcileLoop(
+            "bgp",
+            self._reconcile,
+            expected=(BirdError, OSError),
+            backoff=Backoff(0.2, 5),
+            resync=RESYNC,
+            cooldown=0.02,
+        )
+        self._policies: Table[Policy] = Table("BGPPolicy", read_policy)
+        self._node: Table[Node] = Table("Node", read_node)
+        self._secret: Table[Passwords] = Table("Secret", read_passwords)
+        for source in (self._policies, self._node, self._secret, agent.nodes):
+            source.on_change(self._invalidate)
+        self._services = ServiceRoutes(agent.services, agent.node.name, self._loop.trigger)
+        provider = agent.find(EgressProvider)
+        self._egress_ips = provider.local_ips if provider else None
+        if self._egress_ips is not None:
+            self._egress_ips.on_change(self._invalidate)
+
+    def start(self, supervisor: Supervisor) -> None:
+        kube, node = self._agent.kube, self._agent.node.name
+        secrets = SECRETS.path(namespace=self._agent.settings.namespace)
+        watches = {
+            "bgp-policies": Reflector(kube, BGP_POLICIES.path(), self._policies),
+            "bgp-node": Reflector(kube, NODES.path(), self._node, field_selector=f"metadata.name={node}"),
+            "bgp-passwords": Reflector(kube, secrets, self._secret, field_selector=f"metadata.name={SECRET}"),
+        }
+        for name, reflector in watches.items():
+            supervisor.start(name, reflector.run)
+        supervisor.start("bgp", self._run)
+        self.sessions.start(supervisor)
+
+    async def _run(self) -> None:
+        if proxy := self._agent.find(ServiceProxy):  # attract no traffic before it can be served
+            await proxy.wait_synced()
+        await self._loop.run()
+
+    def _invalidate(self) -> None:
+        self._stale = True
+        self._loop.trigger_now()
+
+    async def _reconcile(self) -> float | None:
+        inputs = self._policies, self._node, self._secret, self._services
+        if not all(each.synced for each in inputs) or self._agent.nodes.known is None:
+            return None
+        stale, self._stale = self._stale, False
+        local = self._agent.node
+        node = self._node.objects.get(local.name)
+        if node is None or (policy := effective_policy(self._policies.objects.values(), node)) is None:
+            await self._stop_bird()
+            return None
+        advertised = policy.spec.advertisements
+        if advertised.egress is not None and self._egress_ips and self._egress_ips.names is None:
+            return None
+        draining = node.is_draining(policy.spec.drain_on_taints)
+        stale |= await self._services.update(frozenset() if draining else advertised.service.ip_types)
+        if not stale and self._loaded and self._bird.config.exists():
+            return None
+        passwords: Passwords = next(iter(self._secret.objects.values()), {})
+        peering = Peering(policy, node, passwords, local.transport_ips, local.transport_subnets)
+        routes = await asyncio.to_thread(
+            _merge,
+            list(self._node_routes(advertised)),
+            chain.from_iterable(self._services.by_service.values()),
+            await self._reserved_ips(peering),
+        )
+        self._publish(peering, routes)
+        return await self._configure_bird(await asyncio.to_thread(birdconfig.render, peering, routes))
+
+    def _node_routes(self, advertised: Advertisements) -> Iterator[Route]:
+        if advertised.pod is not None:
+            for cidr in self._agent.node.pod_cidrs:
+                if is_routable(cidr.network_address):
+                    yield Route(cidr.version, POD_CIDR, cidr.network_address.packed, str(cidr))
+        if advertised.egress is not None and self._egress_ips:
+            for ip, name in (self._egress_ips.names or {}).items():
+                if is_routable(ip):
+                    yield host_route(ip, EGRESS_IP, name)
+
+    async def _reserved_ips(self, peering: Peering) -> set[bytes]:
+        """Return the addresses of peers, the control plane and Nodes, which no Service may divert."""
+        reserved = {session.address.packed for session in peering.sessions.values()}
+        reserved.update(
+            ip.packed for ip in self._agent.services.control_plane(self._agent.settings.namespace)
+        )
+        async for node in paced(list((self._agent.nodes.known or {}).values())):
+            reserved.update(ip.packed for ip in (*node.node_ips, *node.transport_ips, *node.external_ips))
+        return reserved
+
+    def _publish(self, peering: Peering | None, routes: list[Route]) -> None:
+        self.synced, self.peering, self.routes = True, peering, routes
+        self.sessions.set_peering(peering)
+
+    async def _configure_bird(self, content: bytes) -> float | None:
+        """Write and load the configuration. If BIRD has yet to start, return when to confirm it."""
+        existed = self._bird.config.exists()
+        if existed and content == self._loaded:
+            return None
+        self._loaded = b""
+        await asyncio.to_thread(self._bird.write_config, content)
+        if not existed:
+            return BIRD_START
+        await self._bird.command("configure")
+        self._loaded = content
+        return None
+
+    async def _stop_bird(self) -> None:
+        self._publish(None, [])
+        self._bird.config.unlink(missing_ok=True)
+        await self._services.update(frozenset())
+
+
+def _merge(own: Iterable[Route], services: Iterable[Route], reserved: set[bytes]) -> list[Route]:
+    """Return the routes in order, each prefix once, without Service routes to reserved addresses."""
+    by_prefix: dict[str, Route] = {}
+    allowed = (route for route in services if route.type == CLUSTER_IP or route.packed not in reserved)
+    for route in sorted(chain(own, allowed)):
+        by_prefix.setdefault(route.prefix, route)
+    return list(by_prefix.values())

@@ -1,0 +1,111 @@
+"""Report the state of BGP sessions, and rejected settings, as metrics and Events."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Any
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from agent.features.bgp.bird import Bird, BirdError
+from agent.features.bgp.peering import Peering, Session
+from client.errors import ApiError, ConnectionFailed
+from client.events import event
+from client.resources import GROUP_EVENTS
+from client.rest import RestClient
+from runtime import log
+from runtime.tasks import Supervisor
+from runtime.workqueue import ReconcileLoop, WorkQueue
+
+logger = log.get(__name__)
+
+POLL = 0.5  # seconds; shorter than BIRD's delay before it reconnects
+ESTABLISHED, IDLE, UNKNOWN = "Established", "Idle", "Unknown"
+_STATES = (IDLE, "Connect", "Active", "OpenSent", "OpenConfirm", ESTABLISHED)
+
+
+class SessionMonitor(Collector):
+    def __init__(self, bird: Bird, kube: RestClient, node: str) -> None:
+        self._bird, self._kube, self._node = bird, kube, node
+        self._peering: Peering | None = None
+        self._states: dict[str, str] = {}  # by session name
+        self._downs: Counter[str] = Counter()
+        self._loop = ReconcileLoop("bgp-sessions", self._poll)
+        # Only the latest unsent Event per session or problem is kept, which bounds the backlog.
+        self._unsent: dict[str, dict[str, Any]] = {}
+        self._events: WorkQueue[str] = WorkQueue(
+            self._send, name="bgp-events", expected=(ApiError, ConnectionFailed), workers=1, cooldown=1
+        )
+
+    def start(self, supervisor: Supervisor) -> None:
+        supervisor.start("bgp-sessions", self._loop.run)
+        supervisor.start("bgp-events", self._events.run)
+
+    def set_peering(self, peering: Peering | None) -> None:
+        """Replace the monitored sessions, and report new problems."""
+        reported = self._peering.problems if self._peering else []
+        self._peering = peering
+        for name in self._states.keys() - (peering.sessions if peering else ()):
+            del self._states[name], self._downs[name]
+        if peering is not None:
+            for problem in peering.problems:
+                if problem not in reported:
+                    self._warn(peering, problem, "InvalidBGPConfiguration", problem)
+            self._loop.trigger()
+
+    def state(self, session: Session) -> str:
+        return self._states.get(session.name, UNKNOWN)
+
+    async def _poll(self) -> float | None:
+        try:
+            protocols, failure = await self._bird.protocols(), ""
+        except BirdError as error:
+            protocols, failure = {}, str(error)
+        if (peering := self._peering) is None:
+            return None
+        for name, session in peering.sessions.items():
+            info = protocols[name].info if name in protocols else failure
+            state, _, cause = info.partition(" ")
+            if state not in _STATES:
+                state, cause = UNKNOWN if failure else IDLE, info
+            previous, self._states[name] = self.state(session), state
+            subject = f"the session with {session.endpoint} (AS {session.peer.asn})"
+            if previous == ESTABLISHED != state:
+                self._downs[name] += 1
+                self._warn(peering, name, "BGPSessionDown", f"{subject} is down: {cause or state}")
+            elif previous != ESTABLISHED == state:
+                logger.info("BGPPolicy %s: %s is established", peering.policy.metadata.name, subject)
+        return POLL
+
+    def _warn(self, peering: Peering, key: str, reason: str, message: str) -> None:
+        subject, note = peering.policy.subject, f"Node {self._node}: {message}"
+        logger.warning("BGPPolicy %s: %s", subject.name, message)
+        self._unsent[key] = event(subject, "antrea-agent", self._node, "Peering", reason, note, "Warning")
+        self._events.add_unless_waiting(key)
+
+    async def _send(self, key: str) -> None:
+        if (body := self._unsent.get(key)) is None:
+            return
+        try:
+            await self._kube.create(GROUP_EVENTS.path(namespace=body["metadata"]["namespace"]), body)
+        except ApiError as error:
+            if error.status != 409:  # on a conflict, an earlier attempt has succeeded
+                raise
+        if self._unsent[key] is body:
+            del self._unsent[key]
+
+    def collect(self) -> Iterator[Metric]:
+        labels = ["peer", "asn"]
+        up = GaugeMetricFamily(
+            "antrea_agent_bgp_session_up", "Whether the BGP session is established.", labels=labels
+        )
+        downs = CounterMetricFamily(
+            "antrea_agent_bgp_session_down_total", "Times that the BGP session went down.", labels=labels
+        )
+        for session in peering.sessions.values() if (peering := self._peering) else ():
+            values = [session.endpoint, str(session.peer.asn)]
+            up.add_metric(values, int(self.state(session) == ESTABLISHED))
+            downs.add_metric(values, self._downs[session.name])
+        yield from (up, downs)

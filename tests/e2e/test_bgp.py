@@ -1,0 +1,344 @@
+"""BGPPolicy with real routers and packets. The lab's router is BIRD; one test peers with GoBGP."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import os
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from agent.features.egress.ring import Ring
+from agent.net.wellknown import BIRD_CONFIG, EGRESS_LINK
+from client.resources import BGP_POLICIES, GROUP_EVENTS, NODES, SERVICES
+from lab import apply, pods
+from lab.addressing import CONTROL_ADDRESS, OUTSIDE
+from lab.handle import Lab
+from lab.inventory import LabPod
+from lab.nodes.netns import path_of
+from lab.supervisor import bgp
+from tests.docs.reader import LabReader
+from tests.e2e.handover import MovingEgress
+from tests.e2e.test_egress import pool_and_egress
+from tests.support.lab import prioritize, running_lab
+from tests.support.patience import stretched
+from tests.support.podnet import inside
+from tests.support.ports import fresh_port
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+
+ONE, TWO = "172.31.0.1", "172.31.0.2"
+CLUSTER_IP, CLUSTER_IP6, EGRESS_IP = "10.96.0.80", "fd00:96::80", "198.18.0.100"
+POD_ROUTES = {"10.10.1.0/24": {ONE}, "10.10.2.0/24": {TWO}}
+PASSWORD = "}; # /* é \\"
+ROUTER = {"address": OUTSIDE[4], "asn": bgp.ROUTER_ASN}
+SERVICE = {"service": {"ipTypes": ["ClusterIP", "ExternalIP"]}}
+WEB = {
+    "apiVersion": "v1",
+    "kind": "Service",
+    "metadata": {"name": "web", "namespace": "default"},
+    "spec": {
+        "selector": {"app": "web"},
+        "ports": [{"port": 80}],
+        "ipFamilyPolicy": "RequireDualStack",
+        "clusterIP": CLUSTER_IP,
+        "clusterIPs": [CLUSTER_IP, CLUSTER_IP6],
+    },
+}
+RTMGRP_IPV4_ROUTE, RTPROT_BIRD, PROTOCOL_OFFSET = 0x40, 12, 21
+
+
+def policy(name: str = "rack", **spec: Any) -> dict[str, Any]:
+    return {
+        "apiVersion": "crd.antrea.io/v1alpha1",
+        "kind": "BGPPolicy",
+        "metadata": {"name": name},
+        "spec": {"nodeSelector": {}, "localASN": 64512, "bgpPeers": [ROUTER], **spec},
+    }
+
+
+def secret(password: str) -> dict[str, Any]:
+    keys = (f"{OUTSIDE[4]}-65000", "fd00_31__fe-65000", f"{CONTROL_ADDRESS}-4200000002")
+    return {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": "antrea-bgp-passwords", "namespace": "kube-system"},
+        "data": dict.fromkeys(keys, base64.b64encode(password.encode()).decode()),
+    }
+
+
+def only(node: str) -> dict[str, Any]:
+    return {"matchLabels": {"kubernetes.io/hostname": node}}
+
+
+def eventually(read: Callable[[], object], expected: object = True) -> None:
+    deadline = time.monotonic() + max(90, stretched(20))
+    while (found := read()) != expected and time.monotonic() < deadline:
+        time.sleep(0.3)
+    assert found == expected
+
+
+def reply(netns: str | None, address: str) -> str:
+    with suppress(OSError), inside(netns), socket.create_connection((address, 80), stretched(1)) as sock:
+        sock.sendall(b"?\n")
+        return sock.recv(100).decode().strip()
+    return ""
+
+
+class Site:
+    """A lab with the Pod default/web on node-1, and a router that requires a password."""
+
+    def __init__(self, lab: Lab) -> None:
+        self.lab = lab
+        self.outside = str(path_of(lab.directory.control_netns))
+        bgp.router_files(lab.directory).write_config(bgp.router_config(f'password "{PASSWORD}";'))
+        lab.kill(bgp.ROUTER, "SIGTERM")
+        self.apply(pods.pod("default/web", {"app": "web"}, node="node-1"))
+        self.pod: LabPod = self.call(lambda client: lab.wait_pods_ready(client, ["default/web"], 300))[0]
+
+    def call(self, request: Callable[[Any], Any]) -> Any:
+        async def run() -> Any:
+            async with self.lab.client() as client:
+                return await request(client)
+
+        return asyncio.run(run())
+
+    def apply(self, *documents: dict[str, Any]) -> None:
+        self.call(lambda client: apply.apply_all(client, documents))
+
+    def patch(self, path: str = SERVICES.path("web", "default"), **spec: Any) -> None:
+        self.call(lambda client: client.patch(path, {"spec": spec}))
+
+    def events(self, reason: str) -> list[str]:
+        items = json.loads(self.call(lambda client: client.get(GROUP_EVENTS.path())))["items"]
+        return [each["note"] for each in items if each["reason"] == reason]
+
+    def routes(self, version: int = 4) -> dict[str, set[str]]:
+        """Return the next hops in the router's kernel, except those of the lab's own Services."""
+        command = ["ip", f"-{version}", "-j", "-n", self.lab.directory.control_netns, "route", "show"]
+        return {
+            route["dst"]: {hop["gateway"] for hop in route.get("nexthops", [route])}
+            for route in json.loads(subprocess.check_output([*command, "proto", "bird", "type", "unicast"]))
+            if route["dst"] in (CLUSTER_IP, CLUSTER_IP6) or not route["dst"].startswith(("10.96", "fd00:96"))
+        }
+
+    def router(self, command: str) -> str:
+        return "\n".join(asyncio.run(bgp.router_files(self.lab.directory).command(command))) + "\n"
+
+    def agent(self, path: str) -> str:
+        token = next(self.lab.directory.node("node-1").run.rglob("loopback-client-token")).read_text().strip()
+        curl = ["curl", "-sk", "--noproxy", "*", "--oauth2-bearer", token, f"https://127.0.0.1:10350{path}"]
+        return self.lab.run_on_node("node-1", curl, stretched(30)).stdout
+
+    def birds(self, node: str) -> list[str]:
+        """Return the PIDs of the node's BIRD processes."""
+        parent = str(self.lab.process(f"{node}/antrea-bgp")["pid"])
+        found = subprocess.run(["pgrep", "-xP", parent, "bird"], capture_output=True, text=True, check=False)
+        return found.stdout.split()
+
+
+@pytest.fixture(scope="module")
+def running() -> Iterator[Site]:
+    assert bgp.is_installed(), bgp.NOT_INSTALLED
+    with running_lab("bgp", family="dual", proxy_all=True, feature_gates={"BGPPolicy": True}) as lab:
+        prioritize(lab)
+        yield Site(lab)
+
+
+@pytest.fixture
+def site(running: Site) -> Iterator[Site]:
+    running.apply(secret(PASSWORD), WEB)
+    yield running
+    for document in (*map(policy, ("rack", "node-1", "node-2")), WEB, *pool_and_egress("web", "")[::-1]):
+        running.call(lambda client, document=document: apply.Applier(client).delete(document))
+    eventually(running.routes, {})
+    eventually(lambda: running.birds("node-1") + running.birds("node-2"), [])
+
+
+def test_the_manual(site: Site, tmp_path: Path) -> None:
+    eventually(lambda: site.agent("/bgppolicy"), "there is no effective bgp policy applied to the Node\n")
+    printed = " ".join(LabReader(tmp_path, site.lab).follow("bgp.md").split())
+    assert "PEER ASN STATE 172.31.0.254:179 65000 Established" in printed
+    assert "CONFEDERATION-IDENTIFIER MEMBER-ASNs rack 172.31.0.1 64512 179 <NONE> <NONE>" in printed
+    assert printed.endswith("ROUTE TYPE K8S-OBJ-REF 10.10.1.0/24 NodeIPAMPodCIDR <NONE>")
+    assert site.agent("/bgproutes?ipv4-only&ipv6-only") == "invalid query\n"
+    eventually(site.routes, POD_ROUTES)
+
+
+def test_one_policy_for_all_nodes(site: Site) -> None:
+    peers = [ROUTER, ROUTER | {"address": OUTSIDE[6]}]
+    site.apply(policy(advertisements=SERVICE | {"pod": {}}, bgpPeers=peers))
+    eventually(site.routes, POD_ROUTES | {CLUSTER_IP: {ONE, TWO}})
+    eventually(lambda: site.routes(6).get(CLUSTER_IP6), {"fd00:31::1", "fd00:31::2"})
+    for address in (CLUSTER_IP, CLUSTER_IP6, *site.pod.ips):
+        eventually(lambda address=address: reply(site.outside, address), "default/web")
+
+    site.patch(BGP_POLICIES.path("rack"), nodeSelector=only("node-2"))  # which has no endpoint
+    eventually(lambda: site.routes().get(CLUSTER_IP), {TWO})
+    eventually(lambda: site.routes(6).get(CLUSTER_IP6), {"fd00:31::2"})
+    for address in (CLUSTER_IP, CLUSTER_IP6):
+        eventually(lambda address=address: reply(site.outside, address), "default/web")
+    site.patch(BGP_POLICIES.path("rack"), nodeSelector={"matchLabels": None})
+    eventually(site.routes, POD_ROUTES | {CLUSTER_IP: {ONE, TWO}})
+
+    site.patch(BGP_POLICIES.path("rack"), localASN=64513, advertisements={"pod": None})
+    site.patch(internalTrafficPolicy="Local")
+    eventually(lambda: "as_path: 64513\n" in site.router("show route all"))
+    eventually(site.routes, {CLUSTER_IP: {ONE}})
+    eventually(lambda: reply(site.outside, CLUSTER_IP), "default/web")
+
+
+def test_one_policy_per_node_in_a_confederation(site: Site) -> None:
+    for identifier in (64600, 64601):
+        for node, asn, address, member in (("node-1", 64512, TWO, 64513), ("node-2", 64513, ONE, 64512)):
+            spec = {
+                "confederation": {"identifier": identifier, "memberASNs": [member]},
+                "bgpPeers": [ROUTER, {"address": address, "asn": member}],
+                "advertisements": SERVICE | {"pod": {}},
+            }
+            site.apply(policy(node, nodeSelector=only(node), localASN=asn, **spec))
+        query = f"show route table master4 where net = {CLUSTER_IP}/32 all"
+        eventually(lambda query=query, n=identifier: site.router(query).count(f"as_path: {n}\n"), 2)
+        eventually(site.routes, POD_ROUTES | {CLUSTER_IP: {ONE, TWO}})
+        eventually(lambda: site.agent("/bgppeers").count("Established"), 2)
+        eventually(lambda: reply(site.outside, CLUSTER_IP), "default/web")
+    site.patch(internalTrafficPolicy="Local")
+    eventually(site.routes, POD_ROUTES | {CLUSTER_IP: {ONE}})
+
+
+def test_drained_nodes_and_services_without_endpoints_are_withdrawn(site: Site) -> None:
+    site.patch(externalIPs=[TWO])  # a Node's address is never advertised
+    site.apply(policy(advertisements=SERVICE | {"pod": {}}))
+    for cordoned, hops in ((False, {ONE, TWO}), (True, {ONE}), (False, {ONE, TWO})):
+        site.patch(NODES.path("node-2"), unschedulable=cordoned)
+        eventually(site.routes, POD_ROUTES | {CLUSTER_IP: hops})
+    site.patch(selector={"app": "none"})
+    eventually(site.routes, POD_ROUTES)
+
+
+def test_session_failures_and_invalid_passwords_are_reported(site: Site) -> None:
+    labels = '{asn="65000",peer="172.31.0.254:179"}'
+    site.apply(policy(advertisements={"pod": {}}))
+    eventually(lambda: f"antrea_agent_bgp_session_up{labels} 1" in site.agent("/metrics"))
+    site.router('disable "node_ipv4_*" "planned work"')
+    note = "Node node-1: the session with 172.31.0.254:179 (AS 65000) is down: "
+    eventually(lambda: f"antrea_agent_bgp_session_down_total{labels} 1" in site.agent("/metrics"))
+    eventually(lambda: any(each.startswith(note) for each in site.events("BGPSessionDown")))
+    assert f"antrea_agent_bgp_session_up{labels} 0" in site.agent("/metrics")
+    site.router('enable "node_ipv4_*"')
+    eventually(site.routes, POD_ROUTES)
+
+    site.apply(secret('hidden"; hold time 5; #'))
+    eventually(site.routes, {})
+    eventually(lambda: "at most 80 bytes" in str(site.events("InvalidBGPConfiguration")))
+    node = site.lab.directory.node("node-1")
+    for path in (node.run / BIRD_CONFIG, node.log / "antrea-agent.log"):
+        assert "hidden" not in path.read_text()
+    assert (node.run / BIRD_CONFIG).stat().st_mode & 0o777 == 0o600
+
+
+def test_gobgp_as_peer_with_32_bit_asns_and_timers(site: Site, tmp_path: Path) -> None:
+    neighbor = {"neighbor-address": "172.30.1.1", "peer-as": 4200000001, "auth-password": PASSWORD}
+    config = {
+        "global": {"config": {"as": 4200000002, "router-id": CONTROL_ADDRESS, "port": 1179}},
+        "neighbors": [{"config": neighbor, "transport": {"config": {"passive-mode": True}}}],
+    }
+    (tmp_path / "gobgp.json").write_text(json.dumps(config))
+    enter, api_port = ["nsenter", f"--net={site.outside}"], str(fresh_port())
+
+    def show(*words: str) -> str:
+        return subprocess.run(
+            [*enter, "gobgp", "-p", api_port, *words], capture_output=True, text=True, check=False
+        ).stdout
+
+    options = ["-t", "json", "-f", "gobgp.json", "--pprof-disable", "--api-hosts", f"127.0.0.1:{api_port}"]
+    with subprocess.Popen([*enter, "gobgpd", *options], cwd=tmp_path) as daemon:
+        try:
+            peer = {"address": CONTROL_ADDRESS, "asn": 4200000002, "port": 1179, "holdTimeSeconds": 75}
+            site.apply(policy(localASN=4200000001, advertisements={"pod": {}}, bgpPeers=[peer]))
+            route = "10.10.1.0/24 172.30.1.1 4200000001"
+            eventually(lambda: route in " ".join(show("global", "rib").split()))
+            eventually(lambda: "Hold time is 75," in show("neighbor", "172.30.1.1"))
+            site.patch(BGP_POLICIES.path("rack"), advertisements=None)
+            eventually(lambda: show("global", "rib"), "Network not in table\n")
+        finally:
+            daemon.kill()
+
+
+def test_restarts_withdraw_no_route(site: Site) -> None:
+    lab, everything = site.lab, SERVICE | {"pod": {}, "egress": {}}
+    site.apply(policy(nodeSelector=only("node-1"), advertisements=everything))
+    site.apply(*pool_and_egress("web", EGRESS_IP, only("node-1")))
+    expected = {prefix: {ONE} for prefix in ("10.10.1.0/24", CLUSTER_IP, EGRESS_IP)}
+    eventually(site.routes, expected)
+    with inside(site.outside):
+        changes = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
+    with changes:
+        changes.bind((0, RTMGRP_IPV4_ROUTE))
+        markers: list[str] = []
+        for process, how in (("agent", "SIGKILL"), ("bird", ""), ("bgp", "SIGTERM"), ("bgp", "SIGKILL")):
+            [bird] = site.birds("node-1")
+            if process == "bird":
+                os.kill(int(bird), signal.SIGKILL)
+            else:
+                lab.kill(f"node-1/antrea-{process}", how)
+            if process != "agent":
+                eventually(lambda bird=bird: site.birds("node-1") not in ([], [bird]))
+            markers.append(f"198.18.0.{len(markers) + 1}")  # its arrival shows that the restart is over
+            site.patch(externalIPs=markers)
+            expected[markers[-1]] = {ONE}
+            eventually(site.routes, expected)
+            eventually(lambda: "graceful restart active" not in site.router("show protocols all"))
+        messages = []
+        with suppress(BlockingIOError):
+            while True:
+                messages.append(changes.recv(4096, socket.MSG_DONTWAIT))
+    of_bird = b"".join(message for message in messages if message[PROTOCOL_OFFSET] == RTPROT_BIRD)
+    assert [each for each in expected if socket.inet_aton(each.partition("/")[0]) in of_bird] == markers
+    eventually(lambda: reply(site.outside, markers[0]), "default/web")
+    eventually(lambda: reply(site.pod.netns, OUTSIDE[4]), EGRESS_IP)
+
+    # An Egress IP expires if its agent stays down. Only that route goes.
+    lab.stop_process("node-1/antrea-agent")
+    try:
+        lab.run_on_node("node-1", ["ip", "address", "delete", f"{EGRESS_IP}/32", "dev", EGRESS_LINK])
+        eventually(site.routes, {prefix: hops for prefix, hops in expected.items() if prefix != EGRESS_IP})
+    finally:
+        lab.start_process("node-1/antrea-agent")
+    eventually(site.routes, expected)
+
+
+def test_connections_survive_a_planned_move_of_advertised_egress_ips(site: Site) -> None:
+    site.apply(policy(advertisements={"egress": {}}, bgpPeers=[ROUTER, ROUTER | {"address": OUTSIDE[6]}]))
+    eventually(lambda: site.router("show protocols").count("Established"), 4)
+    with MovingEgress(site.lab, "moving", ["198.18.0.50", "fd00:198:18::50"]) as egress:
+        egress.create("node-1")
+        with egress.connections_survive():
+            egress.move_to("node-2")
+            eventually(site.routes, {"198.18.0.50": {TWO}})
+            eventually(lambda: site.routes(6), {"fd00:198:18::50": {"fd00:31::2"}})
+
+
+def test_bfd_withdraws_a_dead_nodes_routes_and_its_egress_moves(site: Site) -> None:
+    ring = Ring.of({"node-1", "node-2"})
+    address = next(ip for n in range(100, 200) if ring.owner(ip := f"198.18.0.{n}") == "node-2")
+    peer = ROUTER | {"holdTimeSeconds": 240, "bfd": {"enabled": True, "detectionMultiplier": 10}}
+    site.apply(policy(advertisements={"egress": {}}, bgpPeers=[peer]), *pool_and_egress("web", address))
+    eventually(site.routes, {address: {TWO}})
+    eventually(lambda: reply(site.pod.netns, OUTSIDE[4]), address)
+    eventually(lambda: site.router("show bfd sessions").count(" Up "), 2)
+    site.lab.run_on_node("node-2", ["ip", "link", "set", "eth0", "down"])
+    try:
+        eventually(site.routes, {address: {ONE}})
+        eventually(lambda: reply(site.pod.netns, OUTSIDE[4]), address)
+    finally:
+        site.lab.run_on_node("node-2", ["ip", "link", "set", "eth0", "up"])
