@@ -1,4 +1,4 @@
-"""Egress: fields that are not supported, bandwidth, and an address that the pool does not have."""
+"""Validate Egresses: unsupported fields, bandwidth, and whether the pool contains the IP."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from apis.quantity import problem_with_quantity
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.errors import ApiError, ConnectionFailed
 from controller.admission.objects import LabelSelector, ObjectMeta, V1Beta1
-from controller.externalips.known_pools import ExternalIPPools, PoolsNow, Ranges
+from controller.externalips.known_pools import ExternalIPPools, LivePoolReader, Ranges
 
-SELECTS_NOBODY = "spec.appliedTo is empty and selects no Pods; podSelector: {} selects all"
+SELECTS_NO_PODS = "spec.appliedTo is empty and selects no Pods; podSelector: {} selects all"
 
 
 class Bandwidth(V1Beta1):
@@ -39,12 +39,12 @@ class EgressSpec(V1Beta1):
 
     @property
     def address(self) -> tuple[str, str]:
-        """The address asked for and its pool."""
+        """The requested IP and its pool."""
         return self.egress_ip or "", self.external_ip_pool or ""
 
     @property
-    def selects_nobody(self) -> bool:
-        """Unlike other empty selectors of Kubernetes, which select everybody."""
+    def selects_no_pods(self) -> bool:
+        """Whether appliedTo is empty. Unlike an empty label selector, that selects no Pods."""
         return self.applied_to in (None, AppliedTo())
 
 
@@ -54,7 +54,7 @@ class Egress(V1Beta1):
 
 
 class EgressRules:
-    def __init__(self, known: ExternalIPPools, now: PoolsNow) -> None:
+    def __init__(self, known: ExternalIPPools, now: LivePoolReader) -> None:
         self._known = known
         self._now = now
 
@@ -68,9 +68,9 @@ class EgressRules:
         refusal = spec_refusal(name, wanted)
         if refusal:
             return refused(refusal)
-        passed = Verdict(True, warnings=[SELECTS_NOBODY]) if wanted.selects_nobody else ALLOWED
+        passed = Verdict(True, warnings=[SELECTS_NO_PODS]) if wanted.selects_no_pods else ALLOWED
         address, pool = wanted.address
-        # What is there already may have become wrong by somebody else's doing, and has to stay editable.
+        # An unchanged IP is not checked, so that the Egress stays editable after its pool changes.
         if wanted.address == (old.spec or EgressSpec()).address or not address or not pool:
             return passed
         refusal = pool_refusal(address, pool, self._known.of(pool))
@@ -85,7 +85,7 @@ class EgressRules:
 
 
 def spec_refusal(name: str, spec: EgressSpec) -> str | None:
-    """What is wrong with the Egress alone."""
+    """Return the first error that does not depend on other objects."""
     if spec.egress_ips:
         return "spec.egressIPs is not supported yet"
     if spec.external_ip_pools:
@@ -94,7 +94,7 @@ def spec_refusal(name: str, spec: EgressSpec) -> str | None:
 
 
 def pool_refusal(address: str, pool: str, ranges: Ranges | None) -> str | None:
-    """Whether the pool has the address; ``ranges`` is None for a pool that does not exist."""
+    """Return an error unless the pool contains the IP. ``ranges`` is None for a missing pool."""
     try:
         wanted = from_bytes(to_bytes(address))
     except AddressError:

@@ -1,7 +1,8 @@
-"""Which Pods an Egress selects is computed for the agents. Its address is the affair of ``externalips``."""
+"""The Egress feature: compute the Pods that each Egress selects. ``externalips`` allocates its IP."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from apis.antrea import codec
@@ -13,6 +14,7 @@ from controller.externalips.feature import ExternalIPs
 from controller.feature import Feature
 from controller.informers.inputs import Key
 from controller.informers.watches import Watches
+from controller.replicas.leader_tasks import Work
 
 
 class Egress(Feature):
@@ -29,5 +31,19 @@ class Egress(Feature):
 
     def admit(self, path: str) -> Handler:
         addresses = self.controller.find(ExternalIPs)
-        assert addresses is not None  # the gate is one of its own
+        assert addresses is not None  # the Egress gate also enables ExternalIPs
         return EgressRules(addresses.tables.pools, addresses.now)
+
+    def duties(self) -> Mapping[str, Work]:
+        controller, aws = self.controller, self.controller.settings.config.egress_aws
+        if not aws.enable:
+            return {}
+        from controller.egress.aws.reconciler import AWSReconciler
+
+        def is_leader() -> bool:
+            return controller.leadership.left() > 0
+
+        namespace = controller.environment.namespace
+        return {
+            "egress-aws": lambda: AWSReconciler(controller.leader, namespace, aws.region, is_leader).run()
+        }

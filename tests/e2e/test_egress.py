@@ -4,19 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import re
 import select
 import socket
+import struct
 import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from ipaddress import ip_address
+from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
 import msgspec
 import pytest
 
-from agent.egress.ring import Ring
+from agent.features.egress.connections import flush_snat_connections
+from agent.features.egress.handover.copies import Copies
+from agent.features.egress.handover.guard import RESET_DELAY
+from agent.features.egress.ring import Ring
 from client.errors import ApiError
 from client.resources import EGRESSES
 from client.resources import NODES as NODES_API
@@ -25,7 +32,9 @@ from lab import apply, pods
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
-from tests.support.lab import command, running_lab
+from tests.e2e.handover import TCP, UDP, MovingEgress, Pair, deliver, wait_until
+from tests.support import release
+from tests.support.lab import command, prioritize, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 
@@ -65,7 +74,7 @@ class Outside:
 
     Each question is a connection of its own: what is known of an earlier one is not met again."""
 
-    _ports = itertools.count(10_000)
+    _ports = itertools.cycle(range(20_000, 65_000))  # too many for fresh_port
 
     def __init__(self, running: Sequence[LabPod]) -> None:
         self._pods = running
@@ -141,7 +150,8 @@ async def owner(client: RestClient, name: str = "web") -> str:
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with running_lab("egress", nodes=len(NODES)) as running:
+    with running_lab("egress", nodes=len(NODES), feature_gates={"EgressTrafficShaping": True}) as running:
+        prioritize(running)
         yield running
 
 
@@ -190,6 +200,8 @@ async def test_agents_that_are_all_restarted_move_nothing_and_leak_nothing(lab: 
             client, [f"web/{name}-{node}" for name in ("lone", "on") for node in NODES]
         )
         await until(lambda: is_at(client, [last], "lone"))
+        with Outside([pod for pod in running if pod.name.startswith("lone")]) as outside:
+            await outside.hears(address)  # the status does not show whether the other Nodes are ready
         home = await owner(client)
         with Outside(running) as outside:
             await asyncio.to_thread(lab.stop_process, "antrea-controller")
@@ -251,8 +263,177 @@ async def test_another_node_takes_what_one_cannot_have(lab: Lab) -> None:
         running = await lab.wait_pods_ready(client, [f"default/{name}-{node}" for node in NODES])
         await until(lambda: is_at(client, [node for node in NODES if node != unable], name))
         with Outside(running) as outside:
-            await asyncio.sleep(stretched(0.5))
+            await outside.hears(address)
         assert [outside.seen(pod)[-1:] for pod in running] == [[address]] * len(NODES)
+
+
+@pytest.mark.timeout(600)
+def test_connections_survive_a_new_selector_a_drain_and_a_return(lab: Lab) -> None:
+    address = "172.31.0.150"
+    home, substitute, first = Ring.of(NODES).walk(address)
+    with MovingEgress(lab, "moving", [address]) as egress:
+        egress.create(first)
+        with egress.connections_survive():
+            egress.select(home, substitute)
+            egress.wait_at(home)
+        with egress.connections_survive():
+            with egress.connections_survive():
+                egress.call(lambda client: drain(lab, client, home))
+                egress.wait_at(substitute)
+            with egress.connections_survive():
+                egress.call(lambda client: bring_back(lab, client, home))
+                egress.wait_at(home)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(("fault", "address"), [("frozen", "172.31.0.153"), ("killed", "172.31.0.155")])
+def test_connections_survive_a_cut_link_and_the_return(lab: Lab, fault: str, address: str) -> None:
+    """The standby's agent has the fault when the owner's link fails, and again when it returns."""
+    home, standby, _ = Ring.of(NODES).walk(address)
+    agent = f"{standby}/antrea-agent"
+
+    def exchange(pairs: Sequence[Pair]) -> None:
+        for first, second in pairs:
+            deliver(first, second)
+            deliver(second, first)
+
+    def both_orders(*kinds: int) -> list[Pair]:
+        return egress.connect(*kinds) + [(server, client) for client, server in egress.connect(*kinds)]
+
+    def is_copied(pairs: Sequence[Pair]) -> bool:
+        copies = Copies(lab.directory.node(standby).run / "egress-connections")
+        copied = {
+            (each.destination_port, each.egress_port) for each in copies.take(socket.inet_aton(address))
+        }
+        servers = [end for pair in pairs for end in pair if end.getpeername()[0] == address]
+        return copied >= {(end.getsockname()[1], end.getpeername()[1]) for end in servers}
+
+    def without_agent() -> ExitStack:
+        repair = ExitStack()
+        if fault == "frozen":
+            lab.kill(agent, "SIGSTOP")
+            repair.callback(lab.kill, agent, "SIGCONT")
+        else:
+            lab.stop_process(agent, 0.0)
+            repair.callback(lab.start_process, agent)
+        return repair
+
+    with MovingEgress(lab, f"cut-{fault}", [address]) as egress:
+        egress.create(home)
+        egress.select(home, standby)
+        egress.callback(lambda: asyncio.run(cable(lab, home, "up")))
+        idle = both_orders(TCP)
+        egress.pods = [pod for pod in egress.pods if pod.node != home]
+        old = both_orders(TCP)
+        datagrams = both_orders(UDP) if fault == "frozen" else []  # they could expire during a slow restart
+        wait_until(lambda: exchange(datagrams) or is_copied(idle + old + datagrams))
+
+        with without_agent():
+            asyncio.run(cable(lab, home, "down"))
+        wait_until(lambda: egress.owners() == {standby})
+        exchange(datagrams + old)
+        new = both_orders(TCP)
+
+        with without_agent():
+            asyncio.run(cable(lab, home, "up"))
+            wait_until(lambda: egress.owners() == {home})
+            for server, _ in new[len(new) // 2 :]:  # the returning Node does not know these connections yet
+                server.sendall(bytes(8))
+        egress.wait_at(home)
+        exchange(old + new + idle)
+
+
+@pytest.mark.timeout(600)
+def test_a_node_without_nat_state_delays_resets(lab: Lab) -> None:
+    address = "172.31.0.154"
+    with MovingEgress(lab, "unknown", [address]) as egress:
+        egress.create("node-1")
+        (same_port, its_server), *_ = egress.connect(TCP)
+        closed, (other_port, _), _ = egress.connect(TCP)
+        closed[1].setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        closed[1].close()
+        with pytest.raises(ConnectionResetError):
+            closed[0].recv(1)
+        with inside(f"/run/netns/{lab.directory.node_netns('node-1')}"):
+            flush_snat_connections([ip_address(address)])
+
+        its_server.sendall(bytes(8))
+        deliver(same_port, its_server)
+        deliver(its_server, same_port)
+
+        started = time.monotonic()
+        other_port.sendall(bytes(8))
+        with pytest.raises(ConnectionResetError):
+            other_port.recv(1)
+        assert time.monotonic() - started > RESET_DELAY - 1
+
+
+@pytest.mark.timeout(600)
+def test_moved_connections_keep_their_bandwidth_limit_and_route(lab: Lab) -> None:
+    """Given that the server sends first, so that the new node's switch takes it for the client."""
+
+    def run(*words: str) -> str:
+        return lab.run_on_node("node-2", words).stdout
+
+    def dropped_by_meters() -> int:
+        stats = run("ovs-ofctl", "-O", "OpenFlow15", "meter-stats", "br-int")
+        return sum(map(int, re.findall(r"0: packet_count:(\d+)", stats)))
+
+    with MovingEgress(lab, "limited", ["10.21.0.11"]) as egress:
+        subnet = {"gateway": "10.21.0.1", "prefixLength": 24}
+        egress.create("node-1", subnet, bandwidth={"rate": "100k", "burst": "100k"})
+        pairs = egress.connect(UDP)
+        egress.move_to("node-2")
+        only_by_gateway = f"ip daddr {OUTSIDE[4]} rt ip nexthop != 10.21.0.1 drop"
+        run(
+            "nft",
+            f"table ip test {{ chain c {{ type filter hook forward priority 0; {only_by_gateway}; }}; }}",
+        )
+        egress.callback(run, "nft", "delete table ip test")
+        for client, server in pairs:
+            deliver(server, client)
+            deliver(client, server)
+            before = dropped_by_meters()
+            for _ in range(60):
+                client.send(bytes(1200))
+            wait_until(lambda before=before: dropped_by_meters() > before)
+
+
+@pytest.mark.timeout(600)
+def test_an_address_moves_although_its_old_agent_is_killed(lab: Lab) -> None:
+    def is_requested() -> bool:
+        return bool(lab.run_on_node("node-2", ["ss", "-Htn", "dst", "172.31.0.1:10351"]).stdout)
+
+    with MovingEgress(lab, "killed", ["172.31.0.151"]) as egress:
+        egress.create("node-1")
+        lab.kill("node-1/antrea-agent", "SIGSTOP")
+        try:
+            egress.select("node-2")
+            wait_until(is_requested)
+        finally:
+            lab.stop_process("node-1/antrea-agent", 0.0)
+        try:
+            wait_until(egress.warnings)
+        finally:
+            lab.start_process("node-1/antrea-agent")
+        egress.wait_at("node-2")
+        assert egress.warnings()[0].startswith("No connections were received from Node node-1: ")
+        egress.connect()
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.skipif(release.why_not() is not None, reason=release.why_not() or "")
+def test_an_address_moves_to_and_from_a_released_agent(lab: Lab, tmp_path: Path) -> None:
+    """The last test, because the released agent stays."""
+    release.Installation(tmp_path)
+    lab.replace_process("node-2/antrea-agent", tmp_path)
+    wait_until(lambda: asyncio.run(all_alive(lab, "node-2")))
+    with MovingEgress(lab, "mixed", ["172.31.0.152"]) as egress:
+        egress.create("node-2")
+        for node in ("node-1", "node-2"):
+            egress.move_to(node)
+            egress.connect()
+        wait_until(lambda: any("does not support the handover" in note for note in egress.warnings()))
 
 
 async def is_at(client: RestClient, nodes: Sequence[str], egress: str = "web") -> bool:
@@ -279,7 +460,7 @@ async def all_alive(lab: Lab, node: str) -> bool:
 async def drain(lab: Lab, client: RestClient, node: str) -> None:
     """And end its agent, as before the machine is switched off."""
     await client.patch(NODES_API.path(node), {"spec": {"unschedulable": True}})
-    await asyncio.to_thread(lab.stop_process, f"{node}/antrea-agent")
+    await asyncio.to_thread(lab.stop_process, f"{node}/antrea-agent", 30.0)
 
 
 async def bring_back(lab: Lab, client: RestClient, node: str) -> None:

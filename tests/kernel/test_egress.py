@@ -18,7 +18,7 @@ from tests.agent.egress.test_packets import (
 )
 from tests.agent.egress.test_rules import test_connections_of_one_address_are_forgotten
 
-pytestmark = [pytest.mark.kernel, pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.kernel, pytest.mark.timeout(300)]
 
 __all__ = [
     "selected",

@@ -1,0 +1,24 @@
+"""Section ``egressAWS`` of antrea-controller.conf."""
+
+from __future__ import annotations
+
+import re
+from importlib.util import find_spec
+
+from runtime.config import Section, check
+from runtime.features import FeatureGates
+
+
+class EgressAWS(Section):
+    enable: bool = False
+    region: str = ""  # empty: the AWS SDK's default region
+
+    def check(self, gates: FeatureGates, source: str) -> None:
+        """Validate the section if it is enabled. Raises ConfigurationError."""
+        if not self.enable:
+            return
+        check(gates.enabled("Egress"), "egressAWS.enable", source, True, "enable the Egress feature gate")
+        installed = find_spec("botocore") is not None
+        check(installed, "egressAWS.enable", source, True, "it needs botocore; install antrea-py[aws]")
+        valid = re.fullmatch(r"(([a-z]+-)+[0-9]+)?", self.region) is not None
+        check(valid, "egressAWS.region", source, self.region, "write a region such as eu-west-1")
