@@ -1,0 +1,1 @@
+"""hostNetworkAcceleration: a fast path for Pod traffic that the host routes."""
