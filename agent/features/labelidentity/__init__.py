@@ -1,0 +1,1 @@
+"""Label identities in the packets that local Pods send to other clusters."""

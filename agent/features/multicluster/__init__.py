@@ -1,0 +1,1 @@
+"""Traffic between the member clusters of a ClusterSet."""

@@ -1,0 +1,1 @@
+"""The inputs of policies that span a ClusterSet."""

@@ -1,0 +1,121 @@
+"""The keys of controller_manager_config.yaml, and the settings from the command line and environment."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass, field
+from ipaddress import IPv4Network
+from typing import Annotated, Any, Literal
+
+import msgspec
+
+from apis.multicluster import names
+from apis.multicluster.details import MAX_POD_CIDRS
+from runtime import config
+from runtime.config import Inert, Section
+
+
+class Health(Section):
+    health_probe_bind_address: str = ":8080"
+
+
+class Metrics(Section):
+    bind_address: str = "0"
+
+
+class Webhook(Section):
+    host: str = ""
+    port: Annotated[int, msgspec.Meta(ge=0, le=65535)] = 9443
+    cert_dir: Inert[str] = ""
+
+
+class MultiClusterConfig(Section):
+    api_version: str = ""
+    kind: Literal["MultiClusterConfig"] = "MultiClusterConfig"
+    health: Health = msgspec.field(default_factory=Health)
+    metrics: Metrics = msgspec.field(default_factory=Metrics)
+    webhook: Webhook = msgspec.field(default_factory=Webhook)
+    leader_election: Inert[dict[str, Any]] = {}
+    service_cidr: str = msgspec.field(name="serviceCIDR", default="")
+    pod_cidrs: list[str] = msgspec.field(name="podCIDRs", default_factory=list)
+    gateway_ip_precedence: str = msgspec.field(name="gatewayIPPrecedence", default="private")
+    endpoint_ip_type: str = msgspec.field(name="endpointIPType", default="ClusterIP")
+    enable_stretched_network_policy: bool = False
+
+    @property
+    def exports_pod_ips(self) -> bool:
+        return self.endpoint_ip_type == "PodIP"
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The Namespace of a role that this process does not have is empty."""
+
+    config: MultiClusterConfig = field(default_factory=MultiClusterConfig)
+    leader_namespace: str = ""
+    member_namespace: str = ""
+    kubeconfig: str = ""
+    source: str = "the defaults"
+    notes: tuple[str, ...] = ()
+
+    @property
+    def namespace(self) -> str:
+        """The Namespace in which this process runs."""
+        return self.member_namespace or self.leader_namespace
+
+
+def load(path: str, role: str, kubeconfig: str = "", leader_namespace: str = "") -> Settings:
+    """Read and check the configuration. Raises ConfigurationError."""
+    source = path or "the defaults"
+    loaded = config.load(path, MultiClusterConfig) if path else config.parse("", MultiClusterConfig, source)
+    _check(loaded.value, source)
+    own = os.environ.get("POD_NAMESPACE", "")
+    if role == "leader":
+        leader, member = leader_namespace or own or names.LEADER_NAMESPACE, ""
+    else:
+        leader = (leader_namespace or names.LEADER_NAMESPACE) if role == "both" else ""
+        member = own or names.MEMBER_NAMESPACE
+    remedy = "the leader and the member each need their own Namespace"
+    config.check(leader != member, "--leader-namespace", "the command line", leader, remedy)
+    notes = tuple(filter(None, (*loaded.warnings, loaded.inert_sentence(source))))
+    return Settings(loaded.value, leader, member, kubeconfig, source, notes)
+
+
+def _check(value: MultiClusterConfig, source: str) -> None:
+    value.pod_cidrs = [_cidr(each, "podCIDRs", source) for each in value.pod_cidrs if each]
+    value.service_cidr = value.service_cidr and _cidr(value.service_cidr, "serviceCIDR", source)
+    for key, chosen, choices in (
+        ("gatewayIPPrecedence", value.gateway_ip_precedence, ("private", "internal", "public", "external")),
+        ("endpointIPType", value.endpoint_ip_type, ("ClusterIP", "PodIP")),
+    ):
+        config.check(chosen in ("", *choices), key, source, chosen, f"write {' or '.join(choices)}")
+    count = len(value.pod_cidrs)
+    config.check(
+        count <= MAX_POD_CIDRS, "podCIDRs", source, f"{count} ranges", f"list at most {MAX_POD_CIDRS}"
+    )
+    for key, address in (
+        ("health.healthProbeBindAddress", value.health.health_probe_bind_address),
+        ("metrics.bindAddress", value.metrics.bind_address),
+    ):
+        try:
+            bind_address(address)
+        except ValueError:
+            config.check(False, key, source, address, 'write HOST:PORT, :PORT, or "0" to turn it off')
+
+
+def _cidr(text: str, key: str, source: str) -> str:
+    try:
+        text = str(IPv4Network(text, strict=False))
+    except ValueError:
+        config.check(False, key, source, text, "write an IPv4 range, such as 10.96.0.0/16")
+    return text
+
+
+def bind_address(text: str) -> tuple[str | None, int] | None:
+    """Return the host and port, or None if the listener is turned off. Raises ValueError."""
+    if text in ("", "0"):
+        return None
+    host, port = text.rsplit(":", 1)
+    if not 0 <= int(port) <= 65535:
+        raise ValueError(text)
+    return host.strip("[]") or None, int(port)

@@ -1,0 +1,1 @@
+"""The leader: tracks the members, and turns ResourceExports into ResourceImports."""

@@ -1,0 +1,1 @@
+"""A member: exports to the leader cluster, and imports from it."""

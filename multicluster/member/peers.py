@@ -1,0 +1,190 @@
+"""Export this cluster's ClusterInfo, and import those of the other members with the path to each."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+
+from apis.multicluster import details, names
+from client.resources import CLUSTER_INFO_IMPORTS
+from computation.clusterset.peers import Cluster, Decision, decide, parse_cluster
+from computation.clusterset.routes import Routes
+from multicluster.conditions import condition, with_times
+from multicluster.member.context import Member
+from multicluster.member.exporter import Exporter
+from multicluster.member.gateways import Gateways
+from multicluster.sources import parse_cluster_export
+from multicluster.store import Document, Index, Snapshot, annotations_of, reconcile_loop, work_queue
+from runtime import log
+
+logger = log.get(__name__)
+
+Plan = Mapping[str, tuple[Document, Decision]]  # ClusterInfoImports by name
+
+
+class Peers:
+    def __init__(self, member: Member, gateways: Gateways) -> None:
+        self.routes: Routes | None = None  # None until the leader's exports are known
+        self.unreachable: set[str] = set()
+        self.listeners: list[Callable[[], None]] = []
+        self._member = member
+        self._gateways = gateways
+        self._imports = member.store(CLUSTER_INFO_IMPORTS, "ClusterInfoImport", member.namespace)
+        self._exporter = Exporter(member, names.KIND_CLUSTER_INFO)
+        self._loop = reconcile_loop("mc-peers", self._evaluate)
+        self._queue = work_queue("mc-clusterinfo-imports", self._write)
+        self._exports = Index(member.exports, self._peer_id, lambda _: self._loop.trigger_now())
+        self._plan: Plan = {}
+        self._planned = asyncio.Event()
+        self._imports.on_event(lambda changed: self._queue.add(changed.name))
+        gateways.listeners.append(self._on_local_change)
+
+    async def run(self) -> None:
+        await self._imports.wait_synced()
+        await self._gateways.ready.wait()
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._queue.run())
+            await self._member.wait_synced()
+            if not self._imports.objects:  # no tunnel exists yet
+                await self._member.may_connect.wait()
+            group.create_task(self._loop.run())
+            await self._planned.wait()
+            group.create_task(self._exporter.run())
+
+    def _peer_id(self, export: Snapshot) -> str | None:
+        if (
+            export.kind != names.KIND_CLUSTER_INFO
+            or export.deleting
+            or export.cluster_id == self._member.cluster_id
+        ):
+            return None
+        return export.cluster_id if export.name == names.cluster_info_name(export.cluster_id) else None
+
+    def _on_local_change(self) -> None:
+        self._loop.trigger_now()
+        self._queue_all()
+        unreachable = {cluster for cluster, reached in self._gateways.reachable.items() if not reached}
+        if unreachable != self.unreachable:
+            logger.info("Clusters that no gateway reaches: %s", ", ".join(sorted(unreachable)) or "none")
+            self.unreachable = unreachable
+            self._notify()
+
+    def _queue_all(self) -> None:
+        for name in {*self._plan, *(each.name for each in self._imports.objects.values())}:
+            self._queue.add(name)
+
+    def _notify(self) -> None:
+        for listener in self.listeners:
+            listener()
+
+    async def _evaluate(self) -> None:
+        local = self._gateways.local
+        exports = [self._exports[each][0] for each in self._exports.groups]
+        if self._planned.is_set():
+            in_use = [document for document, _ in self._plan.values()]
+        else:
+            in_use = [each.document() for each in self._imports.objects.values()]
+        plan, routes = await asyncio.to_thread(
+            _plan, local, exports, in_use, self._member.config.exports_pod_ips
+        )
+        if plan != self._plan:
+            self._loop.trigger_now()  # a range that one peer has released may let another in
+        for name, (_, decision) in plan.items():
+            if decision.path == names.REFUSED and plan[name] != self._plan.get(name):
+                logger.warning("Refusing %s: %s", name, decision.message)
+        self._plan = plan
+        self._export(local)
+        self._planned.set()
+        self._queue_all()
+        if routes != self.routes:
+            self.routes = routes
+            self._notify()
+
+    def _export(self, local: Cluster) -> None:
+        name = names.cluster_info_name(local.id)
+        if not (local.details and local.details.gateways):
+            self._exporter.withdraw(name)
+            return
+        gateways = local.details.gateways
+        info: Document = {
+            "clusterID": local.id,
+            "serviceCIDR": str(local.services[0]),
+            "gatewayInfos": [{"gatewayIP": each.gateway_ip} for each in gateways],
+        }
+        if local.announced_pods:
+            info["podCIDRs"] = list(map(str, local.announced_pods))
+        if gateways[0].public_key:
+            info["wireGuard"] = {"publicKey": gateways[0].public_key}
+        unusable = {
+            peer["spec"]["clusterID"]: each.unusable for peer, each in self._plan.values() if each.unusable
+        }
+        annotations = {
+            names.CLUSTER_DETAILS: details.encode(local.details),
+            names.UNUSABLE_PATHS: details.encode(unusable) if unusable else None,
+        }
+        self._exporter.declare(
+            name, {"name": local.id, "namespace": self._member.namespace, "clusterInfo": info}, annotations
+        )
+
+    async def _write(self, name: str) -> None:
+        if name in self._plan:
+            desired, decision = self._plan[name]
+            accepted = condition(
+                "Accepted", decision.path != names.REFUSED, decision.reason, decision.message
+            )
+            await self._write_status(await self._imports.apply(desired), [accepted])
+        elif self._planned.is_set():
+            await self._imports.delete(name)
+        elif current := self._imports.document(name):  # the leader is away
+            old = current.get("status", {}).get("conditions", ())
+            await self._write_status(current, [each for each in old if each.get("type") == "Accepted"])
+
+    async def _write_status(self, current: Document, conditions: list[Document]) -> None:
+        reached = self._gateways.reachable.get(current.get("spec", {}).get("clusterID"))
+        reason, message = {
+            True: ("ProbesAnswered", "A gateway reaches the cluster."),
+            False: ("ProbesUnanswered", "No gateway reaches the cluster, so its endpoints are not used."),
+            None: ("NotProbed", "No gateway has probed the cluster."),
+        }[reached]
+        conditions = [*conditions, condition("Reachable", reached, reason, message)]
+        await self._imports.set_status(current, {"conditions": with_times(current.get("status"), conditions)})
+
+
+def _plan(
+    local: Cluster, exports: list[Snapshot], in_use: list[Document], pod_endpoints: bool
+) -> tuple[Plan, Routes]:
+    accepted, peers, decisions = [], {}, {}
+    for document in in_use:
+        annotations = annotations_of(document)
+        with suppress(ValueError):
+            accepted.append(
+                (
+                    parse_cluster(document.get("spec", {}), annotations),
+                    annotations.get(names.PATH, names.TRANSLATED),
+                )
+            )
+    for export in exports:
+        try:
+            peers[export.cluster_id] = parse_cluster_export(export)
+        except ValueError as error:
+            message = f"The ResourceExport {export.name} is invalid: {str(error)[:300]}."
+            decisions[export.cluster_id] = Decision(names.REFUSED, "InvalidExport", message)
+    decisions |= decide(local, peers.values(), accepted, pod_endpoints)
+    plan = {}
+    for export in exports:
+        decision = decisions[export.cluster_id]
+        plan[export.name] = _import(export, peers.get(export.cluster_id), decision), decision
+    return plan, Routes.build(local, decisions, pod_endpoints)
+
+
+def _import(export: Snapshot, peer: Cluster | None, decision: Decision) -> Document:
+    spec = export.document()["spec"]["clusterInfo"] if peer else {"clusterID": export.cluster_id}
+    spec.pop("podCIDRs", None)
+    if peer and peer.announced_pods and set(peer.announced_pods) <= set(decision.ranges):
+        spec["podCIDRs"] = list(map(str, peer.announced_pods))
+    annotations = {
+        names.PATH: decision.path,
+        names.CLUSTER_DETAILS: details.encode(peer.details) if peer and peer.details else None,
+    }
+    return {"metadata": {"name": export.name, "annotations": annotations}, "spec": spec}

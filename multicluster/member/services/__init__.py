@@ -1,0 +1,1 @@
+"""Export local Services, and import the Services of the ClusterSet."""
