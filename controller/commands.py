@@ -1,18 +1,14 @@
-"""The command antrea-controller. It heeds SIGTERM before it imports what it runs, see runtime.sigterm."""
+"""The antrea-controller entry point. Installs the SIGTERM handler before the slow imports."""
 
 from __future__ import annotations
 
-import gc
-
-from client import aiohttp_light
 from runtime import garbage, sigterm
 
 
 def controller() -> None:
-    sigterm.heed()
-    gc.disable()  # imports leave next to no garbage
-    aiohttp_light.load()
-    from controller.main import main
+    sigterm.install_exit_handler()
+    with garbage.loading():
+        from controller.main import main
 
-    garbage.keep_collections_short()
+    garbage.configure_gc()
     main()

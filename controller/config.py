@@ -11,10 +11,14 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from apiserver.listener import Limits
+from controller.egress.config import EgressAWS
 from controller.ipsec.config import IPsecCSRSigner
+from controller.limits import NamespaceLimits
+from controller.nodeipam.config import NodeIPAM
 from runtime import config, tls
 from runtime.config import Inert, Section
 from runtime.features import GATES, FeatureGates
+from runtime.quota import check_limits
 from runtime.settings import DaemonConfig, check_address, notes
 
 if TYPE_CHECKING:
@@ -31,25 +35,13 @@ class ClientConnection(Section):
     content_type: Inert[str] = ""
 
 
-# Of features that are not built: whoever builds one takes its section along, to ``config.py`` in its folder.
-
-
-class NodeIPAM(Section):
-    enable_node_ipam: bool = msgspec.field(name="enableNodeIPAM", default=False)
-    cluster_cidrs: list[str] = msgspec.field(name="clusterCIDRs", default_factory=list)
-    service_cidr: str = msgspec.field(name="serviceCIDR", default="")
-    service_cidr_v6: str = msgspec.field(name="serviceCIDRv6", default="")
-    node_cidr_mask_size_ipv4: int = msgspec.field(name="nodeCIDRMaskSizeIPv4", default=24)
-    node_cidr_mask_size_ipv6: int = msgspec.field(name="nodeCIDRMaskSizeIPv6", default=64)
-
-
 class Multicluster(Section):
     enable_stretched_network_policy: bool = False
-    namespace: str = ""
+    namespace: str = ""  # of the member's antrea-mc-controller; default: the controller's
 
 
 class ControllerConfig(DaemonConfig):
-    """The file's contents. The last block is antrea-py's own."""
+    """The contents of antrea-controller.conf. The last group of keys is specific to antrea-py."""
 
     client_connection: ClientConnection = msgspec.field(default_factory=ClientConnection)
     api_port: int = 10349
@@ -57,16 +49,18 @@ class ControllerConfig(DaemonConfig):
     tls_cipher_suites: str = ""
     tls_min_version: str = ""
     client_ca_file: str = msgspec.field(name="clientCAFile", default="")
-    node_ipam: Inert[NodeIPAM] = msgspec.field(name="nodeIPAM", default_factory=NodeIPAM)
+    node_ipam: NodeIPAM = msgspec.field(name="nodeIPAM", default_factory=NodeIPAM)
     ipsec_csr_signer: IPsecCSRSigner = msgspec.field(name="ipsecCSRSigner", default_factory=IPsecCSRSigner)
-    multicluster: Inert[Multicluster] = msgspec.field(default_factory=Multicluster)
-    # Of Antrea 1.x.
+    multicluster: Multicluster = msgspec.field(default_factory=Multicluster)
+    # An Antrea 1.x key.
     legacy_crd_mirroring: Inert[bool] = msgspec.field(name="legacyCRDMirroring", default=False)
 
     api_address: str = ""  # the address to listen on; empty: every IPv4 and IPv6 address
     run_dir: str = "/var/run/antrea"  # certificates and the loopback token are written below it
+    namespace_limits: NamespaceLimits = msgspec.field(default_factory=NamespaceLimits)
     max_connections: int = Limits().connections
-    max_connections_per_address: int = Limits().connections_per_peer  # kubectl's all have an API server's
+    max_connections_per_address: int = Limits().connections_per_peer  # kubectl shares kube-apiserver's IP
+    egress_aws: EgressAWS = msgspec.field(name="egressAWS", default_factory=EgressAWS)
 
     @property
     def self_signed(self) -> bool:
@@ -74,7 +68,7 @@ class ControllerConfig(DaemonConfig):
 
 
 class Environment(msgspec.Struct, frozen=True):
-    """What a Pod's environment says of the controller itself."""
+    """The controller's identity, from its Pod's environment variables."""
 
     namespace: str
     pod: str
@@ -83,7 +77,7 @@ class Environment(msgspec.Struct, frozen=True):
 
     @property
     def account(self) -> str:
-        """The user that the Kubernetes API knows the controller as."""
+        """The controller's Kubernetes user name."""
         return f"system:serviceaccount:{self.namespace}:{self.service_account}"
 
     @classmethod
@@ -98,7 +92,7 @@ class Environment(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """A configuration that has been checked, with the sentences to be logged once."""
+    """A validated configuration, with the notes to log at startup."""
 
     config: ControllerConfig
     gates: FeatureGates
@@ -106,6 +100,15 @@ class Settings:
     source: str
     minimum_tls: ssl.TLSVersion | None = None
     cipher_suites: tuple[str, ...] = ()
+
+    @property
+    def stretches_policies(self) -> bool:
+        """Whether peers with ``scope: ClusterSet`` select label identities."""
+        return self.gates.enabled("Multicluster") and self.config.multicluster.enable_stretched_network_policy
+
+    @property
+    def tls_key_type(self) -> tls.KeyType | None:
+        return tls.required_key_type(self.cipher_suites)
 
     def apply_tls(self, context: ssl.SSLContext) -> None:
         tls.apply(context, self.minimum_tls, self.cipher_suites)
@@ -115,7 +118,7 @@ def load(path: str, features: Iterable[type[Feature]]) -> Settings:
     """Read and check the file; an empty path means the defaults. Raises ConfigurationError."""
     if not path:
         return Settings(ControllerConfig(), FeatureGates("C"), (), "the defaults")
-    return _checked(config.load(path, ControllerConfig), path, features)
+    return _checked(config.load(path, ControllerConfig, strict=False), path, features)
 
 
 def _checked(
@@ -127,10 +130,14 @@ def _checked(
         ("maxConnections", value.max_connections),
         ("maxConnectionsPerAddress", value.max_connections_per_address),
     ):
-        config.check(count >= 1, key, source, count, "without connections nobody is served")
+        config.check(count >= 1, key, source, count, "without connections no client is served")
+    check_limits(value.namespace_limits, source)
     if value.api_address:
         check_address(value.api_address, "apiAddress", source)
-    gates = FeatureGates("C", value.feature_gates, source)
+    gates = FeatureGates("C", value.feature_gates, source, strict=False)
+    if gates.enabled("NodeIPAM"):
+        value.node_ipam.check(source)
+    value.egress_aws.check(gates, source)
     implemented, admitting = effective(features)
     return Settings(
         value,
@@ -146,7 +153,7 @@ def _checked(
 
 
 def effective(features: Iterable[type[Feature]]) -> tuple[set[str], set[str]]:
-    """The controller's gates that do something, and those that only decide what is admitted."""
+    """Return the controller's implemented feature gates, and those that affect only admission."""
     implemented, admitting = set[str](), set[str]()
     for feature in features:
         (implemented if feature.built else admitting).update(feature.gates)
@@ -156,7 +163,7 @@ def effective(features: Iterable[type[Feature]]) -> tuple[set[str], set[str]]:
 
 
 def _only_admitted(gates: FeatureGates, admitting: set[str], source: str) -> list[str]:
-    """The sentence about gates whose objects are accepted although nothing follows from them yet."""
+    """Return a warning about enabled feature gates that affect only admission."""
     named = [name for name in gates.without_effect(()) if name in admitting and gates.enabled(name)]
     if not named:
         return []

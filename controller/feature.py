@@ -1,6 +1,6 @@
-"""What a feature of the controller is: the moments at which it has something to say.
+"""The base class of controller features, and its lifecycle hooks.
 
-    class Greeting(Feature):                      # in the file feature.py of the feature's folder
+    class Greeting(Feature):                      # in the feature package's feature.py
         gates = ("Greeting",)                     # a row of runtime/features.py
         webhooks = ("/validate/greeting",)
 
@@ -10,8 +10,7 @@
         def admit(self, path: str) -> Handler:
             return GreetingRules(self.greetings)
 
-``controller/features.py`` lists them. Those that the configuration wants are made and led through their
-moments in the order of that list.
+Enabled features are created, and their hooks called, in the order listed in ``controller/features.py``.
 """
 
 from __future__ import annotations
@@ -23,39 +22,38 @@ from apiserver.admission import Handler
 from apiserver.server import ApiServer
 from apiserver.webhooks.conversionreview import Converter
 from controller.informers.watches import Watches
-from controller.replicas.duties import Work
+from controller.replicas.leader_tasks import Work
 from runtime.tasks import Supervisor
 
 if TYPE_CHECKING:
     from controller.config import Settings
-    from controller.shared import Controller
+    from controller.context import Controller
 
 
 class Feature:
-    """Every moment may be left out."""
+    """A controller feature. All hooks are optional."""
 
     gates: ClassVar[tuple[str, ...]] = ()
-    """The feature gates that it is for."""
+    """The feature gates that enable it."""
 
     all_gates: ClassVar[bool] = False
-    """Whether all of them have to be on; else any is enough."""
+    """Whether all the gates must be enabled, rather than any one."""
 
     admission_gates: ClassVar[tuple[str, ...]] = ()
     """Gates that change what is admitted, and nothing else yet."""
 
     built: ClassVar[bool] = True
-    """False: its objects are checked and stored, and nothing follows from them. Who writes one is told so."""
+    """False if its objects are only validated and stored. Users who write one get a warning."""
 
     webhooks: ClassVar[tuple[str, ...]] = ()
-    """Paths where kube-apiserver asks whether a write may happen. While the gates are off the answer is a
-    refusal that names them."""
+    """Admission webhook paths. If the feature is disabled, they reject writes and name its gates."""
 
     conversions: ClassVar[Mapping[str, Converter]] = {}
-    """By path. Whatever the gates say: an object that is stored can be read in each version."""
+    """Conversion webhooks by path. Always served, so that stored objects stay readable."""
 
     @classmethod
     def wanted(cls, settings: Settings) -> bool:
-        """Whether this controller has the feature."""
+        """Return whether the feature is enabled."""
         on = [settings.gates.enabled(gate) for gate in cls.gates]
         return all(on) if cls.all_gates or not on else any(on)
 
@@ -63,19 +61,21 @@ class Feature:
         self.controller = controller
 
     def follow(self, watches: Watches) -> None:
-        """Resources of the Kubernetes API: for the computation, and for itself."""
+        """Register the Kubernetes resources to watch, for the computation or the feature's own caches."""
 
     def serve(self, server: ApiServer) -> None:
-        """Resources, plain paths and health checks. Metrics are registered where they are counted."""
+        """Register API resources, non-resource paths and health checks. Metrics register themselves."""
 
     def admit(self, path: str) -> Handler:
-        """The rule behind one of ``webhooks``."""
+        """Return the admission handler for one of ``webhooks``."""
         raise NotImplementedError(f"{type(self).__name__} has no rule for {path}")
 
     def start(self, supervisor: Supervisor) -> None:
-        """What every replica does: the server listens, and the computation runs."""
+        """Start the tasks that run on every replica. The server and the computation are already running."""
 
     def duties(self) -> Mapping[str, Work]:
-        """What only the replica that leads does, by name: begun whenever it leads, cancelled when it does
-        not. It writes with ``controller.leader``."""
+        """Return the leader-only tasks by name. They must write through ``controller.leader``.
+
+        They start whenever this replica becomes the leader, and are cancelled when it loses the Lease.
+        """
         return {}

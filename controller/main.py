@@ -1,6 +1,6 @@
-"""antrea-controller: Kubernetes' objects in, computed policies out to the agents.
+"""Start antrea-controller, which computes policies from Kubernetes objects and serves them to agents.
 
-``controller/shared.py`` has the parts, ``controller/features.py`` what is done with them.
+``controller/context.py`` has the shared components, and ``controller/features.py`` lists the features.
 """
 
 from __future__ import annotations
@@ -9,40 +9,44 @@ import asyncio
 import signal
 from collections.abc import Sequence
 
+from apiserver.connections.limits import is_local
 from apiserver.delegation import Access
-from apiserver.health import Remark
+from apiserver.health import HealthNote
 from apiserver.listener import Limits, Listener
 from client import kubernetes_asyncio_light
 from controller import config, features
 from controller.config import Environment, Settings
-from controller.readiness import UntilReady
-from controller.replicas.duties import Duties
+from controller.context import Controller
+from controller.nodeidentity.reviews import AgentReviews
+from controller.nodeidentity.tokens import agent_account
+from controller.readiness import ReadinessAuthorizer
+from controller.replicas.leader_tasks import LeaderTasks
 from controller.replicas.peers import Peers
-from controller.shared import Controller
-from runtime import command, log
+from runtime import allocator, command, log
 from runtime.tasks import OnCrash, Supervisor
 
 logger = log.get("controller")
 
 
 async def serve(supervisor: Supervisor, settings: Settings) -> None:
-    """Build everything, start it, return; the supervisor keeps it running."""
+    """Build and start the controller's components, which keep running under the supervisor."""
+    allocator.map_large_buffers()
     endpoint = await kubernetes_asyncio_light.load(
         settings.config.client_connection.kubeconfig or None,
         server=settings.config.kube_api_server_override or None,
     )
     controller = Controller(supervisor, settings, Environment.read(), endpoint)
-    controller.equip(features.FEATURES)
+    controller.register_features(features.FEATURES)
     access = await _listen(controller)
     _compute(controller)
-    _keep_up(controller, access)
+    _start_background_tasks(controller, access)
     for feature in controller.features:
         feature.start(supervisor)
     _lead(controller)
 
 
 async def _listen(controller: Controller) -> Access:
-    """Open the port. Who may not be shown half of the state is turned away until all of it is computed."""
+    """Start the API server. Requests that need the full state are rejected until it is computed."""
     value, server, supervisor = controller.settings.config, controller.server, controller.supervisor
     certificates, publisher = controller.certificates, controller.publisher
     asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, certificates.rotate)
@@ -51,7 +55,10 @@ async def _listen(controller: Controller) -> Access:
 
     access = Access(controller.kube, value.run_dir, value.client_ca_file, tls.trust_clients)
     server.authenticators = access.authenticators
-    server.authorizer = UntilReady(controller.pump.synced.is_set, access.authorizer)
+    account = agent_account(controller.environment.namespace)
+    agents = AgentReviews(account, access.authorizer, lambda: controller.leadership.election.cluster_size)
+    access.tokens.extra_seconds = agents.extra_token_seconds
+    server.authorizer = ReadinessAuthorizer(controller.pump.synced.is_set, agents)
     server.holding.known = access.is_proxy
 
     publisher.wanted = frozenset(f"{number}.{group}" for group, number in server.registry.group_versions())
@@ -59,12 +66,13 @@ async def _listen(controller: Controller) -> Access:
     server.health.add(
         "shutdown", lambda: "the process is ending" if supervisor.stopping else None, live=False
     )
-    server.health.add("apiservices", lambda: Remark(publisher.missing), live=False)
+    server.health.add("apiservices", lambda: HealthNote(publisher.missing), live=False)
 
     limits = Limits(connections=value.max_connections, connections_per_peer=value.max_connections_per_address)
     listener = Listener(server, limits)
+    listener.connections.is_urgent = lambda address: is_local(address) or access.is_proxy(address)
     supervisor.on_close("the API server", listener.close)
-    supervisor.on_close("what other replicas hear", controller.exchange.close)
+    supervisor.on_close("the replication streams", controller.exchange.close)
     address = await listener.listen(value.api_address or None, value.api_port, tls=tls.context)
     access.write_token()
     logger.info("Serving on %s port %d", address[0], value.api_port)
@@ -72,14 +80,14 @@ async def _listen(controller: Controller) -> Access:
 
 
 def _compute(controller: Controller) -> None:
-    """Follow the cluster, and compute what it has to enforce."""
+    """Start the watches and the policy computation."""
     controller.supervisor.start("pump", controller.pump.run, OnCrash.END)
     for name, reflector in controller.watches.reflectors(controller.kube).items():
         controller.supervisor.start(f"follow-{name}", reflector.run)
 
 
-def _keep_up(controller: Controller, access: Access) -> None:
-    """Who may ask, what other replicas know, and whom clients trust."""
+def _start_background_tasks(controller: Controller, access: Access) -> None:
+    """Start the tasks for front proxy authentication, report replication and certificates."""
     supervisor = controller.supervisor
     supervisor.start("front-proxies", access.run)
     peers = Peers(controller.kube, controller.environment.namespace, controller.exchange)
@@ -89,16 +97,16 @@ def _keep_up(controller: Controller, access: Access) -> None:
 
 
 def _lead(controller: Controller) -> None:
-    """Take part in the election, and do the leader's duties whenever this replica wins."""
+    """Start leader election, and run the leader-only tasks while this replica leads."""
     duties = {name: work for feature in controller.features for name, work in feature.duties().items()}
     controller.supervisor.on_close("the Lease", controller.leadership.release)
     controller.supervisor.start("leadership", controller.leadership.run)
-    controller.supervisor.start("duties", Duties(controller.leadership, controller.leader, duties).run)
+    controller.supervisor.start("duties", LeaderTasks(controller.leadership, controller.leader, duties).run)
 
 
 def _settings(path: str) -> Settings:
     settings = config.load(path, features.FEATURES)
-    kubernetes_asyncio_light.modules()  # 50 ms that the event loop must not be held for
+    kubernetes_asyncio_light.modules()  # import now, or it would block the event loop for 50 ms
     return settings
 
 

@@ -1,20 +1,18 @@
-"""What the controller does not answer before its first state is computed."""
+"""Reject requests for computed state until the initial computation is complete."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
 from apis.controlplane import reports
-from apiserver.auth import Authorizer, Decision, User
+from apiserver.auth import Authorizer, Decision, RequestInfo, User
 from apiserver.errors import unavailable
-from apiserver.request import RequestInfo
 
 
-class UntilReady:
-    """Turns away what would be answered from an incomplete state: 503 until everything is computed.
+class ReadinessAuthorizer:
+    """An authorizer that responds with 503 while the computed state is incomplete.
 
-    An agent that is turned away keeps what it has and comes back; one that was shown half of the policies
-    would take the others out of force.
+    A rejected agent keeps its policies and retries. Given a partial list, it would remove the missing ones.
     """
 
     GROUPS = ("controlplane.antrea.io", "reachability.antrea.io", "stats.antrea.io")

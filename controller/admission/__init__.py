@@ -1,13 +1,13 @@
-"""What may be written into Antrea's custom resources: the rules that no schema can say.
+"""Shared code for the admission checks on Antrea's custom resources that a schema cannot express.
 
     kube-apiserver ──AdmissionReview──▶ apiserver.admission ──▶ a feature's rule ──▶ Verdict
                                                                     ▲
                       watches of the custom resources ──▶ tables ───┘
 
-The rules are in the folders of their features, and here is what they have in common. A rule is a pure
-function of the new object, the old one, the user and what is known of the cluster; it returns the sentence
-of the refusal or None. The sentences are Antrea's (v2.7), because tests and people's scripts know them.
+Each feature's package has its own rules. A rule is a pure function of the new and old objects, the user and
+the cached cluster state; it returns an error message or None. The messages match Antrea v2.7's, because tests
+and users' scripts depend on them.
 
-To add a kind: its structs (apis.gojson.GoStruct) and its rule, a ``Table`` if the rule asks for other
-objects, and its path in the feature's ``webhooks``.
+To add a kind, write its structs (apis.gojson.GoStruct), its rule and, if the rule reads other objects, a
+``Table``. Then add its path to the feature's ``webhooks``.
 """

@@ -1,4 +1,4 @@
-"""Structs that several kinds share: what every object has, selectors, address blocks."""
+"""Structs shared by several kinds: metadata, label selectors and IP blocks."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from apis.gojson import ALWAYS, GoStruct, Named
 
 
 class ObjectMeta(GoStruct):
-    """The part of the metadata that rules ask for."""
+    """The metadata fields that admission rules read."""
 
     name: str | None = None
     namespace: str | None = None
@@ -45,7 +45,7 @@ class IPBlock(V1Beta1):
 
 
 def is_set(value: object) -> bool:
-    """Whether a field counts as set where a rule counts fields: ``{}`` and ``[]`` do, null and "" do not."""
+    """Return whether a field counts as set: ``{}`` and ``[]`` do, null and "" do not."""
     return value is not None and value != ""
 
 

@@ -1,4 +1,4 @@
-"""Ranges of addresses: the rules that ExternalIPPool and IPPool share."""
+"""IP range validation shared by ExternalIPPool and IPPool."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ class SubnetInfo(V1Beta1):
 
 
 class Refused(Exception):
-    """A range or subnet that may not be; the text says why."""
+    """An IP range or subnet is invalid."""
 
 
 def checked_ranges(ranges: Iterable[IPRange], subnet: SubnetInfo | None) -> DisjointRanges:
-    """The ranges of a pool. Raises Refused at the first that cannot be one, or overlaps with an earlier."""
+    """Parse a pool's ranges. Raises Refused at the first invalid or overlapping range."""
     network = _network(subnet) if subnet is not None else None
     checked = DisjointRanges()
     for written in ranges:
@@ -64,7 +64,7 @@ def _network(subnet: SubnetInfo) -> IPNetwork:
     return ipaddress.ip_network((address, length), strict=False)
 
 
-def removal_refusal(old: Iterable[IPRange], new: Iterable[IPRange]) -> str | None:
-    """Addresses may be in use: ranges can only be added. They are compared as they are written."""
+def range_removal_error(old: Iterable[IPRange], new: Iterable[IPRange]) -> str | None:
+    """Return an error if a range's text was changed or removed, because its IPs may be in use."""
     gone = {item.text for item in old} - {item.text for item in new}
     return f"existing IPRanges [{' '.join(sorted(gone))}] cannot be updated or deleted" if gone else None

@@ -1,6 +1,6 @@
-"""Whether the requester may read a Secret that the controller or an agent will read on their behalf.
+"""Check that the requester may read a Secret that the controller or an agent will read on their behalf.
 
-Without the check whoever may create such an object could send a Secret's contents to a server of their own.
+Otherwise any user who can create such an object could send a Secret's contents to their own server.
 """
 
 from __future__ import annotations
@@ -9,9 +9,8 @@ import asyncio
 from typing import Final, NamedTuple
 
 from apiserver.admission import ALLOWED, Verdict, refused
-from apiserver.auth import User
+from apiserver.auth import RequestInfo, User
 from apiserver.authorization import access_review_spec
-from apiserver.request import RequestInfo
 from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 from client.reviews import review_access
@@ -20,7 +19,7 @@ TIMEOUT: Final = 3.0  # seconds; kube-apiserver waits 5 for a webhook
 
 
 class Purpose(NamedTuple):
-    """What a refusal says of the Secret: before its name, and after it."""
+    """The phrases that go before and after the Secret's name in an error message."""
 
     noun: str
     use: str
@@ -37,7 +36,9 @@ class SecretAccess:
         self._client = client
 
     async def verdict(self, user: User, namespace: str, name: str, purpose: Purpose) -> Verdict:
-        """Allowed if the user may get the Secret."""
+        """Allow the admission request only if a SubjectAccessReview shows that the user may get the
+        Secret.
+        """
         info = RequestInfo(
             f"/api/v1/namespaces/{namespace}/secrets/{name}",
             "get",

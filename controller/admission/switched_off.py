@@ -1,4 +1,4 @@
-"""Kinds whose feature gate is off: none can be made, and who tries is told which gate it is."""
+"""Reject objects whose feature is disabled, with an error that names the feature gate."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class _Object(msgspec.Struct):
 
 
 def switched_off(feature: type[Feature]) -> Handler:
-    """Refuses new objects and other specs. What is there from before can be labelled and deleted."""
+    """Return a handler that rejects creation and spec changes, but allows metadata edits and deletion."""
     problem = _problem(feature)
 
     def check(request: AdmissionRequest) -> Verdict:
@@ -25,7 +25,7 @@ def switched_off(feature: type[Feature]) -> Handler:
 
 
 def _problem(feature: type[Feature]) -> str:
-    """What the kind needs. Nobody is sent to switch on what is not there."""
+    """Describe the missing feature and, if it is implemented, how to enable it."""
     names = ", ".join(feature.gates)
     if not feature.built:
         return f"the feature {names}, which this version of antrea-py does not have"
@@ -41,6 +41,6 @@ def _problem(feature: type[Feature]) -> str:
 
 
 def _same_spec(request: AdmissionRequest) -> bool:
-    """kube-apiserver writes both objects in the same way."""
+    """Compare the old and new specs as bytes; kube-apiserver encodes both in the same way."""
     old, new = (msgspec.json.decode(raw or b"{}", type=_Object) for raw in (request.old, request.object))
     return bytes(old.spec) == bytes(new.spec)

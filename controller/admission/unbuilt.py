@@ -1,7 +1,4 @@
-"""Kinds that are checked and stored, and that nothing acts on yet: whoever writes one is told so.
-
-What does nothing must not look as if it did. Features of such kinds say so (``Feature.built``).
-"""
+"""Warn users who write a kind that is validated and stored but not implemented (see ``Feature.built``)."""
 
 from __future__ import annotations
 
@@ -16,19 +13,21 @@ def remark(kind: str) -> str:
 
 
 def unbuilt(handler: Handler) -> Handler:
-    """The same rule, with a warning where it lets an object pass."""
+    """Wrap an admission handler to warn, on each allowed create or update, that the kind has no effect."""
 
-    def told(verdict: Verdict, kind: str) -> Verdict:
+    def with_warning(verdict: Verdict, kind: str) -> Verdict:
         return replace(verdict, warnings=[*verdict.warnings, remark(kind)]) if verdict.allowed else verdict
 
-    async def told_later(verdict: Awaitable[Verdict], kind: str) -> Verdict:
-        return told(await verdict, kind)
+    async def with_warning_later(verdict: Awaitable[Verdict], kind: str) -> Verdict:
+        return with_warning(await verdict, kind)
 
     def check(request: AdmissionRequest) -> Verdict | Awaitable[Verdict]:
         verdict = handler(request)
         if request.operation not in ("CREATE", "UPDATE"):
             return verdict
         kind = request.kind.kind
-        return told(verdict, kind) if isinstance(verdict, Verdict) else told_later(verdict, kind)
+        return (
+            with_warning(verdict, kind) if isinstance(verdict, Verdict) else with_warning_later(verdict, kind)
+        )
 
     return check

@@ -1,5 +1,4 @@
-"""Where each feature's rules and conversions are served; for a feature that is off, a refusal that names its
-gates."""
+"""Register each feature's admission and conversion webhooks. Disabled features reject new objects."""
 
 from __future__ import annotations
 
@@ -12,23 +11,22 @@ from controller.admission.switched_off import switched_off
 from controller.admission.unbuilt import unbuilt
 from controller.feature import Feature
 
-# Manifests of old have ClusterGroups converted: kube-apiserver is told that nobody does that, and not that it
-# may not ask.
+# Old manifests configure a ClusterGroup conversion webhook. Respond with 404 rather than 403.
 _NOT_SERVED = ("/convert/clustergroup",)
 
 Find = Callable[[type[Feature]], Feature | None]
-"""The feature of a kind; None where it is off."""
+"""Returns the instance of a feature class, or None if it is disabled."""
 
 
-def open_paths(features: Iterable[type[Feature]]) -> frozenset[str]:
-    """Served to everybody: kube-apiserver calls webhooks without credentials."""
+def unauthenticated_paths(features: Iterable[type[Feature]]) -> frozenset[str]:
+    """Return the paths that need no authorization: kube-apiserver calls webhooks without credentials."""
     served = (path for feature in features for path in (*feature.webhooks, *feature.conversions))
     return frozenset((*served, *_NOT_SERVED))
 
 
 def register(server: ApiServer, features: Iterable[type[Feature]], find: Find) -> None:
     features = tuple(features)
-    server.always_allow |= open_paths(features)
+    server.always_allow |= unauthenticated_paths(features)
     admission, conversion = Admission(server), Conversion(server)
     for kind in features:
         for path, converter in kind.conversions.items():

@@ -1,1 +1,1 @@
-"""Antrea's own policies, with their Tiers and groups."""
+"""Antrea-native policies, Tiers and groups."""

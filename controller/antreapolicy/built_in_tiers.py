@@ -1,8 +1,7 @@
-"""The six Tiers that every cluster has: made at start, and their priorities put right (Antrea v2.7, "Tier").
+"""Create the six built-in Tiers at startup and restore their priorities (Antrea v2.7, "Tier").
 
-Creating them goes through the controller's own webhook, so the first attempts may fail while its certificate
-is being published: it is tried again after 1, 2, 4, 8 … seconds. Without the CRD it goes on trying, rarely:
-the CRD may be installed later. What a user wrote into the descriptions stays.
+Creation goes through the controller's own webhook, so it may fail until the certificate is published or the
+CRD is installed. It is retried indefinitely with exponential backoff. Edited descriptions are preserved.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from runtime.backoff import Backoff
 
 logger = log.get("controller.tiers")
 
-# In the order in which they are made, with the words of the descriptions.
+# In creation order, each with the name used in its description.
 TIERS_AT_START: Final = (
     ("baseline", "Baseline"),
     ("application", "default Application"),
@@ -40,21 +39,22 @@ class _Tier(msgspec.Struct):
 
 
 class BuiltInTiers:
-    """Makes the Tiers, once."""
-
     def __init__(self, client: RestClient, backoff: Backoff | None = None) -> None:
         self._client = client
         self._backoff = backoff or Backoff(initial=0.3, maximum=10)
         self._well = False
 
     def problem(self, leading: bool = True) -> str | None:
-        """For the health check, which only says that the work has begun: without the Tiers the controller has
-        still other work, which nobody else does. One that was well stays so when it becomes the leader."""
+        """Return a health error until initialization has started, or None.
+
+        It need not finish, because the controller is useful without Tiers. A healthy standby stays healthy
+        when it becomes the leader.
+        """
         self._well = self._well or not leading
-        return None if self._well else "nothing has been done yet about the built-in Tiers"
+        return None if self._well else "initialization of the built-in Tiers has not started"
 
     async def run(self) -> None:
-        """Returns when all six are there."""
+        """Create or repair the six Tiers, retrying until all exist."""
         self._well = True
         for name, words in TIERS_AT_START:
             complaint = ""
@@ -65,10 +65,10 @@ class BuiltInTiers:
                 except (ApiError, ConnectionFailed, msgspec.MsgspecError) as error:
                     if str(error) != complaint:
                         complaint = str(error)
-                        logger.warning("Cannot make the Tier %s: %s", name, error)
+                        logger.warning("Failed to create or update the Tier %s: %s", name, error)
                 await self._backoff.wait()
             self._backoff.reset()
-        logger.info("The built-in Tiers are there")
+        logger.info("Initialized the built-in Tiers")
 
     async def _ensure(self, name: str, description: str) -> None:
         priority = BUILT_IN[name]

@@ -1,4 +1,4 @@
-"""Antrea's own policies with their Tiers and groups: computed, checked, and told what became of them."""
+"""The AntreaPolicy feature: computation, admission and status of Antrea-native policies, Tiers and groups."""
 
 from __future__ import annotations
 
@@ -24,19 +24,20 @@ from controller.antreapolicy.admission.groups import ClusterGroup, Group, GroupR
 from controller.antreapolicy.admission.policies import naming
 from controller.antreapolicy.admission.policies.rules import PolicyRules
 from controller.antreapolicy.admission.references import TierReferences
+from controller.antreapolicy.admission.tier_access import RestrictedTiers, TierAccess
 from controller.antreapolicy.admission.tiers import TierRules, Tiers, look_up
 from controller.antreapolicy.admission.upstream_policies import UpstreamPolicyRules
 from controller.antreapolicy.built_in_tiers import BuiltInTiers
+from controller.context import Controller
 from controller.feature import Feature
 from controller.informers.inputs import Key
 from controller.informers.watches import Watches
 from controller.networkpolicy.feature import NetworkPolicy
-from controller.replicas.duties import Work
-from controller.shared import Controller
+from controller.replicas.leader_tasks import Work
 from controller.status.outcomes import Outcomes
 from controller.status.writer import Statuses
 
-MUTATED: Final = ("/mutate/acnp", "/mutate/annp", "/mutate/anp")  # anp: the name of annp in manifests of old
+MUTATED: Final = ("/mutate/acnp", "/mutate/annp", "/mutate/anp")  # old manifests call annp "anp"
 VALIDATED: Final = tuple(f"/validate/{name}" for name in ("tier", "acnp", "annp", "clustergroup", "group"))
 UPSTREAM: Final = "/validate/cnp"
 
@@ -50,8 +51,14 @@ class AntreaPolicy(Feature):
         super().__init__(controller)
         policies = controller.find(NetworkPolicy)
         assert policies is not None
-        self._statuses = Statuses(controller.leader)
-        self.outcomes = Outcomes(self._statuses, policies.realization)
+        self._limits = policies.limits
+        self._statuses = Statuses(controller.leader, name="policy-status")
+        self.outcomes = Outcomes(
+            self._statuses,
+            policies.realization,
+            controller.settings.stretches_policies,
+            controller.settings.gates.enabled("Multicluster"),
+        )
         policies.realization.reported = self.outcomes.reported
         controller.published.append(self.outcomes.published)
         self._built_in = BuiltInTiers(controller.leader)
@@ -77,8 +84,11 @@ class AntreaPolicy(Feature):
         watches.compute(GROUPS, antrea.GROUPS, self._group)
         watches.compute(EXTERNAL_ENTITIES, antrea.EXTERNAL_ENTITIES, external_entity)
         watches.compute(SERVICES, codec.SERVICES, service)
-        # For the rules about who may be written.
+        # State for the admission checks.
+        watches.also(POLICIES, self._limits.policy_seen)
+        watches.also(GROUPS, self._limits.group_seen)
         self._tiers = watches.add(Tiers())
+        self._restricted_tiers = watches.add(RestrictedTiers())
         self._cluster_references = watches.add(TierReferences(CLUSTER_POLICIES, "ClusterNetworkPolicy"))
         self._references = watches.add(TierReferences(POLICIES, "NetworkPolicy"))
         self._cluster_groups = watches.add(Groups(CLUSTER_GROUPS, "ClusterGroup"))
@@ -86,8 +96,12 @@ class AntreaPolicy(Feature):
 
     def _policy(self, key: Key, value: Any) -> None:
         graph = self.controller.graph
-        graph.delete_antrea_policy(*key) if value is None else graph.upsert_antrea_policy(value)
-        self.outcomes.policy_seen(key, value)
+        fault = None
+        if value is None:
+            graph.delete_antrea_policy(*key)
+        else:
+            fault = graph.upsert_antrea_policy(value)
+        self.outcomes.policy_seen(key, value, fault)
 
     def _group(self, key: Key, value: Any) -> None:
         graph = self.controller.graph
@@ -97,7 +111,7 @@ class AntreaPolicy(Feature):
             namespace, _, name = each.rpartition("/")
             self.outcomes.group_computed((namespace, name), computed)
 
-    # --- what may be written ---
+    # --- admission ---
 
     def admit(self, path: str) -> Handler:
         if path in MUTATED:
@@ -106,7 +120,7 @@ class AntreaPolicy(Feature):
 
     @functools.cached_property
     def _rules(self) -> Handler:
-        """For all kinds of policy, tier and group: it goes by the kind, not by the path."""
+        """The handler for all policies, Tiers and groups. It dispatches on the kind, not the path."""
         enabled = self.controller.settings.gates.enabled
         tier_in_cluster = functools.partial(look_up, self.controller.kube)
         policies = PolicyRules(self._tiers.has, tier_in_cluster, layer7=enabled("L7NetworkPolicy"))
@@ -119,11 +133,13 @@ class AntreaPolicy(Feature):
         )
         by_kind: dict[str, Handler] = {
             "ClusterNetworkPolicy": policies,
-            "NetworkPolicy": policies,
+            "NetworkPolicy": self._limits.guard(policies),
             "Tier": tiers,
             "ClusterGroup": GroupRules(ClusterGroup, self._cluster_groups),
-            "Group": GroupRules(Group, self._groups),
+            "Group": self._limits.guard(GroupRules(Group, self._groups)),
         }
+        for kind in ("ClusterNetworkPolicy", "NetworkPolicy"):
+            by_kind[kind] = TierAccess(self._restricted_tiers, self.controller.kube, by_kind[kind])
         rules = ByKind()
         for kind, rule in by_kind.items():
             rules.add(GroupVersionKind("crd.antrea.io", "v1beta1", kind), rule)
@@ -134,7 +150,7 @@ class AntreaPolicy(Feature):
         enabled = self.controller.settings.gates.enabled("ClusterNetworkPolicy")
         return UpstreamPolicyRules(self._tiers, enabled=enabled)
 
-    # --- what is kept up ---
+    # --- health and leader tasks ---
 
     def serve(self, server: ApiServer) -> None:
         server.health.add(

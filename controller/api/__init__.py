@@ -1,1 +1,1 @@
-"""What antrea-controller serves: three API groups and a few plain paths, one module per subject."""
+"""The antrea-controller API: three API groups and a few non-resource paths."""

@@ -1,4 +1,4 @@
-"""What the controller's support bundle holds: what it has computed, what it says of itself, its logs."""
+"""The controller's support bundle: computed objects, controller info and logs."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from apis.record import Media, Record
 from apiserver.diagnostics import archive
 from apiserver.diagnostics.bundles import SupportBundles
-from apiserver.pace import paced
 from apiserver.resources import ResourceInfo
 from apiserver.stores import Stores
 from controller.api import resources
 from controller.infos.controller import ControllerInfo
 from runtime import log
+from runtime.pace import paced
 
 KINDS = (
     resources.NETWORK_POLICIES,
@@ -25,7 +25,7 @@ KINDS = (
 
 def support_bundles(stores: Stores, info: ControllerInfo) -> SupportBundles:
     async def contents(oldest: float) -> archive.Members:
-        # Taken at one moment; records do not change, so the thread may write them afterwards.
+        # A consistent snapshot. Records are immutable, so a thread can encode them later.
         found: list[tuple[ResourceInfo, list[Record]]] = []
         for kind, parts in [(kind, stores.sorted_parts(kind.store)) for kind in KINDS]:
             found.append((kind, [stored.record async for part in paced(parts) for _, stored in part]))

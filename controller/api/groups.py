@@ -1,4 +1,4 @@
-"""Members and associations of Groups and ClusterGroups, from the graph."""
+"""Serve queries for the members of a Group or ClusterGroup, and for the groups that contain a member."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from apis.meta.convert import to_json
 from apis.naming import group_key
 from apiserver.endpoints import Answer, Endpoint, Functions
 from apiserver.errors import bad_request, not_found
+from apiserver.parsing.options import integer
 from apiserver.request import Context
 from apiserver.resources import Object, ResourceInfo
 from computation.graph import Graph
@@ -47,7 +48,7 @@ def _members(info: ResourceInfo, graph: Graph, ask: Ask) -> Endpoint:
         if found is None:
             raise not_found(info, name)
         if graph.groups.nested(key):
-            raise bad_request(f"the childGroups of {key} have childGroups of their own: it stands for nobody")
+            raise bad_request(f"the childGroups of {key} have childGroups of their own: it has no members")
         total = len(found.members)
         shown = b"".join(in_slices(found, limit, page))
         members = v1beta2.decode_message("AddressGroup", shown).get("groupMembers", [])
@@ -67,15 +68,11 @@ def _members(info: ResourceInfo, graph: Graph, ask: Ask) -> Endpoint:
 
 
 def _number(ctx: Context, key: str) -> int:
-    value = ctx.query.get(key)
-    if value is None:
-        return 0
-    if not value.lstrip("-").isdigit():
-        raise bad_request(f'strconv.ParseInt: parsing "{value}": invalid syntax')
-    if int(value) < 0:
+    value = integer(ctx.query, key)
+    if value < 0:
         what = "limit" if key == "limit" else "number"
         raise bad_request(f"received invalid page {what} {value} for pagination")
-    return int(value)
+    return value
 
 
 def _associated(info: ResourceInfo, found: list[Association]) -> Object:

@@ -1,4 +1,4 @@
-"""The plain path that the controller alone has: feature gates."""
+"""The controller's ``/featuregates`` endpoint."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ NOT_ON_WINDOWS = frozenset(
 
 
 class FeatureGatesPath:
-    """``/featuregates``: what the cluster's configuration says, for agents and controller.
+    """Serves the feature gates configured for the agents and the controller.
 
-    It is read from the ConfigMap, as upstream does, so that pending edits show; a gate that the ConfigMap
-    does not mention, or all of them without a ConfigMap, are those of this process and the defaults.
+    Like upstream, it reads the ConfigMap, so pending edits show. If the ConfigMap is missing or omits a gate,
+    this process's value or the default is reported.
     """
 
     def __init__(self, client: RestClient, namespace: str, gates: FeatureGates) -> None:
@@ -107,7 +107,7 @@ def _gates_in(data: Mapping[str, str], key: str) -> Mapping[str, Any]:
 
 
 def _entry(component: str, gate: Gate, written: Mapping[str, Any], running: FeatureGates) -> dict[str, str]:
-    value = written.get(gate.name)
+    value = written.get(gate.name, written.get(f"All{gate.stage.value.title()}"))  # AllAlpha or AllBeta
     enabled = value if isinstance(value, bool) else running.enabled(gate.name)
     return {
         "component": component,

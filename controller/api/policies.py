@@ -1,4 +1,4 @@
-"""The stores that agents watch, and the reports that agents send about them."""
+"""Serve the computed policies and groups that agents watch, and accept agents' status reports."""
 
 from __future__ import annotations
 
@@ -17,8 +17,9 @@ from apiserver.resources import Object
 from apiserver.stores import Stores
 from controller.api import resources
 from controller.status.realization import Realization
+from controller.supportbundles.span import reporting_node
 
-# The stores of the multiplexed watch, in the order in which a fresh agent must learn of them.
+# The stores of the multiplexed watch, in the order in which a new agent must receive them.
 AGENT_STORES = (
     resources.ADDRESS_GROUPS,
     resources.APPLIED_TO_GROUPS,
@@ -30,19 +31,23 @@ SUCCESS: Object = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status
 _decode_reports: Final = msgspec.json.Decoder(tuple[PolicyReport, ...]).decode
 
 Collected = Callable[[str, Iterable[Mapping[str, Any]]], None]
-"""Told which nodes have sent a bundle for a SupportBundleCollection, or could not."""
+"""Receives the per-node results of a SupportBundleCollection."""
 
 
 def endpoints(stores: Stores, realization: Realization) -> list[Endpoint]:
     policies = StoreEndpoint(resources.NETWORK_POLICIES, stores)
 
     async def status(ctx: Context, namespace: str, name: str, body: Object | None) -> Answer:
-        stored = stores.get(resources.NETWORK_POLICIES.store, ("", name))
         if ctx.http.method == "GET":
+            await ctx.server.node_access.check_read(ctx.user, ctx.info, "")
+            stored = stores.get(resources.NETWORK_POLICIES.store, ("", name))
             if stored is None:
                 raise not_found(resources.NETWORK_POLICIES, name)
-            return _where_in_force(realization, name, stored.record.span or frozenset())
+            return _realization_status(realization, name, stored.record.span or frozenset())
         report = _matching(name, body, "NetworkPolicyStatus")
+        for node in {entry.get("nodeName") or "" for entry in report.get("nodes") or ()}:
+            await ctx.server.node_access.check_acts_for(ctx.user, node)
+        stored = stores.get(resources.NETWORK_POLICIES.store, ("", name))
         if not ctx.dry_run and stored is not None:
             realization.report(name, report.get("nodes") or [])
         return SUCCESS
@@ -58,7 +63,7 @@ def endpoints(stores: Stores, realization: Realization) -> list[Endpoint]:
 
 
 class AgentReports:
-    """What a node says of many policies at once (`apis.controlplane.reports`)."""
+    """Accepts a Node's batched policy status reports (`apis.controlplane.reports`)."""
 
     def __init__(self, stores: Stores, realization: Realization) -> None:
         self._stores = stores
@@ -70,10 +75,11 @@ class AgentReports:
         node = ctx.query.get("nodeName", "")
         if not node:
             raise bad_request("the parameter nodeName is missing: it names the node that reports")
+        await ctx.server.node_access.check_acts_for(ctx.user, node)
         try:
             reports = _decode_reports(await read_bytes(ctx.http))
         except msgspec.MsgspecError as error:
-            raise bad_request(f"the body is no list of reports on policies: {error}") from error
+            raise bad_request(f"the body is not a list of policy reports: {error}") from error
         for policy, generation, failure in map(msgspec.structs.astuple, reports):
             if self._stores.get(resources.NETWORK_POLICIES.store, ("", policy)) is not None:
                 self._realization.note(policy, node, generation, bool(failure), failure)
@@ -81,11 +87,13 @@ class AgentReports:
 
 
 def collections(stores: Stores, told: Collected = lambda name, nodes: None) -> Endpoint:
-    """The resource is there whatever the feature gates say; only with its own there are any of them."""
+    """Build the SupportBundleCollection endpoint. It is served, but empty, when the feature is disabled."""
     bundles = StoreEndpoint(resources.SUPPORT_BUNDLE_COLLECTIONS, stores)
 
     async def status(ctx: Context, namespace: str, name: str, body: Object | None) -> Answer:
         report = _matching(name, body, "SupportBundleCollectionStatus")
+        for node in set(map(reporting_node, report.get("nodes") or ())):
+            await ctx.server.node_access.check_acts_for(ctx.user, node)
         if not ctx.dry_run:
             told(name, report.get("nodes") or [])
         return SUCCESS
@@ -94,8 +102,8 @@ def collections(stores: Stores, told: Collected = lambda name, nodes: None) -> E
     return bundles
 
 
-def _where_in_force(realization: Realization, name: str, span: frozenset[str]) -> Object:
-    """What the nodes of a policy's span have reported. One that has not reported yet has no generation."""
+def _realization_status(realization: Realization, name: str, span: frozenset[str]) -> Object:
+    """Return a policy's realization status per Node. A Node that has not reported has no generation."""
     reports = realization.of(name)
     nodes: list[Object] = []
     for node in sorted(span):

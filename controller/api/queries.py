@@ -1,10 +1,9 @@
-"""Questions about Pods, as `antctl query` asks them: which policies apply to one (``/endpoint``), and which
-rule decides about the traffic between two (networkpolicyevaluation). No namespace means ``default``.
+"""Serve `antctl query`: the policies that apply to a Pod (``/endpoint``) and the rule that decides traffic
+between two Pods (networkpolicyevaluation). The Namespace defaults to ``default``.
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Generator, Iterator
 from heapq import merge
 from typing import Final, Protocol, TypeVar
@@ -20,19 +19,20 @@ from apiserver.server import ApiServer
 from computation.evaluation import Verdict, evaluate
 from computation.graph import Graph
 from computation.querying import (
+    Membership,
     Policies,
     RuleReference,
     Source,
-    Standing,
+    membership_of,
     references,
     referring,
     sources,
-    standing,
 )
 from controller.api import resources
 from controller.api.routes import RoutedEndpoint
 from controller.api.written import written
-from controller.informers.pump import in_slices
+from controller.informers.batch_processor import in_slices
+from runtime.pace import paced
 
 AT_ONCE: Final = 1024  # entries of a list that are encoded and sent in one step
 
@@ -43,7 +43,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class Ask(Protocol):
-    """Puts a question to the graph when that may be read: controller.informers.pump.Pump.ask."""
+    """Runs a query on the policy graph between two batches of updates; see ``BatchProcessor.ask``."""
 
     def __call__(self, question: Generator[None, None, T], /) -> Awaitable[T]: ...
 
@@ -79,11 +79,11 @@ class Queries:
             body=_endpoint_text(pod, lists), headers={"Content-Type": "text/plain; charset=utf-8"}
         )
 
-    def _concerning(self, pod: PodName) -> Generator[None, None, tuple[Standing, Policies] | None]:
+    def _concerning(self, pod: PodName) -> Generator[None, None, tuple[Membership, Policies] | None]:
         endpoint = self._graph.pod(*pod)
         if endpoint is None:
             return None
-        return (yield from standing(endpoint)), (yield from referring(endpoint))
+        return (yield from membership_of(endpoint)), (yield from referring(endpoint))
 
     # --- which rule decides about the traffic between two ---
 
@@ -102,15 +102,15 @@ class Queries:
 
     def _standings(
         self, source: PodName, destination: PodName
-    ) -> Generator[None, None, tuple[Standing, Standing] | None]:
+    ) -> Generator[None, None, tuple[Membership, Membership] | None]:
         first, second = self._graph.pod(*source), self._graph.pod(*destination)
         if first is None or second is None:
             return None
-        return (yield from standing(first)), (yield from standing(second))
+        return (yield from membership_of(first)), (yield from membership_of(second))
 
 
 def _pod_of(entity: Object | None) -> PodName:
-    """Raises InternalError, as upstream does, where no Pod is named."""
+    """Return the entity's Pod. Like upstream, raises InternalError if it names none."""
     pod = (entity or {}).get("pod") or {}
     if not pod.get("name"):
         raise internal("invalid NetworkPolicyEvaluation request entities")
@@ -137,8 +137,10 @@ def _entry(found: Source | RuleReference) -> Object:
 
 
 def _encoded(found: Iterator[Source | RuleReference | None]) -> Generator[None, None, list[bytes]]:
-    """The entries of a list, sorted: the computation finds them in the order of its history. Encoded at once,
-    because 100,000 tuples would keep Python's garbage collector busy."""
+    """Return the entries encoded and sorted, because the graph's order depends on its history.
+
+    Each is encoded immediately: 100,000 live tuples would slow down garbage collection.
+    """
     runs: list[list[bytes]] = [[]]
     for each in found:
         if each is None:
@@ -158,14 +160,13 @@ def _encoded(found: Iterator[Source | RuleReference | None]) -> Generator[None, 
 
 
 async def _endpoint_text(pod: Object, lists: dict[str, list[bytes]]) -> AsyncIterator[bytes]:
-    """The answer of ``/endpoint`` in pieces: of a Pod that every policy names it is long."""
+    """Yield the ``/endpoint`` response in chunks; it is large if many policies select the Pod."""
     yield b'{"endpoints":[' + _encode(pod)[:-1]
     for name, entries in lists.items():
-        for start in range(0, len(entries), AT_ONCE):
+        async for start in paced(range(0, len(entries), AT_ONCE)):
             yield (b"," if start else b',"%b":[' % name.encode()) + b",".join(
                 entries[start : start + AT_ONCE]
             )
-            await asyncio.sleep(0)
         if entries:
             yield b"]"
     yield b"}]}\n"

@@ -1,7 +1,6 @@
-"""The resources of the groups that the controller serves: names, verbs, columns.
+"""The API resources that the controller serves, with their verbs and table columns.
 
-The table is a contract (Antrea v2.7, "resources"): discovery shows it, agents and kubectl depend on it. All
-resources are registered whatever the feature gates say.
+Agents and kubectl depend on these matching Antrea v2.7. All are registered regardless of feature gates.
 """
 
 from __future__ import annotations
@@ -15,6 +14,7 @@ from apis.meta.convert import ConvertError, decode, from_json, to_json
 from apis.record import Media
 from apis.schemas import definitions
 from apis.stats import v1alpha1_pb2
+from apis.stats.latency import is_unreachable
 from apiserver.resources import Column, ResourceInfo, Subresource
 
 CONTROL_PLANE = "controlplane.antrea.io"
@@ -33,8 +33,10 @@ def _control_plane(plural: str, kind: str, **more: Any) -> ResourceInfo:
 
 
 def _watched(plural: str, kind: str, **more: Any) -> ResourceInfo:
-    """Served from a store that the computation fills, to each node its part. Agents of upstream wait for the
-    BOOKMARK at the end of the initial state and do not ask for it."""
+    """Describe a computed resource that is filtered by Node.
+
+    Upstream's agents expect a BOOKMARK after the initial state without requesting it.
+    """
     return _control_plane(
         plural,
         kind,
@@ -48,7 +50,7 @@ def _watched(plural: str, kind: str, **more: Any) -> ResourceInfo:
 
 ADDRESS_GROUPS = _watched("addressgroups", "AddressGroup")
 APPLIED_TO_GROUPS = _watched("appliedtogroups", "AppliedToGroup")
-# Upstream serves no get of it, though its agents may: here it tells where a policy is in force.
+# Upstream does not serve get on the status, although its RBAC allows it. Here it shows per-Node realization.
 NETWORK_POLICIES = _watched(
     "networkpolicies",
     "NetworkPolicy",
@@ -106,7 +108,7 @@ STATS_COLUMNS = (
 
 
 class StatsCodec:
-    """stats.antrea.io in protobuf; its JSON follows the same conventions as the control plane's."""
+    """Converts stats.antrea.io objects between protobuf and JSON."""
 
     def decode(self, kind: str, message: bytes) -> dict[str, Any]:
         return to_json(decode(self._class(kind)(), message), v1beta2.RULES)
@@ -153,16 +155,17 @@ def _pods(document: dict[str, Any]) -> str:
 
 
 def _latencies(document: dict[str, Any]) -> list[int]:
-    """The round-trip times to every address of every peer, in nanoseconds."""
+    """The round-trip times to all reachable addresses, in nanoseconds."""
     return [
         target.get("lastMeasuredRTTNanoseconds", 0)
         for peer in document.get("peerNodeLatencyStats") or ()
         for target in peer.get("targetIPLatencyStats") or ()
+        if not is_unreachable(target)
     ]
 
 
 def go_duration(nanoseconds: int) -> str:
-    """Nanoseconds as Go prints a duration: 1.5ms, 2m3s, 0s."""
+    """Format nanoseconds as a Go duration, such as 1.5ms, 2m3s or 0s."""
     if nanoseconds < 1_000_000_000:
         for unit, size in (("ms", 1_000_000), ("µs", 1_000), ("ns", 1)):
             if nanoseconds >= size:
@@ -174,6 +177,13 @@ def go_duration(nanoseconds: int) -> str:
     if hours:
         return f"{hours}h{minutes}m{seconds}"
     return f"{minutes}m{seconds}" if minutes else seconds
+
+
+def _maximum(document: dict[str, Any]) -> str:
+    longest = go_duration(max(_latencies(document), default=0))
+    peers = document.get("peerNodeLatencyStats") or ()
+    dead = sum(any(map(is_unreachable, peer.get("targetIPLatencyStats") or ())) for peer in peers)
+    return f"{longest} ({dead} unreachable)" if dead else longest
 
 
 def _average(document: dict[str, Any]) -> str:
@@ -204,7 +214,6 @@ ANTREA_CLUSTER_NETWORK_POLICY_STATS = _stats(
 MULTICAST_GROUPS = _stats(
     "multicastgroups",
     "MulticastGroup",
-    warning=NOT_COUNTED,
     not_found_name="multicastgroup",
     columns=(
         Column("Group", lambda document: document.get("group", ""), "string", "name"),
@@ -214,7 +223,6 @@ MULTICAST_GROUPS = _stats(
 NODE_LATENCY_STATS = _stats(
     "nodelatencystats",
     "NodeLatencyStats",
-    warning=NOT_COUNTED,
     verbs=("create", "delete", "get", "list"),
     not_found_name="nodelatencystats",
     columns=(
@@ -226,7 +234,7 @@ NODE_LATENCY_STATS = _stats(
             "int64",
         ),
         Column("Avg Latency", _average),
-        Column("Max Latency", lambda document: go_duration(max(_latencies(document), default=0))),
+        Column("Max Latency", _maximum),
     ),
 )
 
@@ -241,11 +249,33 @@ CONTROLLER_INFOS = ResourceInfo(
     definitions=definitions(),
 )
 
+LOCAL_CONNECTION_REVIEWS = ResourceInfo(
+    REACHABILITY,
+    "v1alpha1",
+    "localconnectionreviews",
+    "LocalConnectionReview",
+    namespaced=True,
+    verbs=("create",),
+    has_table=False,
+    definitions=definitions(),
+)
+
 CONNECTION_REVIEWS = ResourceInfo(
     REACHABILITY,
     "v1alpha1",
     "connectionreviews",
     "ConnectionReview",
+    verbs=("create",),
+    has_table=False,
+    definitions=definitions(),
+)
+
+LOCAL_CHANGE_REVIEWS = ResourceInfo(
+    REACHABILITY,
+    "v1alpha1",
+    "localchangereviews",
+    "LocalChangeReview",
+    namespaced=True,
     verbs=("create",),
     has_table=False,
     definitions=definitions(),

@@ -1,4 +1,4 @@
-"""Function endpoints that know which of their paths exist."""
+"""API endpoints that respond with 404 instead of 405 for paths that a resource does not have."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ _OF_ALL = frozenset({"list", "create", "watch", "deletecollection"})
 
 
 class RoutedEndpoint(FunctionEndpoint):
-    """A path that no verb uses is not there at all (404), which is not the same as a verb that is not allowed
-    (405): kinds that are only read have no collection, kinds that are only posted have no objects."""
+    """Responds with 404, not 405, to a path that none of the resource's verbs uses.
+
+    Get-only kinds have no collection path, and create-only kinds have no object paths.
+    """
 
     async def serve(self, ctx: Context) -> web.StreamResponse:
         used = _OF_ONE if ctx.info.name else _OF_ALL

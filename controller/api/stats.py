@@ -1,6 +1,6 @@
-"""stats.antrea.io: how much traffic policies have let through, and how far apart nodes are, as agents report.
+"""Serve stats.antrea.io: the policy traffic counters and Node latencies that agents report.
 
-Everything is in memory (controller.statistics.counters).
+The data is kept in memory (controller.statistics.counters).
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from apiserver.resources import Object, ResourceInfo
 from controller.api import resources
 from controller.api.routes import RoutedEndpoint
 from controller.api.written import now_text, written
-from controller.statistics.counters import Latest, PolicyStatistics, Statistics
+from controller.statistics.counters import PolicyStatistics, Statistics
+from controller.statistics.latency import Latest
+from controller.statistics.multicast import MulticastGroups
 
 
 def endpoints(statistics: Statistics) -> list[Endpoint]:
@@ -23,7 +25,12 @@ def endpoints(statistics: Statistics) -> list[Endpoint]:
         statistics.kubernetes.check()
         metadata = body.get("metadata") or {}
         beginning = (metadata.get("annotations") or {}).get(TOTALS, "")
+        await ctx.server.node_access.check_acts_for(ctx.user, metadata.get("name") or "")
+        if "/" in beginning:  # it would be read as part of an ExternalNode's name
+            raise bad_request(f'the annotation {TOTALS} must not contain "/"')
         if not ctx.dry_run:
+            if not beginning:
+                await statistics.multicast.report(metadata.get("name", ""), body.get("multicast"))
             for known, reports in (
                 (statistics.kubernetes, body.get("networkPolicies") or ()),
                 (statistics.antrea, body.get("antreaNetworkPolicies") or ()),
@@ -48,7 +55,7 @@ def stats_endpoints(statistics: Statistics) -> list[Endpoint]:
         _policies(resources.NETWORK_POLICY_STATS, statistics.kubernetes),
         _policies(resources.ANTREA_NETWORK_POLICY_STATS, statistics.antrea),
         _policies(resources.ANTREA_CLUSTER_NETWORK_POLICY_STATS, statistics.cluster),
-        _empty(resources.MULTICAST_GROUPS),
+        _multicast(statistics.multicast),
         _latency(statistics.latency),
     ]
 
@@ -72,20 +79,23 @@ def _typed(info: ResourceInfo, entry: Object) -> Object:
     return {"kind": info.kind, "apiVersion": info.api_version, **entry}
 
 
-def _empty(info: ResourceInfo) -> Endpoint:
-    """A kind of which there are none: the features behind it are not there yet."""
+def _multicast(groups: MulticastGroups) -> Endpoint:
+    info = resources.MULTICAST_GROUPS
 
     async def get(ctx: Context, namespace: str, name: str) -> Answer:
-        raise not_found(info, name)
+        found = await groups.objects(name)
+        if not found:
+            raise not_found(info, name)
+        return _typed(info, found[0])
 
-    async def listing(ctx: Context, namespace: str) -> list[Object]:
-        return []
+    async def listing(ctx: Context, namespace: str) -> Iterable[Object]:
+        return (_typed(info, group) for group in await groups.objects())
 
     return FunctionEndpoint(info, Functions(get=get, list=listing))
 
 
 def _latency(known: Latest) -> Endpoint:
-    """What each agent last said of its round trips to the others; one object per node, newest wins."""
+    """Build the NodeLatencyStats endpoint, which keeps each Node's latest report."""
     info = resources.NODE_LATENCY_STATS
 
     async def get(ctx: Context, namespace: str, name: str) -> Answer:
@@ -94,11 +104,12 @@ def _latency(known: Latest) -> Endpoint:
             raise not_found(info, name)
         return found
 
-    async def listing(ctx: Context, namespace: str) -> list[Object]:
-        return known.all()
+    async def listing(ctx: Context, namespace: str) -> Iterable[Object]:
+        return iter(known)
 
     async def create(ctx: Context, namespace: str, body: Object) -> Answer:
         name = body["metadata"].get("name", "")
+        await ctx.server.node_access.check_acts_for(ctx.user, name)
         if known.is_full and known.get(name) is None:
             raise bad_request("there are reports of 100000 nodes already")
         stored = await written(ctx, info, body)

@@ -1,4 +1,4 @@
-"""system.antrea.io: the controller's own state, live, and support bundles."""
+"""Serve system.antrea.io: live controller info and support bundles."""
 
 from __future__ import annotations
 
@@ -18,8 +18,10 @@ GATES = "featuregates"
 
 
 class ControllerInfoEndpoint(FunctionEndpoint):
-    """Beside the object itself answers ``…/controllerinfos/antrea-controller/featuregates``, which is in no
-    discovery document: antctl's way to the gates where the controller's own address cannot be reached."""
+    """Serves the controller info and its ``featuregates`` subresource.
+
+    The subresource is not in discovery. antctl uses it when it cannot reach the controller directly.
+    """
 
     def __init__(self, info: ControllerInfo, gates: FeatureGatesPath) -> None:
         super().__init__(resources.CONTROLLER_INFOS, _functions(info))

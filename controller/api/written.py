@@ -1,4 +1,4 @@
-"""What a client has written, as the answer shows it."""
+"""Normalize an object that a client submitted, for use in the response."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from apiserver.errors import bad_request
 from apiserver.request import Context
 from apiserver.resources import Object, ResourceInfo
 
-_text = lru_cache(maxsize=1)(time_text)  # when the controller starts, 75,000 policies ask within seconds
+_text = lru_cache(maxsize=1)(time_text)  # cached: 75,000 policies may need it within seconds at startup
 
 
 def now_text() -> str:
@@ -19,8 +19,7 @@ def now_text() -> str:
 
 
 async def written(ctx: Context, info: ResourceInfo, body: Object) -> Object:
-    """The object with the fields that its kind has and no others, and in managedFields who set them. Raises
-    BadRequest."""
+    """Return the object with unknown fields pruned and managedFields set. Raises BadRequest."""
     codec = info.codec
     assert codec is not None
     try:  # in a thread: a megabyte takes more than a tenth of a second

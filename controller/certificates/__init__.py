@@ -1,8 +1,8 @@
-"""The serving certificate, and whom clients must trust for it.
+"""The serving certificate and its CA bundle.
 
-serving       obtains it, renews it, and has a new one served once everybody can trust it
-rotation      the steps from one certificate to the next
-secret        where a certificate of our own is kept, for restarts and other replicas
-files         one that an administrator brings
-publication   tells API servers, webhooks and agents whom to trust
+- serving: obtains and renews the certificate, and switches to a new one once clients trust it
+- rotation: the rotation states
+- secret: stores a self-signed certificate for restarts and other replicas
+- files: reads a certificate supplied by an administrator
+- publication: publishes the CA bundle to API servers, webhooks and agents
 """

@@ -19,7 +19,7 @@ NAMES = ("tls.crt", "tls.key", "ca.crt")
 
 
 class ProvidedFiles:
-    """Reads the three files as one: kubelet replaces them by swapping a symbolic link."""
+    """Reads the three files consistently while kubelet may be swapping their symbolic link."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -27,11 +27,11 @@ class ProvidedFiles:
         self._complaint = ""
 
     def changed(self) -> bool:
-        """Whether the files are others than those that were read last."""
+        """Return whether the files have changed since the last successful read."""
         return self._state() != self._seen
 
     def read(self) -> Identity | None:
-        """What the files hold, None if they do not (yet) belong together."""
+        """Return the certificate, key and CA, or None if they are missing, invalid or mismatched."""
         state = self._state()
         if state is None:
             return None

@@ -1,12 +1,10 @@
-"""Telling clients whom to trust: the CA goes to a ConfigMap, to the APIServices and to the webhooks.
+"""Publish the CA bundle to a ConfigMap, the APIServices and the webhook configurations.
 
-Whatever exists and carries the labels ``app=antrea,served-by=antrea-controller`` gets the bundle as its
-caBundle (Antrea v2.7, "CA publisher"), by a patch of that field alone. An APIService that is missing is
-reported and not made: one without a server behind it keeps every namespace of the cluster from being deleted.
-The ConfigMap is made.
+Objects labeled ``app=antrea,served-by=antrea-controller`` get a patch of only their caBundle (Antrea v2.7,
+"CA publisher"). A missing ConfigMap is created. A missing APIService is only reported, because one without a
+backend blocks all Namespace deletion.
 
-The objects are watched, so that a bundle which somebody empties is back within a second or two; every two
-minutes all of them are looked at again.
+Watches restore an overwritten bundle within a second or two. A full resync runs every two minutes.
 """
 
 from __future__ import annotations
@@ -18,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from client.controller import CA_CONFIG_MAP, CA_KEY
+from client.controller import CA_KEY
 from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector
 from client.resources import (
@@ -30,27 +28,28 @@ from client.resources import (
     Resource,
 )
 from client.rest import JSON_PATCH, RestClient
+from controller.certificates.profile import CONTROLLER, Profile
 from controller.certificates.wake import Wake
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.tasks import Supervisor
-from runtime.timeouts import wait_for
+from runtime.workqueue import ReconcileLoop, Retry
 
 logger = log.get("controller.publication")
 
-LABELS = "app=antrea,served-by=antrea-controller"
+LABELS = CONTROLLER.selector
 PERIOD = 120.0  # seconds
-CALM = 0.1  # seconds between a change and the look at it: changes come in groups
+CALM = 0.1  # debounce in seconds, because changes come in bursts
 
 Document = dict[str, Any]
 Patch = list[Document]
-Amend = Callable[[Document, str], Patch]  # the operations that put the bundle in; none where it is in
+Amend = Callable[[Document, str], Patch]  # returns the patch that sets the bundle; empty if already set
 
 
 def _api_service(document: Document, bundle: str) -> Patch:
     spec = document.get("spec") or {}
     if not spec.get("service") or spec.get("insecureSkipTLSVerify") or spec.get("caBundle") == bundle:
-        return []  # a bundle is not allowed where nothing is verified
+        return []  # caBundle is not allowed without TLS verification
     return [{"op": "add", "path": "/spec/caBundle", "value": bundle}]
 
 
@@ -84,22 +83,25 @@ TARGETS: tuple[tuple[Resource, Amend], ...] = (
     (CUSTOM_RESOURCE_DEFINITIONS, _conversion),
 )
 
-_STILL_OURS = {"op": "test", "path": "/metadata/labels/served-by", "value": "antrea-controller"}
-
 
 class Publisher:
-    """Keeps what is published equal to the bundle given last.
+    """Keeps the latest CA bundle published.
 
-    ``wanted`` names the APIServices of this server. ``current`` is asked for the bundle before anything is
-    overwritten: another replica may know a newer one.
+    ``wanted`` names this server's APIServices. ``current`` is called before each write, because another
+    replica may have a newer bundle.
     """
 
-    def __init__(self, client: RestClient, namespace: str, wanted: Sequence[str] = ()) -> None:
+    def __init__(
+        self, client: RestClient, namespace: str, wanted: Sequence[str] = (), profile: Profile = CONTROLLER
+    ) -> None:
+        self._profile = profile
+        self._targets = [each for each in TARGETS if each[1] is _webhooks or not profile.webhooks_only]
+        self._still_ours = {"op": "test", "path": "/metadata/labels/served-by", "value": profile.process}
         self._client = client
         self._namespace = namespace
         self.wanted = frozenset(wanted)
         self._bundle = b""
-        self._wake = asyncio.Event()
+        self._loop = ReconcileLoop("ca-bundle", self._reconcile, backoff=Backoff(0.5, 30), resync=PERIOD)
         self._round = asyncio.Lock()
         self._complaints: dict[str, str] = {}
         self._missing: frozenset[str] = frozenset()
@@ -108,65 +110,69 @@ class Publisher:
 
     @property
     def missing(self) -> str:
-        """A sentence on the APIServices that are not there, or nothing."""
+        """A message that lists the missing APIServices, or ""."""
         if not self._missing:
             return ""
         names = ", ".join(sorted(self._missing))
         return (
             f"missing or without the label served-by=antrea-controller: APIService {names}; kubectl and "
-            "aggregated clients do not reach what they stand for"
+            "aggregated clients cannot reach these APIs"
         )
 
     async def publish(self, bundle: bytes) -> bool:
-        """From now on this one; whether all that exists has it now."""
+        """Set and publish the bundle. Return whether every existing target now has it."""
         self._bundle = bundle
         complete = await self.round()
         if not complete:
-            self._wake.set()
+            self._loop.trigger_now()
         return complete
 
     def start(self, supervisor: Supervisor) -> None:
-        """Look after it for as long as the supervisor lives."""
+        """Start the watches and the reconcile loop."""
         config_maps = CONFIG_MAPS.path(namespace=self._namespace)
-        watched = [(resource.plural, resource.path(), LABELS, "") for resource, _ in TARGETS]
-        watched.append((CA_CONFIG_MAP, config_maps, "", f"metadata.name={CA_CONFIG_MAP}"))
+        watched = [
+            (resource.plural, resource.path(), self._profile.selector, "") for resource, _ in self._targets
+        ]
+        watched.append(
+            (self._profile.config_map, config_maps, "", f"metadata.name={self._profile.config_map}")
+        )
         for name, path, labels, fields in watched:
             reflector = Reflector(
                 self._client,
                 path,
-                Wake(self._wake),
+                Wake(self._loop.trigger_now),
                 label_selector=labels,
                 field_selector=fields,
-                # A kind that is not served is no hurry.
+                # Retry slowly if the cluster does not serve the kind.
                 backoff=Backoff(initial=0.2, maximum=60, reset_after=20),
             )
             supervisor.start(f"watch-{name}", reflector.run)
         supervisor.start("publish-ca", self.run)
 
     async def run(self) -> None:
-        """Never returns; cancel it."""
-        backoff = Backoff(initial=0.5, maximum=30)
-        # Somebody who overwrites the same objects again and again is answered ever more slowly.
-        calm = Backoff(initial=CALM, maximum=10, reset_after=60)
-        while True:
-            self._wake.clear()
-            before = self._writes
-            complete = await self.round()
-            if complete:
-                backoff.reset()
-            try:
-                await wait_for(self._wake.wait(), PERIOD if complete else backoff.next())
-                await asyncio.sleep(calm.next() if self._writes != before else CALM)
-            except TimeoutError:
-                pass
+        """Reconcile until cancelled."""
+        await self._loop.run(Backoff(initial=CALM, maximum=10, reset_after=60))
+
+    async def _reconcile(self, calm: Backoff) -> None:
+        before = self._writes
+        complete = await self.round()
+        # Slow down while another client keeps overwriting the same objects.
+        self._loop.debounce = calm.next() if self._writes != before else CALM
+        if not complete:
+            raise Retry
 
     async def round(self) -> bool:
-        """Bring everything up to date once; whether all of it succeeded. Without a bundle nothing is done."""
+        """Write the CA bundle to every object that needs it, and return whether that succeeded.
+
+        Does nothing without a bundle.
+        """
         async with self._round:
             if not self._bundle:
                 return True
-            complete = await self._attempt(f"ConfigMap {self._namespace}/{CA_CONFIG_MAP}", self._config_map())
-            for resource, amend in TARGETS:
+            complete = await self._attempt(
+                f"ConfigMap {self._namespace}/{self._profile.config_map}", self._config_map()
+            )
+            for resource, amend in self._targets:
                 complete &= await self._attempt(resource.plural, self._labelled(resource, amend))
             return complete
 
@@ -175,7 +181,7 @@ class Publisher:
             await work
         except (ApiError, ConnectionFailed, msgspec.MsgspecError, _Stale) as error:
             if isinstance(error, ApiError) and error.status == 404:
-                return True  # a server without this kind of object: nothing to be told
+                return True  # the cluster does not serve this kind
             if self._complaints.get(what) != str(error):
                 logger.warning("Cannot publish the CA to %s: %.400s", what, error)
             self._complaints[what] = str(error)
@@ -185,15 +191,15 @@ class Publisher:
         return True
 
     async def _confirm(self) -> None:
-        """Before something is written."""
+        """Check before a write that the bundle is still current. Raises _Stale otherwise."""
         self._writes += 1
         if self.current is not None and (known := await self.current()) != self._bundle:
             self._bundle = known
-            self._wake.set()
+            self._loop.trigger_now()
             raise _Stale("another replica has rotated the certificate meanwhile")
 
     async def _config_map(self) -> None:
-        path = CONFIG_MAPS.path(CA_CONFIG_MAP, self._namespace)
+        path = CONFIG_MAPS.path(self._profile.config_map, self._namespace)
         text = self._bundle.decode()
         try:
             document = msgspec.json.decode(await self._client.get(path))
@@ -201,10 +207,14 @@ class Publisher:
             if error.status != 404:
                 raise
             await self._confirm()
-            metadata = {"name": CA_CONFIG_MAP, "namespace": self._namespace, "labels": {"app": "antrea"}}
+            metadata = {
+                "name": self._profile.config_map,
+                "namespace": self._namespace,
+                "labels": {"app": "antrea"},
+            }
             made = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {CA_KEY: text}}
             await self._client.create(CONFIG_MAPS.path(namespace=self._namespace), made)
-            logger.info("Made the ConfigMap %s/%s", self._namespace, CA_CONFIG_MAP)
+            logger.info("Created the ConfigMap %s/%s", self._namespace, self._profile.config_map)
             return
         if (document.get("data") or {}).get(CA_KEY) != text:
             await self._confirm()
@@ -212,7 +222,9 @@ class Publisher:
 
     async def _labelled(self, resource: Resource, amend: Amend) -> None:
         bundle = base64.b64encode(self._bundle).decode()
-        listed = msgspec.json.decode(await self._client.get(resource.path(), {"labelSelector": LABELS}))
+        listed = msgspec.json.decode(
+            await self._client.get(resource.path(), {"labelSelector": self._profile.selector})
+        )
         items = listed.get("items") or ()
         if resource is API_SERVICES:
             self._report_missing({item["metadata"]["name"] for item in items})
@@ -224,7 +236,7 @@ class Publisher:
             await self._confirm()
             name = document["metadata"]["name"]
             try:
-                await self._client.patch(resource.path(name), [_STILL_OURS, *patch], JSON_PATCH)
+                await self._client.patch(resource.path(name), [self._still_ours, *patch], JSON_PATCH)
                 logger.info("The CA is published to %s %s", resource.plural, name)
             except (ApiError, ConnectionFailed) as error:
                 if not (isinstance(error, ApiError) and error.status == 404):
@@ -239,8 +251,8 @@ class Publisher:
             if missing:
                 logger.warning("%s", self.missing)
             else:
-                logger.info("All APIServices are there")
+                logger.info("All APIServices exist")
 
 
 class _Stale(Exception):
-    """What was about to be published is no longer the bundle."""
+    """The bundle about to be published is outdated."""

@@ -1,12 +1,11 @@
-"""The steps from one serving certificate to the next, as data: what is served, what comes next, what was.
+"""The states of a serving certificate rotation.
 
     steady      current                   published: current
     prepared    current, next             published: current and next, served: current
     promoted    current, previous         published: both, served: the new current
-    steady      current                   a while later
+    steady      current                   after the overlap period
 
-Whoever serves follows the same stock, and a client that trusts what is published trusts what is served, at
-each step and between any two of them.
+All replicas share this state. At every point, the published bundle validates the served certificate.
 """
 
 from __future__ import annotations
@@ -23,13 +22,13 @@ END = b"-----END CERTIFICATE-----"
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """A certificate with its key, and what clients must trust to accept it (PEM)."""
+    """A certificate, its key and its CA bundle (PEM)."""
 
     pair: KeyPair
     ca: bytes
 
     def remaining(self) -> timedelta:
-        """How long it can still be used; nothing for what cannot be read."""
+        """Return the time until expiry, or zero if the certificate is unreadable."""
         try:
             return self.pair.leaf.not_valid_after_utc - datetime.now(UTC)
         except (ValueError, IndexError):
@@ -37,41 +36,41 @@ class Identity(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Stock:
+class RotationState:
     """The state of a rotation. ``since``: seconds since the epoch of the last step."""
 
     current: Identity
     next: Identity | None = None
-    previous: bytes = b""  # what clients of the one before must trust
+    previous: bytes = b""  # the previous certificate's CA
     since: float = 0.0
 
     @property
     def bundle(self) -> bytes:
-        """What is to be published: every certificate once, those of the current one first."""
+        """The CA bundle to publish, without duplicates and with the current CA first."""
         return joined(self.current.ca, self.next.ca if self.next is not None else b"", self.previous)
 
-    def prepared(self, identity: Identity, now: float) -> Stock:
+    def prepared(self, identity: Identity, now: float) -> RotationState:
         return replace(self, next=identity, since=now)
 
-    def promoted(self, now: float) -> Stock:
+    def promoted(self, now: float) -> RotationState:
         assert self.next is not None
-        return Stock(self.next, None, self.current.ca, now)
+        return RotationState(self.next, None, self.current.ca, now)
 
-    def settled(self, now: float) -> Stock:
+    def settled(self, now: float) -> RotationState:
         return replace(self, previous=b"", since=now)
 
-    def abandoned(self) -> Stock:
-        """Without the next one."""
+    def abandoned(self) -> RotationState:
+        """Return the state without the pending next certificate."""
         return replace(self, next=None)
 
 
 def joined(*bundles: bytes) -> bytes:
-    """The certificates of several bundles, each once."""
+    """Concatenate bundles, dropping duplicate certificates."""
     return b"".join(dict.fromkeys(certificate for bundle in bundles for certificate in split(bundle)))
 
 
 def split(bundle: bytes) -> list[bytes]:
-    """The certificates of a bundle, each PEM text ending with a newline."""
+    """Split a PEM bundle into certificates, each ending with a newline."""
     found = []
     for part in bundle.split(END)[:-1]:
         start = part.rfind(b"-----BEGIN CERTIFICATE-----")
@@ -81,6 +80,6 @@ def split(bundle: bytes) -> list[bytes]:
 
 
 def contains(bundle: bytes, parts: Iterable[bytes]) -> bool:
-    """Whether each certificate of each part is in the bundle."""
+    """Return whether the CA bundle includes every certificate of the given PEM bundles."""
     held = set(split(bundle))
     return all(certificate in held for part in parts for certificate in split(part))

@@ -1,18 +1,17 @@
-"""The serving certificate: made by ourselves and kept in a Secret, or brought by an administrator.
+"""Obtain and rotate the serving certificate.
 
-Self-signed (the default): a certificate for ``antrea.<namespace>.svc``. It lives in the Secret
-``antrea-controller-tls``, so that restarts and other replicas present the same one; it is replaced when less
-than 90 days remain, and on SIGHUP. Otherwise: the files ``tls.crt``, ``tls.key`` and ``ca.crt`` that the
-administrator has mounted (Antrea v2.7, "serving certificate"). New ones are taken over without a restart.
+By default it is self-signed for ``antrea.<namespace>.svc`` and shared across restarts and replicas through
+the Secret ``antrea-controller-tls``. It is replaced when less than 90 days remain, and on SIGHUP. Otherwise
+the administrator mounts ``tls.crt``, ``tls.key`` and ``ca.crt`` (Antrea v2.7, "serving certificate"), which
+are reloaded when they change.
 
-A new certificate is served only when what clients must trust for it has been published everywhere for some
-seconds, together with what they must trust for the old one (controller.certificates.rotation).
+A new certificate is served only after both the old and new CAs have been published everywhere for a few
+seconds (controller.certificates.rotation).
 """
 
 from __future__ import annotations
 
 import asyncio
-import ssl
 import time
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
@@ -22,158 +21,185 @@ from cryptography import x509
 
 from apiserver.certificates import KeyPair, ServingTLS, write_private
 from apiserver.issuing import self_signed
-from client.controller import server_name
 from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector
 from client.resources import SECRETS
 from client.rest import RestClient
 from controller.certificates.files import ProvidedFiles
-from controller.certificates.rotation import Identity, Stock, contains, joined
-from controller.certificates.secret import SECRET, Conflict, Loaded, SecretKeeper
+from controller.certificates.profile import CONTROLLER, Profile
+from controller.certificates.rotation import Identity, RotationState, contains, joined
+from controller.certificates.secret import Conflict, Loaded, RotationStore
 from controller.certificates.wake import Wake
-from runtime import log
+from runtime import log, metrics
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
-from runtime.timeouts import wait_for
+from runtime.tls import KeyType
+from runtime.workqueue import ReconcileLoop
 
 logger = log.get("controller.certificates")
 
+_EXPIRATION = metrics.Gauge(
+    "antrea_controller_certificate_expiration_seconds",
+    "When the serving certificate expires, in seconds since 1970.",
+    registry=metrics.REGISTRY,
+)
+
 CHECK_SECONDS = 600.0
-ATTEMPTS = 5  # at the Secret, while others write it
+ATTEMPTS = 5  # to load or create the Secret despite write conflicts
 RECHECK_SECONDS = 1.0  # while a new certificate waits to be served
-FILES_SECONDS = 2.0  # between two looks at mounted files
+FILES_SECONDS = 2.0  # polling interval for mounted files
 PROVIDED_WAIT = 120.0  # for files that are mounted late
-PROVIDED_DIRECTORY = "antrea-controller-tls"  # below the run directory, as the other
+PROVIDED_DIRECTORY = "antrea-controller-tls"  # both are relative to the run directory
 SELF_SIGNED_DIRECTORY = "antrea-controller-self-signed"
 
 SETTLE_SECONDS = 5.0
-"""Between "published everywhere" and "served": API servers learn of it by watches of their own."""
+"""Delay between publishing a CA and serving its certificate, for API servers' watches to catch up."""
 
 OVERLAP_SECONDS = 600.0
 """How long the old CA stays published: a replica that was stopped may serve the old certificate meanwhile."""
 
 URGENT = timedelta(days=7)
-"""With less than this left of the served certificate the new one is served though not all is published."""
+"""If the served certificate expires this soon, switch to the new one without waiting for publication."""
 
 Publish = Callable[[bytes], Awaitable[bool]]
-"""Publishes a bundle; whether it is everywhere now."""
+"""Publishes a bundle and returns whether every target has it."""
 
 
-def usable(pair: KeyPair, namespace: str) -> bool:
-    """Whether a pair can be served at all: it fits, names us and has not ended."""
+def usable(pair: KeyPair, namespace: str, profile: Profile = CONTROLLER) -> bool:
+    """Return whether the certificate matches its key, has the controller's DNS name and is unexpired."""
     try:
         names = pair.leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         ServingTLS(pair)
     except (ValueError, IndexError, OSError, x509.ExtensionNotFound):
         return False
-    is_ours = server_name(namespace) in names.get_values_for_type(x509.DNSName)
+    is_ours = profile.server_name(namespace) in names.get_values_for_type(x509.DNSName)
     return is_ours and Identity(pair, b"").remaining() > timedelta()
 
 
-def make(namespace: str) -> Identity:
-    names = ["antrea", server_name(namespace), "localhost", "127.0.0.1", "::1"]
-    pair = self_signed("antrea", names)
+def make(namespace: str, key_type: KeyType | None = None, profile: Profile = CONTROLLER) -> Identity:
+    names = [profile.service, profile.server_name(namespace), "localhost", "127.0.0.1", "::1"]
+    pair = self_signed(profile.service, names, key_type)
     return Identity(pair, pair.certificate)
 
 
 class Certificates:
-    """Obtains the certificate, keeps ``tls`` serving it, and has published what clients must trust."""
+    """Obtains and renews the serving certificate, and triggers publication of its CA bundle."""
 
     def __init__(
-        self, client: RestClient, namespace: str, run_dir: str | Path, is_self_signed: bool = True
+        self,
+        client: RestClient,
+        namespace: str,
+        run_dir: str | Path,
+        is_self_signed: bool = True,
+        key_type: KeyType | None = None,
+        profile: Profile = CONTROLLER,
     ) -> None:
+        """Set up certificate management. Pass ``key_type`` if the cipher suites need a specific
+        type of key.
+        """
+        self._profile = profile
+        self._key_type = key_type
         self._client = client
         self._namespace = namespace
         self._run_dir = Path(run_dir)
-        self._secret = SecretKeeper(client, namespace) if is_self_signed else None
+        self._secret = RotationStore(client, namespace, profile.secret) if is_self_signed else None
         self._files = ProvidedFiles(self._run_dir / PROVIDED_DIRECTORY)
         self._tls: ServingTLS
-        self._stock: Stock
+        self._stock: RotationState
         self._serving: Identity
-        self._overlap: tuple[bytes, float] | None = None  # a previous one, and when it was first seen
-        self._published: dict[bytes, float] = {}  # since when, by what must be trusted
-        self._complete = b""  # the bundle that was published everywhere last
-        self._wake = asyncio.Event()
+        self._overlap: tuple[bytes, float] | None = None  # the previous CA, and when it was first seen
+        self._published: dict[bytes, float] = {}  # publication time, by CA
+        self._complete = b""  # the last fully published bundle
+        self._loop = ReconcileLoop(
+            "serving-certificate",
+            self._reconcile,
+            expected=(ApiError, ConnectionFailed, OSError),
+            backoff=Backoff(0.5, 30),
+        )
         self._rotate = False
-        self._memory_until = float("-inf")  # the Secret may not be used: it is tried again then
+        self._memory_until = float("-inf")  # when to retry an inaccessible Secret
         self.publish: Publish | None = None
 
     @property
     def bundle(self) -> bytes:
-        """What is to be published now: the stock's, and that of a certificate which is still served."""
+        """The bundle to publish: the rotation state's CAs plus that of the served certificate."""
         return joined(self._stock.bundle, self._serving.ca)
 
     async def start(self) -> ServingTLS:
-        """The first certificate. With the API out of reach a self-signed one is made, and offered to the
-        Secret later: the server can answer its probes meanwhile. Raises ConfigurationError."""
+        """Load or create the first certificate. Raises ConfigurationError.
+
+        If the Kubernetes API is unreachable, a self-signed one is generated and saved later, so probes work.
+        """
         if self._secret is None:
-            self._stock = Stock(await self._wait_for_files())
+            self._stock = RotationState(await self._wait_for_files())
         else:
-            found: Stock | None = None
+            found: RotationState | None = None
             try:
                 found, _ = await self._load(None)
             except (ApiError, ConnectionFailed, Conflict) as error:
                 logger.warning("The %s cannot be used yet: %s", self._secret.place, error)
             self._stock = found or await self._made()
-        self._tls = ServingTLS(self._stock.current.pair, ask_clients=True)
+        self._tls = ServingTLS(self._stock.current.pair, ask_clients=not self._profile.webhooks_only)
         self._served(self._stock.current)
+        if not self._fits_cipher_suites(self._serving):
+            remedy = "it is being replaced" if self._secret else "provide another one, or change the suites"
+            logger.warning(
+                "tlsCipherSuites needs an %s key for TLS 1.2, which the serving certificate lacks: %s",
+                self._key_type, remedy,
+            )  # fmt: skip
+            # Only at the start, so that replicas with different settings do not undo each other's rotation.
+            self._rotate = True
         return self._tls
 
+    def _fits_cipher_suites(self, identity: Identity) -> bool:
+        return self._key_type in (None, identity.pair.key_type)
+
     def rotate(self) -> None:
-        """Make and serve another one soon (or look at the files at once): for SIGHUP."""
+        """Handle SIGHUP: start a rotation, or reread the mounted files immediately."""
         self._rotate = True
-        self._wake.set()
+        self._loop.trigger_now()
 
     def look_after(self, supervisor: Supervisor) -> None:
-        """Renew it for as long as the supervisor lives."""
+        """Start the renewal loop and the Secret's watch."""
         supervisor.start("certificates", self.run)
         if self._secret is not None:
             path = SECRETS.path(namespace=self._namespace)
             reflector = Reflector(
-                self._client, path, Wake(self._wake), field_selector=f"metadata.name={SECRET}"
+                self._client,
+                path,
+                Wake(self._loop.trigger_now),
+                field_selector=f"metadata.name={self._profile.secret}",
             )
-            supervisor.start(f"watch-{SECRET}", reflector.run)
+            supervisor.start(f"watch-{self._profile.secret}", reflector.run)
 
-    # The loop.
+    # Reconcile loop.
 
     async def run(self) -> None:
-        """Look after renewal for ever; cancel it."""
-        backoff = Backoff(initial=0.5, maximum=30)
-        complaint = ""
-        while True:
-            self._wake.clear()
-            try:
-                wait = await self._step()
-                backoff.reset()
-                complaint = ""
-            except Conflict:
-                continue  # another replica took the step: look at what it did
-            except (ApiError, ConnectionFailed, ssl.SSLError, OSError) as error:
-                if str(error) != complaint:
-                    complaint = str(error)
-                    logger.warning("The serving certificate cannot be looked after: %s", error)
-                wait = backoff.next()
-            try:
-                await wait_for(self._wake.wait(), wait)
-            except TimeoutError:
-                pass
+        """Renew the certificate until cancelled."""
+        await self._loop.run()
+
+    async def _reconcile(self) -> float:
+        try:
+            return await self._step()
+        except Conflict:
+            return 0.0  # another replica took the step: read its result
 
     async def fresh_bundle(self) -> bytes:
-        """The bundle by the newest state of the Secret, before anything that is published is overwritten."""
+        """Reread the Secret and return its bundle, to avoid overwriting a newer published one."""
         if self._secret is not None and not self._in_memory:
             try:
                 stock = (await self._secret.load()).stock
             except (ApiError, ConnectionFailed):
                 return self.bundle  # then nothing newer is known
             if stock is not None and stock != self._stock:
-                self._wake.set()
-                if usable(stock.current.pair, self._namespace):
+                self._loop.trigger_now()
+                if usable(stock.current.pair, self._namespace, self._profile):
                     return joined(stock.bundle, self._serving.ca)
         return self.bundle
 
     async def _step(self) -> float:
-        """One step of a rotation, if one is due; seconds until the next look."""
+        """Perform one rotation step if it is due. Return the seconds until the next check."""
         instead = Loaded()
         if self._secret is None:
             self._take_files()
@@ -182,22 +208,25 @@ class Certificates:
             self._stock = found or self._stock
         await self._announce()
         stock, now = self._stock, time.time()
-        if stock.current != self._serving:  # another replica, or somebody else, has replaced it
+        if stock.current != self._serving:  # another replica or client replaced it
             by_the_book = bool(stock.previous) and contains(stock.previous, [self._serving.ca])
             if by_the_book or await self._may_serve(stock.current):
                 self._serve(stock.current)
                 return 0.0
             return RECHECK_SECONDS
         if stock.next is not None:
-            self._rotate = False
+            self._rotate = self._rotate and not self._fits_cipher_suites(stock.next)
             if await self._may_serve(stock.next):
                 await self._save(stock.promoted(now), instead)
                 self._serve(stock.next)
                 return 0.0
+            if self._key_type == stock.next.pair.key_type == "RSA" != self._serving.pair.key_type:
+                # TLS 1.2 clients cannot connect at all without it. TLS 1.3 still prefers the current key.
+                self._tls.add(stock.next.pair)
             return RECHECK_SECONDS
         if self._secret is not None and (self._rotate or stock.current.pair.needs_renewal()):
-            logger.info("A new certificate is made; it is served once all clients can trust it")
-            fresh = await asyncio.to_thread(make, self._namespace)
+            logger.info("Generating a new certificate; it will be served once all clients can trust it")
+            fresh = await asyncio.to_thread(make, self._namespace, self._key_type, self._profile)
             await self._save(stock.prepared(fresh, now), instead)
             self._rotate = False
             return 0.0
@@ -211,17 +240,19 @@ class Certificates:
                 return min(left, OVERLAP_SECONDS) + 1.0
         return FILES_SECONDS if self._secret is None else CHECK_SECONDS
 
-    def _overlapped(self, stock: Stock, now: float) -> float:
-        """Seconds for which there has been a previous certificate: what the Secret says, or what this process
-        has seen of it, because a clock may have been set back since."""
+    def _overlapped(self, stock: RotationState, now: float) -> float:
+        """Return the seconds since the previous certificate was replaced.
+
+        Uses the larger of the Secret's time and the locally observed time, in case the clock was set back.
+        """
         if self._overlap is None or self._overlap[0] != stock.previous:
             self._overlap = (stock.previous, time.monotonic())
         return max(time.monotonic() - self._overlap[1], now - stock.since)
 
-    # What is published.
+    # Publication.
 
     async def _announce(self, again: bool = False) -> bool:
-        """Have the bundle published, and note since when all of it is; whether it is."""
+        """Publish the bundle and record each CA's publication time. Return whether that succeeded."""
         bundle = self.bundle
         if bundle == self._complete and not again:
             return True
@@ -240,21 +271,23 @@ class Certificates:
     async def _may_serve(self, identity: Identity) -> bool:
         since = self._published.get(identity.ca)
         if since is not None and time.monotonic() - since >= SETTLE_SECONDS:
-            return await self._announce(again=True)  # nobody has undone it
+            return await self._announce(again=True)  # verify that it is still published
         if self._serving.remaining() < URGENT:
-            logger.warning("The served certificate is about to end: the new one is served at once")
+            logger.warning("The served certificate is about to expire: serving the new one now")
             return True
         return False
 
-    # What is kept.
+    # Storage.
 
     @property
     def _in_memory(self) -> bool:
         return time.monotonic() < self._memory_until
 
-    async def _load(self, mine: Stock | None) -> tuple[Stock | None, Loaded]:
-        """The Secret's state; if it has none that can be served, it gets mine, or a new one. None where the
-        Secret may not be used. Raises Conflict, ApiError, ConnectionFailed."""
+    async def _load(self, mine: RotationState | None) -> tuple[RotationState | None, Loaded]:
+        """Load the rotation state from the Secret. If it is unusable, store ``mine`` or a new state instead.
+
+        The state is None if the Secret is inaccessible. Raises Conflict, ApiError, ConnectionFailed.
+        """
         assert self._secret is not None
         for _ in range(ATTEMPTS):
             if self._in_memory:
@@ -262,25 +295,25 @@ class Certificates:
             try:
                 loaded = await self._secret.load()
                 stock = loaded.stock
-                if stock is not None and usable(stock.current.pair, self._namespace):
-                    if stock.next is not None and not usable(stock.next.pair, self._namespace):
+                if stock is not None and usable(stock.current.pair, self._namespace, self._profile):
+                    if stock.next is not None and not usable(stock.next.pair, self._namespace, self._profile):
                         stock = stock.abandoned()
                     return stock, loaded
-                if mine is None or not usable(mine.current.pair, self._namespace):
+                if mine is None or not usable(mine.current.pair, self._namespace, self._profile):
                     mine = await self._made()
                 await self._secret.save(mine, loaded)
             except ApiError as error:
                 self._keep_in_memory(error)
             except Conflict:
                 pass
-            # Load what was saved, by us or somebody else, for its version.
+            # Reload the saved Secret to get its resourceVersion.
         raise Conflict
 
-    async def _made(self) -> Stock:
-        return Stock(await asyncio.to_thread(make, self._namespace))
+    async def _made(self) -> RotationState:
+        return RotationState(await asyncio.to_thread(make, self._namespace, self._key_type, self._profile))
 
-    async def _save(self, stock: Stock, instead: Loaded) -> None:
-        """Raises Conflict, ApiError, ConnectionFailed."""
+    async def _save(self, stock: RotationState, instead: Loaded) -> None:
+        """Adopt the state and save it to the Secret. Raises Conflict, ApiError, ConnectionFailed."""
         if self._secret is not None and not self._in_memory:
             try:
                 await self._secret.save(stock, instead)
@@ -301,7 +334,7 @@ class Certificates:
             else:
                 self._stock = self._stock.abandoned()
 
-    # What is served.
+    # Serving.
 
     def _serve(self, identity: Identity) -> None:
         self._tls.reload(identity.pair)
@@ -310,8 +343,9 @@ class Certificates:
 
     def _served(self, identity: Identity) -> None:
         self._serving = identity
-        if self._secret is not None:
-            directory = self._run_dir / SELF_SIGNED_DIRECTORY  # where administrators of upstream look
+        _EXPIRATION.set(identity.pair.leaf.not_valid_after_utc.timestamp())
+        if self._secret is not None and not self._profile.webhooks_only:
+            directory = self._run_dir / SELF_SIGNED_DIRECTORY  # same location as upstream
             write_private(directory / "antrea-controller.crt", identity.pair.certificate)
             write_private(directory / "antrea-controller.key", identity.pair.key)
 

@@ -1,9 +1,9 @@
-"""A reflector's handler for those who look at everything anew when something has changed."""
+"""A reflector handler that triggers a full resync on any change."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -11,10 +11,10 @@ from client.watch import WatchFrame
 
 
 class Wake:
-    """Sets an event after each list and with each change; what it was is not kept."""
+    """Calls a function or sets an event after each list and each change. It caches no objects."""
 
-    def __init__(self, event: asyncio.Event) -> None:
-        self._event = event
+    def __init__(self, event: asyncio.Event | Callable[[], None]) -> None:
+        self._notify = event if callable(event) else event.set
 
     async def list_started(self) -> None:
         pass
@@ -23,7 +23,7 @@ class Wake:
         pass
 
     async def list_finished(self) -> None:
-        self._event.set()
+        self._notify()
 
     async def events(self, events: Sequence[WatchFrame]) -> None:
-        self._event.set()
+        self._notify()

@@ -1,1 +1,1 @@
-"""Policies of policy.networking.k8s.io: for whole clusters, beside those of Antrea."""
+"""The cluster-scoped policies of policy.networking.k8s.io."""

@@ -1,6 +1,6 @@
-"""Policies of policy.networking.k8s.io: computed like Antrea's own, and told what became of them.
+"""Compute policy.networking.k8s.io policies like Antrea-native ones, and write their status.
 
-Their definitions come from sigs.k8s.io/network-policy-api; a cluster may get them at any time.
+Their CRDs come from sigs.k8s.io/network-policy-api and may be installed at any time.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from client.resources import (
     Resource,
 )
 from controller.antreapolicy.feature import AntreaPolicy
+from controller.context import Controller
 from controller.feature import Feature
 from controller.informers.inputs import Key
 from controller.informers.watches import Watches
-from controller.shared import Controller
 
 
 class ClusterNetworkPolicy(Feature):
-    """What may be written is decided where Tiers are known (controller.antreapolicy)."""
+    """Computes ClusterNetworkPolicies. Their admission needs Tiers, so it is in controller.antreapolicy."""
 
     gates = ("AntreaPolicy", "ClusterNetworkPolicy")
     all_gates = True
@@ -35,7 +35,7 @@ class ClusterNetworkPolicy(Feature):
 
 
 class AdminNetworkPolicy(Feature):
-    """The two kinds that ClusterNetworkPolicy has replaced."""
+    """Computes AdminNetworkPolicy and BaselineAdminNetworkPolicy, ClusterNetworkPolicy's predecessors."""
 
     gates = ("AntreaPolicy", "AdminNetworkPolicy")
     all_gates = True
@@ -51,17 +51,18 @@ class AdminNetworkPolicy(Feature):
 def _into(
     controller: Controller, watches: Watches
 ) -> Callable[[Resource, codec.Codec[Any], type[kinds.ClusterPolicy]], None]:
-    """What leads a kind into the computation."""
+    """Return a function that watches one policy kind and feeds it into the graph."""
     graph, antrea = controller.graph, controller.find(AntreaPolicy)
     assert antrea is not None
 
     def compute(resource: Resource, json: codec.Codec[Any], kind: type[kinds.ClusterPolicy]) -> None:
         def policy(key: Key, value: Any) -> None:
+            fault = None
             if value is None:
                 graph.delete_cluster_policy(kind, key[1])
             else:
-                graph.upsert_cluster_policy(value)
-            antrea.outcomes.cluster_policy_seen(kind, key[1], value)
+                fault = graph.upsert_cluster_policy(value)
+            antrea.outcomes.cluster_policy_seen(kind, key[1], value, fault)
 
         watches.compute(resource, json, policy)
 

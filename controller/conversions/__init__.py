@@ -1,6 +1,5 @@
-"""Custom resources that are served in two versions: how an object of one becomes one of the other.
+"""Conversion webhooks for custom resources served as both v1alpha2 and v1beta1.
 
-kube-apiserver stores v1beta1 and has the controller convert whatever is read or written as v1alpha2. Any
-update of an object through v1alpha2, be it of a label, converts it there and back: what a version cannot
-say must come back unharmed. One file per kind.
+kube-apiserver stores v1beta1. Any update through v1alpha2, even of a label, converts in both directions, so
+round trips must be lossless.
 """

@@ -1,11 +1,10 @@
-"""ExternalIPPool: a CIDR of one or two addresses has usable ones in v1alpha2, and none in v1beta1.
+"""Convert ExternalIPPools. A CIDR of one or two IPs is usable in v1alpha2 but empty in v1beta1.
 
-Manifests of Antrea 1.x name a single address as ``10.0.0.1/32``. Since then the first and the last address
-of a CIDR are left out, and such a pool would be empty. So v1beta1 gets ``start`` and ``end`` in its place.
+Antrea 1.x manifests write a single IP as ``10.0.0.1/32``. Later versions exclude a CIDR's first and last IPs,
+so such a range becomes ``start`` and ``end`` in v1beta1.
 
-For both ways to be the other's inverse, an object carries in an annotation how its ranges are written in the
-other version, where converting alone would not give that back. The annotation counts only while it says the
-same as the ranges do: whoever edits the ranges need not know of it.
+If a round trip would change the ranges' notation, an annotation preserves the original. It is ignored once it
+no longer matches the ranges, so users can edit them freely.
 """
 
 from __future__ import annotations
@@ -18,12 +17,11 @@ import msgspec
 from apis.addresses import AddressError
 from apis.ippools import cidr_range
 from apiserver.resources import Object
-from controller.conversions.versions import Between
+from controller.conversions.versions import VersionConverter
 
 WRITTEN_AS_V1ALPHA2: Final = "crd.antrea.io/v1alpha2-ip-ranges"
 WRITTEN_AS_V1BETA1: Final = "crd.antrea.io/v1beta1-ip-ranges"
-# Kubernetes lets all annotations of an object have 256 KiB. Longer lists of ranges keep their meaning, but
-# not how they were written.
+# Kubernetes limits an object's annotations to 256 KiB. Longer lists lose only their original notation.
 LONGEST: Final = 64 * 1024
 
 Ranges = list[Any]
@@ -39,7 +37,11 @@ def _downgrade(pool: Object) -> None:
 
 
 def _convert(pool: Object, there: Rule, back: Rule, *, written: str, keep: str) -> None:
-    """``there`` converts ranges, ``back`` is the other direction's rule; the others name annotations."""
+    """Convert a pool's IP ranges in place to the other API version, so that a round trip is lossless.
+
+    ``there`` converts and ``back`` is its inverse. The original notation is restored from the annotation
+    ``written``, or saved in the annotation ``keep``.
+    """
     spec = pool.get("spec")
     ranges = spec.get("ipRanges") if isinstance(spec, dict) else None
     if not isinstance(spec, dict) or not isinstance(ranges, list):
@@ -69,7 +71,7 @@ def _without_short_cidr(item: Any) -> Any:
     try:
         addresses = cidr_range(item["cidr"])
     except AddressError:
-        return item  # the rules for writes say so, better than a failed conversion could
+        return item  # admission gives a clearer error than a failed conversion
     if addresses.size > 2:
         return item
     rest = {key: value for key, value in item.items() if key != "cidr"}
@@ -99,4 +101,4 @@ def _annotate(pool: Object, annotation: str, text: str | None) -> None:
         metadata.pop("annotations", None)
 
 
-external_ip_pool: Final = Between(_upgrade, _downgrade)
+external_ip_pool: Final = VersionConverter(_upgrade, _downgrade)

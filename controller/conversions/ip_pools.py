@@ -8,7 +8,7 @@ from typing import Any, Final
 from apis.addresses import AddressError, is_ipv4, to_bytes
 from apiserver.resources import Object
 from apiserver.webhooks.conversionreview import ConversionError
-from controller.conversions.versions import Between
+from controller.conversions.versions import VersionConverter
 
 DIFFERENT_SUBNETS: Final = (
     "failed to convert IPPool from version v1alpha2 to to version v1beta1 because the original ipRanges "
@@ -68,4 +68,4 @@ def _ranges(spec: Object) -> Iterator[Object]:
         yield item
 
 
-ip_pool: Final = Between(_upgrade, _downgrade)
+ip_pool: Final = VersionConverter(_upgrade, _downgrade)

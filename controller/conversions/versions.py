@@ -1,4 +1,4 @@
-"""The pair of versions, and the kinds in which they differ by name only."""
+"""The converter between v1alpha2 and v1beta1, and the kinds whose two schemas are equal."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ NEW: Final = "crd.antrea.io/v1beta1"
 Change = Callable[[Object], None]
 
 
-class Between(msgspec.Struct, frozen=True):
-    """A converter of two functions that change an object of v1alpha2 into v1beta1, and back."""
+class VersionConverter(msgspec.Struct, frozen=True):
+    """Converts an object in place from v1alpha2 to v1beta1 (``upgrade``) or back (``downgrade``)."""
 
     upgrade: Change
     downgrade: Change
@@ -34,7 +34,7 @@ class Between(msgspec.Struct, frozen=True):
 
 
 def _same(item: Object) -> None:
-    """All that one version says, the other says in the same way."""
+    """Do nothing: both versions have the same fields."""
 
 
-egress: Final = Between(_same, _same)
+egress: Final = VersionConverter(_same, _same)

@@ -1,1 +1,1 @@
-"""Addresses of ExternalIPPools: who gets which, for Egresses and for Services of type LoadBalancer."""
+"""Allocate IPs from ExternalIPPools to Egresses and LoadBalancer Services."""

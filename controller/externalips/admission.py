@@ -1,4 +1,4 @@
-"""ExternalIPPool: ranges that overlap with no other pool's, and that stay."""
+"""Validate ExternalIPPools: ranges cannot overlap another pool's, and cannot be removed."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from controller.admission.pools import (
     Refused,
     SubnetInfo,
     checked_ranges,
-    removal_refusal,
+    range_removal_error,
 )
-from controller.externalips.known_pools import ExternalIPPools, PoolsNow, Ranges
+from controller.externalips.known_pools import ExternalIPPools, LivePoolReader, Ranges
 
-MOST_WARNINGS = 3  # of a pool; kube-apiserver cuts what is long
+MOST_WARNINGS = 3  # per pool; kube-apiserver truncates long warnings
 
 
 class ExternalIPPoolSpec(V1Beta1):
@@ -44,7 +44,7 @@ class ExternalIPPool(V1Beta1):
 
 
 class ExternalIPPoolRules:
-    def __init__(self, known: ExternalIPPools, now: PoolsNow) -> None:
+    def __init__(self, known: ExternalIPPools, now: LivePoolReader) -> None:
         self._known = known
         self._now = now
 
@@ -57,21 +57,23 @@ class ExternalIPPoolRules:
             ranges = checked_ranges(new.ranges, new.spec.subnet_info if new.spec else None)
         except Refused as error:
             return refused(str(error))
-        removal = removal_refusal(old.ranges, new.ranges) if request.operation == "UPDATE" else None
+        removal = range_removal_error(old.ranges, new.ranges) if request.operation == "UPDATE" else None
         return self._among_others(new.name, ranges, removal)
 
     async def _among_others(self, name: str, ranges: DisjointRanges, otherwise: str | None) -> Verdict:
-        """``otherwise`` is the refusal of a pool that overlaps with no other, None if there is none."""
+        """Reject the pool if it overlaps another pool. If it does not, reject it only if ``otherwise`` has an
+        error.
+        """
         try:
             pools = await self._now.all()
         except (ApiError, ConnectionFailed, MsgspecError):
             pools = self._known.all()
-        refusal = overlap_refusal(name, ranges, pools) or otherwise
+        refusal = overlap_error(name, ranges, pools) or otherwise
         return refused(refusal) if refusal else Verdict(True, warnings=warnings(ranges))
 
 
 def warnings(ranges: DisjointRanges) -> list[str]:
-    """Whoever writes a single address as a CIDR gets none at all, and reads so at once."""
+    """Return warnings about CIDRs that are too small to have allocatable IPs."""
     return [
         f"the range {each.text} has no addresses to give, because the first and the last of a CIDR are left "
         "out: write start and end"
@@ -79,8 +81,8 @@ def warnings(ranges: DisjointRanges) -> list[str]:
     ]
 
 
-def overlap_refusal(name: str, ranges: DisjointRanges, pools: Mapping[str, Ranges]) -> str | None:
-    """Whether a range is in another pool already."""
+def overlap_error(name: str, ranges: DisjointRanges, pools: Mapping[str, Ranges]) -> str | None:
+    """Return an error if a range overlaps another pool."""
     for pool in sorted(pools.keys() - {name}):
         for other in pools[pool]:
             mine = ranges.overlapping(other)

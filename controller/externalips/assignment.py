@@ -1,10 +1,10 @@
-"""What gives addresses out, in one controller at a time: it can be started and stopped.
+"""The leader-only task that allocates external IPs.
 
     watches ──▶ tables ──▶ queue ──▶ Egresses, Services ──▶ writes to the Kubernetes API
                   │                        │
-                  └──────▶ ledger ◀────────┘ ──▶ usage of the pools
+                  └─────▶ allocator ◀──────┘ ──▶ usage of the pools
 
-Each start takes what the objects say that they have as given, before anybody gets something new.
+Each run restores the allocations recorded in the objects before it allocates new IPs.
 """
 
 from __future__ import annotations
@@ -20,14 +20,13 @@ import msgspec
 
 from apis.antrea.egresses import Egress, ExternalIPPoolStatus, Usage
 from apis.kubernetes.loadbalancers import LoadBalancer
-from apiserver.pace import SORTED_AT_ONCE, in_order, paced
 from client.errors import ApiError, ConnectionFailed
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, SERVICES, Resource
 from client.rest import RestClient
-from controller.externalips.catching_up import caught_up
+from controller.externalips.allocator import IPAllocator
+from controller.externalips.cache_sync import caught_up
 from controller.externalips.egresses import Egresses
-from controller.externalips.known_pools import ExternalIPPools, KnownPool, PoolsNow
-from controller.externalips.ledger import Ledger
+from controller.externalips.known_pools import ExternalIPPools, KnownPool, LivePoolReader
 from controller.externalips.services import Services
 from controller.informers.inputs import Key
 from controller.informers.tables import Table
@@ -36,6 +35,7 @@ from controller.status.writer import Statuses, Target
 from runtime import log, metrics
 from runtime.backoff import Backoff
 from runtime.features import FeatureGates
+from runtime.pace import SORTED_AT_ONCE, in_order, paced
 from runtime.workqueue import WorkQueue
 
 logger = log.get("controller.externalips")
@@ -52,7 +52,7 @@ def egress_table() -> Table[Egress]:
 
 
 def service_table() -> Table[LoadBalancer]:
-    """Of the Services only those that may have an external address."""
+    """Return a cache of only those Services that may have an external IP."""
     return Table(
         SERVICES,
         "Service",
@@ -62,7 +62,7 @@ def service_table() -> Table[LoadBalancer]:
 
 
 class Tables(NamedTuple):
-    """What is followed. A kind whose feature gate is off is None, and left alone."""
+    """The caches that allocation uses. A kind whose feature gate is disabled is None."""
 
     pools: ExternalIPPools
     egresses: Table[Egress] | None
@@ -70,7 +70,9 @@ class Tables(NamedTuple):
 
     @classmethod
     def among(cls, watches: Watches, gates: FeatureGates) -> Tables:
-        """Added to what is followed."""
+        """Create and register watch caches for pools and, if their gates are enabled, Egresses and
+        Services.
+        """
         return cls(
             watches.add(ExternalIPPools()),
             watches.add(egress_table()) if gates.enabled("Egress") else None,
@@ -79,17 +81,20 @@ class Tables(NamedTuple):
 
 
 class Assignment:
-    """One run of it: whoever starts again makes a new one."""
+    """Allocates IPs during one leadership term. Create a new instance for each term."""
 
     def __init__(self, client: RestClient, tables: Tables) -> None:
         self._client = client
         self._tables = tables
-        self._now = PoolsNow(client)
+        self._now = LivePoolReader(client)
         self._queue = WorkQueue(
-            self._settle, expected=(ApiError, ConnectionFailed, msgspec.MsgspecError), complain=_complain
+            self._settle,
+            name="external-ips",
+            expected=(ApiError, ConnectionFailed, msgspec.MsgspecError),
+            complain=_complain,
         )
-        self._ledger = Ledger(self._used, self._queue.add)
-        self._usages = Statuses(client, USAGE_UPDATES.inc)
+        self._ledger = IPAllocator(self._used, self._queue.add)
+        self._usages = Statuses(client, USAGE_UPDATES.inc, name="ip-pool-status")
         self._rules: dict[Resource, Egresses | Services] = {}
         if tables.egresses is not None:
             self._rules[EGRESSES] = Egresses(client, tables.egresses, self._ledger, self._is_gone)
@@ -97,16 +102,16 @@ class Assignment:
             self._rules[SERVICES] = Services(client, tables.services, self._ledger, self._is_gone)
 
     async def run(self) -> None:
-        """Never returns; cancel it, and nothing more is written."""
+        """Allocate IPs until cancelled."""
         patience = Backoff(initial=0.05, maximum=1)
         followed = [table for table in self._tables if table is not None]
-        # A server that starts may not have a resource yet, and without it nobody knows what is taken.
+        # A starting API server may not serve a resource yet, which would hide allocated IPs.
         while not all(table.listed and not table.missing for table in followed):
             await patience.wait()
         await self._catch_up()
         with ExitStack() as listening:
             for table in followed:
-                listening.enter_context(table.told(functools.partial(self._changed, table.resource)))
+                listening.enter_context(table.subscribed(functools.partial(self._changed, table.resource)))
             await self._begin()
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._queue.run())
@@ -121,7 +126,7 @@ class Assignment:
             await caught_up(self._client, services, lambda service: service.metadata.resource_version)
 
     async def _begin(self) -> None:
-        """The ledger from what is written, and everybody's turn after that."""
+        """Restore the recorded allocations, then queue every Egress and Service."""
         for key, pool in list(self._tables.pools.heard.items()):
             self._changed(EXTERNAL_IP_POOLS, key, None, pool)
         written = [each for rules in self._rules.values() async for each in paced(rules.written())]
@@ -134,7 +139,7 @@ class Assignment:
                 async for key in paced(await in_order(table.heard)):
                     self._queue.add(Target(table.resource, *key))
 
-    # --- what happens ---
+    # --- event handlers ---
 
     def _changed(self, resource: Resource, key: Key, old: Any, new: Any) -> None:
         if resource == EXTERNAL_IP_POOLS:
@@ -153,7 +158,7 @@ class Assignment:
         if old is None or new is None or old.ranges != new.ranges:
             self._ledger.define(key[1], new and new.ranges)
         else:
-            self._used(key[1])  # somebody else may have written the status
+            self._used(key[1])  # another client may have written the status
 
     def _used(self, pool: str) -> None:
         self._usages.due(Target(EXTERNAL_IP_POOLS, "", pool), lambda: self._usage(pool))
@@ -171,6 +176,6 @@ class Assignment:
 
 def _complain(holder: Target, error: Exception) -> None:
     if isinstance(error, ApiError) and error.status in (404, 409):
-        return  # it has changed meanwhile, or gone: the watch says how
+        return  # changed or deleted concurrently; the watch will report it
     name = "/".join(filter(None, holder[1:]))
     logger.warning("Cannot write the external address of %s %s: %s", holder.resource.plural, name, error)

@@ -1,8 +1,7 @@
-"""An Egress that names an ExternalIPPool gets an address of it, written to ``spec.egressIP``.
+"""Allocate IPs from ExternalIPPools to Egresses, and write them to ``spec.egressIP``.
 
-Who has an address keeps it while the pool has it, and gets another, or none, when the pool has been replaced
-or deleted. Who asks for one that is not to be had gets none. The condition IPAllocated says so, in the words
-of Antrea v2.7; the other conditions are the agents'.
+An Egress keeps its IP while the pool contains it; otherwise it gets another or none. One that requests an
+unavailable IP gets none. The IPAllocated condition reports the result with Antrea v2.7's messages.
 """
 
 from __future__ import annotations
@@ -10,22 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-import msgspec
-
 from apis.addresses import IPAddress
-from apis.antrea.egresses import Egress, EgressStatus
+from apis.antrea.egresses import Egress
 from apis.kubernetes.meta import Condition
 from client.resources import EGRESSES
 from client.rest import RestClient
-from controller.api.written import now_text
-from controller.externalips.ledger import Holding, Ledger, Written
+from controller.externalips.allocator import Allocation, IPAllocator, Written
+from controller.externalips.conditions import IP_ALLOCATED, find_condition, updated_status
 from controller.externalips.objects import IsGone, Objects, parsed
 from controller.externalips.pool import PoolError
 from controller.informers.tables import Table
 from controller.status.writer import Target, condition
 from runtime import metrics
-
-IP_ALLOCATED: Final = "IPAllocated"
 
 STATUS_UPDATES: Final = metrics.Counter(
     "antrea_controller_eg_status_updates",
@@ -37,13 +32,15 @@ _SUCCESS: Final = "EgressIP is successfully allocated"
 
 
 class Egresses:
-    """Settles one Egress at a time, by its present state and the ledger's."""
+    """Reconciles Egresses with the allocator."""
 
-    def __init__(self, client: RestClient, table: Table[Egress], ledger: Ledger, is_gone: IsGone) -> None:
+    def __init__(
+        self, client: RestClient, table: Table[Egress], ledger: IPAllocator, is_gone: IsGone
+    ) -> None:
         self._objects = Objects(client, table, Egress)
         self._ledger = ledger
         self._is_gone = is_gone
-        self._replaced: dict[Target, IPAddress] = {}  # written still, and nobody's wish
+        self._replaced: dict[Target, IPAddress] = {}  # stale allocated IPs still in the spec; not requests
 
     def written(self) -> Iterator[Written]:
         for _, name in list(self._objects.table.heard):
@@ -51,13 +48,13 @@ class Egresses:
             pool = egress.spec.external_ip_pool if egress else ""
             address = parsed(egress.spec.egress_ip) if egress else None
             if egress and pool and address:
-                told = _allocation(egress)
-                confirmed = told is not None and told.status == "True"
+                allocated = find_condition(egress, IP_ALLOCATED)
+                confirmed = allocated is not None and allocated.status == "True"
                 holder, since = Target(EGRESSES, "", name), egress.metadata.creation_timestamp
-                yield Written(holder, Holding(pool, address), confirmed, since)
+                yield Written(holder, Allocation(pool, address), confirmed, since)
 
     async def settle(self, holder: Target) -> None:
-        """Raises ApiError, ConnectionFailed, MsgspecError where it has to be tried again."""
+        """Reconcile one Egress. Raises ApiError, ConnectionFailed or MsgspecError if it needs a retry."""
         egress = self._objects.get(("", holder.name))
         if egress is None or not egress.spec.external_ip_pool:
             self._ledger.forget(holder)
@@ -71,7 +68,7 @@ class Egresses:
             self._replaced.pop(holder, None)
         else:
             wish = None
-        # Without a wish its address is not written down yet, or somebody has removed it.
+        # An empty egressIP keeps the allocation: it is not written yet, or a user cleared it.
         if held and (held.pool != pool or wish not in (None, held.address)):
             self._ledger.release(holder)
             held = None
@@ -81,7 +78,7 @@ class Egresses:
                 self._ledger.release(holder)
                 await self._refuse(egress, f"ExternalIPPool {pool} does not exist")
             return
-        if held and not self._ledger.valid(held):  # the pool has become another
+        if held and not self._ledger.valid(held):  # the pool's ranges changed
             self._replaced[holder] = held.address
             self._ledger.release(holder)
             held = wish = None
@@ -97,7 +94,7 @@ class Egresses:
         await self._report(egress, condition(IP_ALLOCATED, True, "Allocated", _SUCCESS))
 
     async def _refuse(self, egress: Egress, problem: str, keep: bool = False) -> None:
-        """``keep`` the address that the Egress asks for in vain."""
+        """Report an allocation failure, and clear ``spec.egressIP`` unless ``keep`` is set."""
         if egress.spec.egress_ip and not keep:
             egress = await self._write(egress, None)
         message = f"Cannot allocate EgressIP from ExternalIPPool: {problem}"
@@ -107,25 +104,6 @@ class Egresses:
         return await self._objects.patch(egress, {"spec": {"egressIP": address}})
 
     async def _report(self, egress: Egress, wanted: Condition | None) -> None:
-        status = egress.status or EgressStatus()
-        present = _allocation(egress)
-        if present is wanted or (present and wanted and _content(present) == _content(wanted)):
-            return
-        conditions = [each for each in status.conditions or () if each.type != IP_ALLOCATED]
-        if wanted is not None:
-            same = present is not None and present.status == wanted.status
-            since = present.last_transition_time if present and same else now_text()
-            conditions.append(msgspec.structs.replace(wanted, last_transition_time=since))
-        document = msgspec.to_builtins(msgspec.structs.replace(status, conditions=tuple(conditions) or None))
-        await self._objects.patch(egress, {"status": document}, "status")
-        STATUS_UPDATES.inc()
-
-
-def _allocation(egress: Egress) -> Condition | None:
-    conditions = (egress.status.conditions if egress.status else None) or ()
-    return next((each for each in conditions if each.type == IP_ALLOCATED), None)
-
-
-def _content(condition: Condition) -> tuple[str, str, str]:
-    """All but the time."""
-    return condition.status, condition.reason, condition.message
+        if (status := updated_status(egress, IP_ALLOCATED, wanted)) is not None:
+            await self._objects.patch(egress, {"status": status}, "status")
+            STATUS_UPDATES.inc()

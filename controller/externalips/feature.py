@@ -1,21 +1,25 @@
-"""Addresses of ExternalIPPools for Egresses and Services, and the key with which agents tell one another who
-is alive: that decides which node has an address."""
+"""Allocate external IPs, and provide the key for the memberlist cluster in which agents elect IP owners."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 from apiserver.admission import Handler
+from controller.context import Controller
 from controller.conversions.external_ip_pools import external_ip_pool
 from controller.externalips.admission import ExternalIPPoolRules
 from controller.externalips.assignment import Assignment, Tables
 from controller.externalips.gossip_key import GossipKey
-from controller.externalips.known_pools import PoolsNow
+from controller.externalips.known_pools import LivePoolReader
 from controller.feature import Feature
 from controller.informers.watches import Watches
-from controller.replicas.duties import Work
-from controller.shared import Controller
+from controller.replicas.leader_tasks import Work
+from runtime.metrics import REGISTRY
+from runtime.pool_metrics import PoolCollector
 from runtime.tasks import Supervisor
+
+_POOL_METRICS = PoolCollector("antrea_controller_external_ip_pool")
+REGISTRY.register(_POOL_METRICS)
 
 
 class ExternalIPs(Feature):
@@ -25,11 +29,12 @@ class ExternalIPs(Feature):
 
     def __init__(self, controller: Controller) -> None:
         super().__init__(controller)
-        self.now = PoolsNow(controller.kube)
+        self.now = LivePoolReader(controller.kube)
         self._gossip_key = GossipKey(controller.leader, controller.environment.namespace)
 
     def follow(self, watches: Watches) -> None:
         self.tables = Tables.among(watches, self.controller.settings.gates)
+        _POOL_METRICS.usage = self.tables.pools.usage
 
     def admit(self, path: str) -> Handler:
         return ExternalIPPoolRules(self.tables.pools, self.now)

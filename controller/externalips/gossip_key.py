@@ -1,13 +1,11 @@
-"""The key with which agents encrypt what they tell one another about who is alive.
+"""Maintain the Secret antrea-memberlist-keys, whose key encrypts the agents' memberlist traffic.
 
-It is in the Secret antrea-memberlist-keys, which is made where it is missing, and put back where it has been
-deleted: agents go on with the key that they have, and a new one would part them from those that start later.
-A Secret that is there is never written; whoever wants another key edits it.
+A missing Secret is created. A deleted one is restored with the same key, because a new key would partition
+running agents from those that start later. An existing Secret is never modified; edit it to change the key.
 """
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import binascii
 import secrets
@@ -23,6 +21,7 @@ from client.rest import RestClient
 from client.watch import WatchFrame
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.workqueue import ReconcileLoop
 
 logger = log.get("controller.gossip_key")
 
@@ -36,22 +35,27 @@ class _Secret(msgspec.Struct):
 
 
 class GossipKey:
-    """Every replica follows the Secret (`follow`), so that each could put it back. One at a time does
-    (`provide`)."""
+    """Maintains the Secret with the memberlist encryption key.
+
+    Every replica watches it (`follow`), and the leader recreates it if it is missing (`provide`).
+    """
 
     def __init__(self, client: RestClient, namespace: str) -> None:
         self._client = client
         self._namespace = namespace
         self._listed = False
         self._keys = b""  # the last usable content of the field
-        self._missing = asyncio.Event()
+        self._missing = False
+        self._loop = ReconcileLoop(
+            "gossip-key", self._reconcile, expected=(ApiError, ConnectionFailed), backoff=Backoff(0.5, 60)
+        )
 
     async def follow(self) -> None:
-        """Never returns; cancel it."""
+        """Watch the Secret until cancelled."""
         path = SECRETS.path(namespace=self._namespace)
         await Reflector(self._client, path, self, field_selector=f"metadata.name={SECRET}").run()
 
-    # --- what the watch says ---
+    # --- watch handlers ---
 
     async def list_started(self) -> None:
         self._listed = False
@@ -71,16 +75,14 @@ class GossipKey:
             self._found(event.type != "DELETED")
 
     def _found(self, exists: bool) -> None:
-        if exists:
-            self._missing.clear()
-        else:
-            self._missing.set()
+        self._missing = not exists
+        self._loop.trigger()
 
     def _read(self, raw: bytes | msgspec.Raw) -> None:
         try:
             data = msgspec.json.decode(raw, type=_Secret).data or {}
             content = base64.b64decode(data.get(FIELD, ""), validate=True)
-            problem = problem_with(content)
+            problem = gossip_key_error(content)
         except (msgspec.MsgspecError, binascii.Error, ValueError) as error:
             content, problem = b"", str(error)
         if not problem:
@@ -94,23 +96,18 @@ class GossipKey:
             problem,
         )
 
-    # --- what is done ---
+    # --- reconciliation ---
 
     async def provide(self) -> None:
-        """Never returns; cancel it. It may be run again."""
-        backoff = Backoff(initial=0.5, maximum=60)
-        complaint = ""
-        while True:
-            await self._missing.wait()
-            try:
-                await self._create()
-                backoff.reset()
-                complaint = ""
-            except (ApiError, ConnectionFailed) as error:
-                if str(error) != complaint:
-                    logger.warning("Cannot make the Secret %s/%s: %s", self._namespace, SECRET, error)
-                complaint = str(error)
-            await backoff.wait()  # also for the watch, which says that it is there
+        """Create the Secret whenever it is missing, until cancelled. Can be restarted."""
+        await self._loop.run()
+
+    async def _reconcile(self) -> None:
+        self._loop.cooldown = 0
+        if self._missing:
+            await self._create()
+            self._loop.cooldown = 0.5  # for the watch to report the new Secret
+            self._loop.trigger()
 
     async def _create(self) -> None:
         keys = self._keys or base64.b64encode(secrets.token_bytes(max(LENGTHS)))
@@ -128,8 +125,8 @@ class GossipKey:
                 raise
 
 
-def problem_with(content: bytes) -> str:
-    """Of the keys, one a line in base64, only the first counts. Empty where it can be used."""
+def gossip_key_error(content: bytes) -> str:
+    """Return why the first key (one per line, in base64) is unusable, or "" if it is valid."""
     lines = content.split()
     if not lines:
         return f"its field {FIELD} is empty"

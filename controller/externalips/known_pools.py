@@ -1,4 +1,4 @@
-"""The ExternalIPPools of the cluster: as they have been heard of, and as they are at this moment."""
+"""Read ExternalIPPools from the watch cache or directly from the API server."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from client.resources import EXTERNAL_IP_POOLS
 from client.rest import RestClient
 from controller.informers.tables import Table
 
-LOOK_UP_SECONDS: Final = 2.0  # of the five that kube-apiserver waits for a webhook
+LOOK_UP_SECONDS: Final = 2.0  # kube-apiserver waits 5 s for a webhook
 
 Ranges = tuple[PoolRange, ...]
 
 
 class KnownPool(NamedTuple):
-    """``usage`` as the pool's status has it."""
+    """A cached pool. ``usage`` comes from its status."""
 
     ranges: Ranges
     usage: Usage | None
@@ -34,24 +34,30 @@ class _Pools(msgspec.Struct):
 
 
 class ExternalIPPools(Table[KnownPool]):
-    """The ranges of each ExternalIPPool that has been heard of, and how many of its addresses are used."""
+    """Caches each ExternalIPPool's ranges and usage."""
 
     def __init__(self) -> None:
         super().__init__(EXTERNAL_IP_POOLS, "ExternalIPPool", ExternalIPPool, _known)
 
     def of(self, pool: str) -> Ranges | None:
-        """None for a pool that does not exist."""
+        """Return the pool's ranges, or None if it does not exist."""
         found = self.objects.get(("", pool))
         return None if found is None else found.ranges
 
     def all(self) -> dict[str, Ranges]:
         return {name: pool.ranges for (_, name), pool in list(self.objects.items())}
 
+    def usage(self) -> list[tuple[str, int, int]]:
+        """Return the name and the used and total addresses of each pool that has a status."""
+        pools = list(self.heard.items())
+        return [(name, pool.usage.used, pool.usage.total) for (_, name), pool in pools if pool.usage]
 
-class PoolsNow:
-    """Asks the cluster, for a pool that was made a moment ago, by the same ``kubectl apply`` perhaps.
 
-    Both raise what says that it cannot be found out: ApiError, ConnectionFailed, MsgspecError."""
+class LivePoolReader:
+    """Reads pools from the API server, to find those just created, perhaps by the same ``kubectl apply``.
+
+    The methods raise ApiError, ConnectionFailed or MsgspecError.
+    """
 
     def __init__(self, client: RestClient) -> None:
         self._client = client
@@ -61,7 +67,7 @@ class PoolsNow:
         try:
             body = await self._get(EXTERNAL_IP_POOLS.path(pool))
         except ApiError as error:
-            if error.reason == "NotFound":  # not where the resource itself is missing
+            if error.reason == "NotFound":  # the object is missing, not the CRD
                 return None
             raise
         return _ranges(msgspec.json.decode(body, type=ExternalIPPool))
@@ -88,6 +94,6 @@ def _ranges(pool: ExternalIPPool) -> Ranges:
     for written in pool.spec.ip_ranges or ():
         try:
             found.append(parse(written.cidr, written.start, written.end))
-        except AddressError:  # stored while nobody checked it: nothing is given out of it
+        except AddressError:  # stored without validation; skip the range
             continue
     return tuple(found)

@@ -1,7 +1,6 @@
-"""The newest state of objects that are followed and written: the watch's, or what a write was answered with.
+"""A cache that returns the newer of an object's watched state and the response to its last write.
 
-A write names the version that it is based on. Who has overlooked a change gets a Conflict, and the change
-itself comes with the watch; an old event after a write changes nothing.
+Writes carry the resourceVersion, so a stale write fails with Conflict and the watch delivers the change.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from client.rest import RestClient
 from controller.informers.inputs import Key
 from controller.informers.tables import Table
 
-# Whether a pool certainly does not exist, and is not only unheard of. Asked before an address is taken away.
+# Confirms that a pool is deleted and not just missing from the cache. Called before revoking an IP.
 IsGone = Callable[[str], Awaitable[bool]]
 
 
@@ -30,13 +29,13 @@ T = TypeVar("T", bound=Versioned)
 
 
 class Objects(Generic[T]):
-    """Those of one table, whose values are whole objects of type ``shape``."""
+    """Reads and patches the objects in a watch cache, which stores them whole as type ``shape``."""
 
     def __init__(self, client: RestClient, table: Table[T], shape: type[T]) -> None:
         self.table = table
         self._client = client
         self._decode = msgspec.json.Decoder(shape).decode
-        self._answers: dict[Key, T] = {}  # that the watch has not caught up with
+        self._answers: dict[Key, T] = {}  # write responses newer than the watch
 
     def get(self, key: Key) -> T | None:
         heard = self.table.heard.get(key)
@@ -49,7 +48,10 @@ class Objects(Generic[T]):
         return heard
 
     async def patch(self, seen: T, document: dict[str, Any], subresource: str = "") -> T:
-        """The object after the change to what was ``seen``. Raises ApiError, ConnectionFailed."""
+        """Patch the object unless it has changed since ``seen``, and return the result.
+
+        Raises ApiError, ConnectionFailed.
+        """
         namespace, name = seen.metadata.namespace, seen.metadata.name
         path = self.table.resource.path(name, namespace, subresource)
         based_on = {"metadata": {"resourceVersion": seen.metadata.resource_version}}
@@ -63,12 +65,12 @@ def _version(thing: Versioned) -> int:
 
 
 def numbered(version: str) -> int:
-    """Kubernetes' versions are numbers, the larger the newer."""
+    """Parse a resourceVersion as a number (larger is newer), or return 0."""
     return int(version) if version.isdecimal() else 0
 
 
 def parsed(text: str) -> IPAddress | None:
-    """An address that an object may have; None where it has none."""
+    """Parse an IP address. Return None if the text is empty or invalid."""
     try:
         return from_bytes(to_bytes(text))
     except AddressError:

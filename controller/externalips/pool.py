@@ -1,9 +1,4 @@
-"""One pool's addresses: which are free, and who has the others.
-
-pool = AddressPool(ranges)
-pool.lowest_free()          # 10.0.0.1, of the first range that has one
-pool.take(address)          # PoolError where it is not the pool's to give, or taken
-"""
+"""Track the free and allocated IPs of one pool."""
 
 from __future__ import annotations
 
@@ -16,12 +11,14 @@ from apis.ippools import PoolRange
 
 
 class PoolError(Exception):
-    """An address that is not to be had; the text is Antrea's."""
+    """An IP cannot be allocated. The messages match Antrea's."""
 
 
 class _Part:
-    """The addresses that one range gives out. Bit n of ``taken`` stands for the n-th: an integer is as long
-    as its highest bit, so that a range of 65536 addresses takes room only for those in use."""
+    """The allocation bitmap of one range. Bit n of ``taken`` is the n-th IP.
+
+    An int grows only to its highest set bit, so a mostly empty range of 65536 IPs needs little memory.
+    """
 
     __slots__ = ("count", "first", "kind", "taken")
 
@@ -36,7 +33,7 @@ class _Part:
         return offset if type(address) is self.kind and 0 <= offset < self.count else None
 
     def fill(self, ordered: list[int]) -> list[int]:
-        """Of these addresses as numbers, its own are the taken ones; returns them."""
+        """Initialize the bitmap from sorted IPs (as integers), and return those in this range."""
         own = ordered[bisect_left(ordered, self.first) : bisect_left(ordered, self.first + self.count)]
         bits = bytearray(self.count // 8 + 1)
         for number in own:
@@ -51,10 +48,10 @@ class _Part:
 
 
 class AddressPool:
-    """The addresses of some ranges, first come, first served."""
+    """Allocates IPs from a list of ranges."""
 
     def __init__(self, ranges: Iterable[PoolRange], taken: Iterable[IPAddress] = ()) -> None:
-        """``taken``: those of them that it has are not free. That costs far less than ``take`` for each."""
+        """Mark the ``taken`` IPs in the ranges as allocated, much faster than calling ``take`` for each."""
         self._parts = [_Part(each.given_out) for each in ranges if each.given_out is not None]
         self.total = sum(part.count for part in self._parts)
         numbers: dict[type[IPAddress], set[int]] = {part.kind: set() for part in self._parts}
@@ -67,11 +64,11 @@ class AddressPool:
             self.used += len({n for part in self._parts if part.kind is kind for n in part.fill(ordered)})
 
     def __contains__(self, address: IPAddress) -> bool:
-        """Whether the pool gives the address out, taken or not."""
+        """Return whether the IP is in the pool, allocated or not."""
         return any(part.offset(address) is not None for part in self._parts)
 
     def lowest_free(self) -> IPAddress:
-        """In the first range that has a free one. Raises PoolError where all are taken."""
+        """Return the lowest free IP of the first range that has one. Raises PoolError if exhausted."""
         for part in self._parts:
             address = part.lowest_free()
             if address is not None:
@@ -83,11 +80,11 @@ class AddressPool:
             raise PoolError(f"cannot allocate IP {address} in any range")
 
     def release(self, address: IPAddress) -> None:
-        """One that is free, or another pool's, stays as it is."""
+        """Free an IP. Does nothing if it is already free or outside the pool."""
         self._set(address, False)
 
     def _set(self, address: IPAddress, taken: bool) -> bool:
-        """Whether anything changed. Ranges of one pool that overlap, which admission refuses, share bits."""
+        """Set the IP's bit in every range that contains it, and return whether any changed."""
         changed = False
         for part in self._parts:
             offset = part.offset(address)

@@ -1,10 +1,9 @@
-"""A Service of type LoadBalancer that names an ExternalIPPool gets an address of it, written to its status.
+"""Allocate IPs from ExternalIPPools to LoadBalancer Services, and write them to the status.
 
     metadata: {annotations: {service.antrea.io/external-ip-pool: POOL}}
-    spec: {type: LoadBalancer, loadBalancerIP: ADDRESS}    # the address if it has to be a certain one
+    spec: {type: LoadBalancer, loadBalancerIP: ADDRESS}    # loadBalancerIP is optional
 
-Services without the annotation are somebody else's and are left alone. Some may share an address where all of
-them are annotated so.
+Services without the annotation are ignored. Services can share an IP if all are annotated to allow it.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.events import Subject, event
 from client.resources import SERVICES
 from client.rest import RestClient
-from controller.externalips.ledger import Holding, Ledger, Written
+from controller.externalips.allocator import Allocation, IPAllocator, Written
 from controller.externalips.objects import IsGone, Objects, parsed
 from controller.externalips.pool import PoolError
 from controller.informers.tables import Table
@@ -32,27 +31,27 @@ REPORTER: Final = "AntreaServiceExternalIPController"
 
 
 class Services:
-    """Settles one Service at a time, by its present state and the ledger's."""
+    """Reconciles Services with the allocator."""
 
     def __init__(
-        self, client: RestClient, table: Table[LoadBalancer], ledger: Ledger, is_gone: IsGone
+        self, client: RestClient, table: Table[LoadBalancer], ledger: IPAllocator, is_gone: IsGone
     ) -> None:
         self._client = client
         self._objects = Objects(client, table, LoadBalancer)
         self._ledger = ledger
         self._is_gone = is_gone
-        self._complaints: dict[Target, str] = {}  # the last one about each, not to be repeated
+        self._complaints: dict[Target, str] = {}  # each Service's last error, to avoid repeats
 
     def written(self) -> Iterator[Written]:
         for key in list(self._objects.table.heard):
             service = self._objects.get(key)
             address = _present(service) if service else None
             if service and service.pool and address:
-                holding, since = Holding(service.pool, address), service.metadata.creation_timestamp
+                holding, since = Allocation(service.pool, address), service.metadata.creation_timestamp
                 yield Written(Target(SERVICES, *key), holding, True, since)
 
     async def settle(self, holder: Target) -> None:
-        """Raises ApiError, ConnectionFailed, MsgspecError where it has to be tried again."""
+        """Reconcile one Service. Raises ApiError, ConnectionFailed or MsgspecError if it needs a retry."""
         service, held = self._objects.get(holder[1:]), self._ledger.holding(holder)
         if service is None or not service.pool:
             if service and held and _present(service) == held.address:
@@ -83,25 +82,25 @@ class Services:
             await self._complain(service, f"No address of ExternalIPPool {service.pool}: {problem}")
 
     async def _complain(self, service: LoadBalancer, note: str) -> None:
-        """To whoever describes the Service, which has no condition that could say it."""
+        """Log an allocation error and record it as an Event, since Services have no condition for it."""
         meta = service.metadata
         about = Subject("v1", "Service", meta.name, meta.uid, meta.namespace)
         logger.warning("Service %s/%s: %s", about.namespace, about.name, note)
         made = event(about, REPORTER, socket.gethostname(), "Allocation", "AllocationError", note, "Warning")
         try:
             await self._client.create(about.path, made)
-        except (ApiError, ConnectionFailed) as error:  # it is for people, and not worth another attempt
-            logger.warning("The event about that could not be written: %s", error)
+        except (ApiError, ConnectionFailed) as error:  # Events are best effort
+            logger.warning("Failed to create an Event for the Service: %s", error)
 
     def _take(
         self, holder: Target, service: LoadBalancer, text: str, wish: IPAddress | None
     ) -> tuple[IPAddress | None, str]:
-        """The address, or why there is none."""
+        """Allocate an IP. Return (IP, "") or (None, error message)."""
         pool = service.pool
         try:
             if text and wish is None:
                 raise PoolError(f"{text} is not an IP address")
-            others = self._ledger.holders(Holding(pool, wish)) if wish else ()
+            others = self._ledger.holders(Allocation(pool, wish)) if wish else ()
             share = service.sharing and all(map(self._shares, others))
             return self._ledger.take(holder, pool, wish, share=share), ""
         except PoolError as error:
@@ -118,5 +117,5 @@ class Services:
 
 
 def _present(service: LoadBalancer) -> IPAddress | None:
-    """Where there are several, the first counts."""
+    """Return the Service's first load balancer IP, if any."""
     return parsed(service.addresses[0]) if service.addresses else None

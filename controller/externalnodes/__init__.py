@@ -1,5 +1,1 @@
-"""ExternalNodes: machines outside of the cluster, which policies select by their ExternalEntities.
-
-entities     an ExternalEntity for each, and the condition Valid
-addresses    who else has an address
-"""
+"""ExternalNodes: machines outside the cluster, which policies select through their ExternalEntities."""

@@ -1,4 +1,4 @@
-"""Who has which address, so that an ExternalNode can be told that it shares one."""
+"""Detect ExternalNodes that share an IP with a Pod or another ExternalNode."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from apis.antrea.externalnodes import ExternalNode
 from apis.kubernetes.core import Pod
 from controller.informers.inputs import Key
 
-_NAMED = 3  # others in one message
+_NAMED = 3  # conflicting objects listed in one message
 
 
 class _Holders:
@@ -24,7 +24,7 @@ class _Holders:
         return self._holders.get(address, ())
 
     def put(self, key: Key, texts: Iterable[str]) -> set[bytes]:
-        """Returns the addresses that it has won or lost."""
+        """Replace an object's IPs, and return those added or removed."""
         old, new = set(self._addresses.pop(key, ())), set()
         for text in texts:
             with suppress(AddressError):
@@ -40,7 +40,7 @@ class _Holders:
 
 
 class Addresses:
-    """``concerned`` is told of each ExternalNode one of whose addresses somebody has won or lost."""
+    """Indexes Pod and ExternalNode IPs. Calls ``concerned`` for ExternalNodes whose IPs change owners."""
 
     def __init__(self) -> None:
         self._pods, self._nodes = _Holders(), _Holders()
@@ -50,17 +50,17 @@ class Addresses:
         texts = []
         if pod and not pod.spec.host_network and pod.status.phase not in ("Succeeded", "Failed"):
             texts = [entry.ip for entry in pod.status.pod_ips or ()]
-        self._tell(self._pods.put(key, texts))
+        self._notify(self._pods.put(key, texts))
 
     def node_seen(self, key: Key, node: ExternalNode | None) -> None:
-        self._tell(self._nodes.put(key, (node.interface.ips or ()) if node else ()))
+        self._notify(self._nodes.put(key, (node.interface.ips or ()) if node else ()))
 
-    def _tell(self, changed: Iterable[bytes]) -> None:
+    def _notify(self, changed: Iterable[bytes]) -> None:
         for key in {key for address in changed for key in self._nodes.of(address)}:
             self.concerned(key)
 
     def conflict(self, key: Key, node: ExternalNode) -> tuple[str, str] | None:
-        """Reason and message for the first address that is somebody else's, too."""
+        """Return the condition reason and message for the ExternalNode's first conflicting IP, or None."""
         for address in node.interface.addresses:
             packed = to_bytes(str(address))
             if pods := self._pods.of(packed):

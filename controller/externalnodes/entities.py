@@ -1,7 +1,7 @@
-"""Keeps an ExternalEntity for each ExternalNode (Antrea v2.7), and says in its status what is wrong with it.
+"""Maintain an ExternalEntity for each ExternalNode (Antrea v2.7), and report errors in its status.
 
-One that shares an address keeps its entity: otherwise whoever can make a second ExternalNode could take the
-policies off a machine.
+An ExternalNode with a duplicate IP keeps its entity. Otherwise a user could remove a machine's policies by
+creating a second ExternalNode.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from apis.kubernetes.meta import Condition, ObjectMeta
 from client.errors import ApiError, ConnectionFailed
 from client.resources import EXTERNAL_ENTITIES, EXTERNAL_NODES
 from client.rest import RestClient
+from controller.api.written import now_text
 from controller.externalnodes.addresses import Addresses
 from controller.informers.inputs import Key
 from controller.informers.tables import Table
-from controller.status.writer import now_text
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.workqueue import WorkQueue
@@ -36,7 +36,7 @@ class Entity(msgspec.Struct):
 
     @property
     def owner(self) -> Key | None:
-        """The ExternalNode that it was made of."""
+        """The owning ExternalNode, if any."""
         first = (self.metadata.owner_references or [{}])[0]
         return (self.metadata.namespace, first["name"]) if first.get("kind") == "ExternalNode" else None
 
@@ -53,7 +53,7 @@ class Nodes(Table[ExternalNode]):
 class Entities(Table[Entity]):
     def __init__(self) -> None:
         super().__init__(EXTERNAL_ENTITIES, "ExternalEntity", Entity, lambda entity: entity)
-        self.owned: dict[Key, set[str]] = {}  # their names, by ExternalNode
+        self.owned: dict[Key, set[str]] = {}  # entity names, by ExternalNode
 
     def changed(self, key: Key, old: Entity | None, new: Entity | None) -> None:
         if old and old.owner:
@@ -65,25 +65,30 @@ class Entities(Table[Entity]):
 
 
 class EntityWriter:
-    """One run of it: whoever leads again makes a new one."""
+    """Reconciles ExternalEntities during one leadership term."""
 
     def __init__(self, client: RestClient, nodes: Nodes, entities: Entities) -> None:
         self._client, self._nodes, self._entities = client, nodes, entities
-        self._queue = WorkQueue(self._settle, expected=(ApiError, ConnectionFailed), complain=_complain)
+        self._queue = WorkQueue(
+            self._settle, name="external-entities", expected=(ApiError, ConnectionFailed), complain=_complain
+        )
 
     async def run(self) -> None:
-        """Never returns; cancel it."""
+        """Reconcile until cancelled."""
         patience = Backoff(initial=0.05, maximum=1)
         while not all(table.listed and not table.missing for table in (self._nodes, self._entities)):
             await patience.wait()
         self._nodes.addresses.concerned = self._queue.add
-        with self._nodes.told(lambda key, *_: self._queue.add(key)), self._entities.told(self._entity_seen):
+        with (
+            self._nodes.subscribed(lambda key, *_: self._queue.add(key)),
+            self._entities.subscribed(self._entity_seen),
+        ):
             for key in (*self._nodes.heard, *self._entities.owned):
                 self._queue.add(key)
             await self._queue.run()
 
     def _entity_seen(self, key: Key, old: Entity | None, new: Entity | None) -> None:
-        """It concerns its owner, and whose entity would have this name."""
+        """Queue the entity's owner, and any ExternalNode whose entity could have this name."""
         for name in (key[1], key[1].rpartition("-")[0]):
             self._queue.add((key[0], name))
         if new and new.owner:
@@ -95,7 +100,7 @@ class EntityWriter:
             await self._delete(key)
             return
         problem = await self._write(key, node)
-        if problem is None:  # the earlier entity goes once the next is there: policies apply throughout
+        if problem is None:  # delete the old entity last, so that policies stay enforced
             await self._delete(key, but=node.entity_name)
             problem = self._nodes.addresses.conflict(key, node)
         reason, message = problem or ("EntityCreated", f"policies select ExternalEntity {node.entity_name}")
@@ -104,7 +109,7 @@ class EntityWriter:
             await self._client.patch(EXTERNAL_NODES.path(key[1], key[0], "status"), patch)
 
     async def _write(self, key: Key, node: ExternalNode) -> tuple[str, str] | None:
-        """Returns reason and message where there can be no entity."""
+        """Create or update the entity. Return a condition reason and message if that is impossible."""
         if not node.interface.addresses:
             return "NoAddress", (
                 f"failed to get IPs form Interfaces[0] from ExternalNode {key[1]}: "  # as upstream spells it
@@ -153,7 +158,7 @@ def entity_of(node: ExternalNode) -> dict[str, Any]:
 
 
 def _difference(present: Entity, wanted: dict[str, Any]) -> dict[str, Any] | None:
-    """A merge patch. Named ports and annotations that somebody has added stay."""
+    """Return a merge patch, or None if unchanged. Named ports and annotations added by users are kept."""
     meta, labels = wanted["metadata"], present.metadata.labels or {}
     same_spec = all((present.spec or {}).get(key) == value for key, value in wanted["spec"].items())
     if same_spec and (labels, present.metadata.owner_references) == (meta["labels"], meta["ownerReferences"]):
@@ -162,5 +167,5 @@ def _difference(present: Entity, wanted: dict[str, Any]) -> dict[str, Any] | Non
 
 
 def _complain(key: Key, error: Exception) -> None:
-    if not (isinstance(error, ApiError) and error.status in (404, 409)):  # the watch says what has changed
-        logger.warning("Cannot keep the ExternalEntity or the status of ExternalNode %s/%s: %s", *key, error)
+    if not (isinstance(error, ApiError) and error.status in (404, 409)):  # the watch will requeue it
+        logger.warning("Failed to update the ExternalEntity or status of ExternalNode %s/%s: %s", *key, error)

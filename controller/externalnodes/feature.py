@@ -1,4 +1,4 @@
-"""ExternalNodes get their ExternalEntities. With the gate off they are stored, and who writes one is told."""
+"""The ExternalNode feature. If its gate is disabled, ExternalNodes are accepted with a warning."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from controller.config import Settings
 from controller.externalnodes.entities import Entities, EntityWriter, Nodes
 from controller.feature import Feature
 from controller.informers.watches import Watches
-from controller.replicas.duties import Work
+from controller.replicas.leader_tasks import Work
 
 SWITCHED_OFF = (
     "no policy applies to this machine until the feature gate ExternalNode is true in antrea-controller.conf"
@@ -43,5 +43,5 @@ class ExternalNodes(Feature):
         return {"external-nodes": self._write} if self._enabled else {}
 
     async def _write(self) -> None:
-        await self.controller.pump.synced.wait()  # the addresses of pods are known
+        await self.controller.pump.synced.wait()  # for the Pod IPs
         await EntityWriter(self.controller.leader, self._nodes, self._entities).run()

@@ -1,9 +1,9 @@
-"""What is followed of the Kubernetes API, and its way into the computation.
+"""Watch Kubernetes resources and feed them into the policy computation.
 
-watches   one watch for each resource, however many need it
-inputs    one resource: raw objects to the few fields that matter
-sources   Kubernetes' own objects, and what each does to the graph
-tables    what admission rules and others look up
-pump      from the queue through the computation into the stores
-markers   tells agents of which Pods everything has been published
+- watches: one shared watch per resource
+- inputs: decodes a resource's objects and queues them
+- sources: applies the built-in Kubernetes kinds to the graph
+- tables: caches for admission rules and reconcilers
+- batch_processor: runs the computation and publishes to the stores
+- markers: notifies agents once all of a Pod's policies are published
 """

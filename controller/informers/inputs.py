@@ -1,15 +1,14 @@
-"""Kubernetes' objects on their way in: raw bytes to the few fields that matter, queued for the computation.
+"""Decode watched Kubernetes objects and queue them for the computation.
 
-One ``Input`` per resource is the handler of a reflector. It decodes into the partial structures of
-apis.kubernetes, puts what it learnt into the queue that the pump drains, and keeps the keys it has handed
-over, so that after a new list it knows what has gone meanwhile. An object that does not decode is named in
-the log, counted, and skipped; what was known of it before stays, unless that was another object of its name.
+Each resource's reflector has an ``Input``, which decodes into the partial structs of apis.kubernetes and
+remembers the keys to detect deletions after a relist. A malformed object is logged, counted and skipped. Its
+last good state is kept unless the UID has changed.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -17,9 +16,10 @@ import msgspec
 
 from apis.envelope import WatchFrame
 from apis.kubernetes.codec import Malformed
-from apiserver.pace import Pace
 from client.nesting import decoded, shallow
 from runtime import log, metrics
+from runtime.pace import Pace
+from runtime.quota import Usage
 
 logger = log.get("controller.inputs")
 
@@ -35,7 +35,7 @@ _UID = (1 << 32) - 1  # the bits of an entry of `Keys` that stand for the uid
 
 
 class Operation(NamedTuple):
-    """One thing learnt: the object's present state, or None when it is gone."""
+    """An object's new state; the value is None for a deletion."""
 
     kind: str
     key: Key
@@ -43,7 +43,7 @@ class Operation(NamedTuple):
 
 
 class Queue:
-    """What the inputs have learnt and the pump has not yet taken. ``full`` makes lists wait for the pump."""
+    """Object updates waiting for the policy computation. Above ``high`` entries, producers wait in `room`."""
 
     def __init__(self, high: int = 5000) -> None:
         self.operations: deque[Operation] = deque()
@@ -59,20 +59,25 @@ class Queue:
             self._drained.clear()
 
     def taken(self) -> None:
-        """The pump reports that it has made room."""
+        """Wake the waiting producers if the queue is at most half full."""
         if len(self.operations) <= self._high // 2:
             self._drained.set()
 
+    def usage(self) -> Usage:
+        waiting = Counter(operation.key[0] for operation in self.operations if operation.key[0])
+        return Usage(len(self.operations), self._high, max(waiting.values(), default=0))
+
     async def room(self) -> None:
-        """Wait until the pump keeps up: memory stays bounded while 100,000 objects arrive at once."""
+        """Wait until the queue has room, which bounds memory when 100,000 objects arrive at once."""
         await self._drained.wait()
 
 
 class Keys:
-    """A set of keys, each with the number of the last list that had it: a new list takes no memory.
+    """A compact set of object keys that detects which objects are missing from a relist.
 
-    By namespace, which takes less than half of what pairs do. The low bits of the number are a hash of the
-    object's uid, which takes a third of what the uid does.
+    Each key is tagged with the last list that contained it, so a relist needs no extra memory. Nesting by
+    Namespace takes less than half the memory of tuples. The tag's low bits hold a hash of the UID, which
+    takes a third of the UID's memory.
     """
 
     __slots__ = ("_list", "_names")
@@ -85,7 +90,7 @@ class Keys:
         self._list += _UID + 1
 
     def add(self, key: Key, uid: str = "") -> bool:
-        """Whether the key was there with another uid."""
+        """Add the key, and return whether it was present with a different UID."""
         namespace, name = key
         names = self._names.get(namespace)
         if names is None:
@@ -95,19 +100,19 @@ class Keys:
         return before is not None and (before ^ now) & _UID != 0
 
     def keep(self, key: Key, uid: str) -> None:
-        """It is on this list, if it `has` it."""
+        """Mark the key as seen in the current list, if it is present with this UID."""
         if self.has(key, uid):
             names = self._names[key[0]]
             names[key[1]] = names[key[1]] & _UID | self._list
 
     def has(self, key: Key, uid: str) -> bool:
-        """Whether the key is there with this uid. Where one of the two is not known, any will do."""
+        """Return whether the key is present with this UID. An empty UID matches any."""
         names = self._names.get(key[0])
         entry = None if names is None else names.get(key[1])
         return entry is not None and (not uid or entry & _UID in (hash(uid) & _UID, 0))
 
     def discard(self, key: Key) -> bool:
-        """Whether the key was there."""
+        """Remove the key and return whether it was present."""
         names = self._names.get(key[0])
         if names is None or key[1] not in names:
             return False
@@ -120,8 +125,10 @@ class Keys:
         return key[1] in self._names.get(key[0], ())
 
     def unlisted(self) -> Iterator[Key | None]:
-        """The keys that were not added since `begin_list`, and None for each namespace that was looked
-        through. Keys may be discarded meanwhile."""
+        """Yield the keys not seen since `begin_list`, plus None per Namespace so that the caller can pause.
+
+        Keys may be discarded during iteration.
+        """
         for namespace in list(self._names):
             yield None
             names = self._names.get(namespace, {})
@@ -147,20 +154,20 @@ _decode_name = msgspec.json.Decoder(_Named).decode
 
 
 class Input:
-    """Follows one resource. ``decode`` turns raw JSON into a value with metadata (name, namespace)."""
+    """The reflector handler of one resource. ``decode`` turns raw JSON into a value with ``metadata``."""
 
     def __init__(
         self, kind: str, noun: str, decode: Callable[[bytes | msgspec.Raw], Any], queue: Queue
     ) -> None:
         self.kind = kind  # the resource, such as "pods"
-        self.noun = noun  # one of them in a sentence, such as "Pod"
-        self.listed = False  # the first list is in the queue, whole
+        self.noun = noun  # for messages, such as "Pod"
+        self.listed = False  # the initial list is fully queued
         self.received = 0
         self.malformed: dict[Key, str] = {}  # objects that are being skipped at present, with the reason
         self._decode = decode
         self._queue = queue
         self._known = Keys()
-        self._unseen: set[Key] = set()  # those of `malformed` that the present list has not had yet
+        self._unseen: set[Key] = set()  # keys of `malformed` not yet seen in the current list
 
     async def list_started(self) -> None:
         self._known.begin_list()
@@ -170,12 +177,12 @@ class Input:
         await self.list_values(map(self._value, items))
 
     async def list_values(self, values: Iterable[Any]) -> None:
-        """A page whose objects are decoded already, or are `Malformed`."""
+        """Queue a list page of already decoded or `Malformed` objects."""
         pace = Pace()
         for value in values:
             self._learn(value, listed=True)
             if pace.due():
-                await pace.rest()
+                await pace.yield_to_loop()
         await self._queue.room()
         await asyncio.sleep(0)
 
@@ -186,7 +193,7 @@ class Input:
                 self._forget(key)
             if pace.due():
                 await self._queue.room()
-                await pace.rest()
+                await pace.yield_to_loop()
         while self._unseen:
             self._forget_reason(self._unseen.pop())
         self.listed = True
@@ -196,7 +203,7 @@ class Input:
         pace = Pace()
         for event in events:
             if pace.due():
-                await pace.rest()
+                await pace.yield_to_loop()
             if event.type == "DELETED":
                 metadata = _metadata_of(event.object)
                 if metadata.name:
@@ -216,7 +223,9 @@ class Input:
             return _Undecoded(self.noun, metadata.namespace, metadata.name, str(error), metadata.uid)
 
     def _learn(self, value: Any, listed: bool = False) -> None:
-        """Queue the object's state. ``listed``: it is from a list, which tells of no deletions."""
+        """Queue an object for the computation. ``listed`` means that it came from a list, not a
+        watch event.
+        """
         self.received += 1
         if isinstance(value, Malformed):
             key = (value.namespace, value.name) if value.name else ("", "(unnamed)")
@@ -231,7 +240,7 @@ class Input:
         if self.malformed:
             self.malformed.pop(key, None)
         if self._known.add(key, metadata.uid) and listed:
-            # As a watch would have said: the earlier one must end even if the computation refuses this one.
+            # The object was recreated. Delete the old one even if the computation rejects the new one.
             self._queue.put(Operation(self.kind, key, None))
         self._queue.put(tuple.__new__(Operation, (self.kind, key, value)))  # in half the constructor's time
 
@@ -245,11 +254,11 @@ class Input:
             self.malformed.pop(key, None)
 
     def knows(self, key: Key, uid: str = "") -> bool:
-        """Whether the object exists, as far as it has been heard."""
+        """Return whether the object exists according to the watch."""
         return self._known.has(key, uid)
 
     def refused(self, key: Key, reason: str) -> None:
-        """The computation cannot use a state that was queued; the object may have gone since."""
+        """Record that the computation rejected a queued object, which may since have been deleted."""
         self.reject(key, reason)
         self._forget_reason(key)
 
@@ -265,8 +274,8 @@ class Input:
         logger.warning("%s %s is malformed and skipped: %s", self.noun, name, reason)
 
 
-class Several:
-    """Handlers of one watch: what a resource is needed for more than once is asked for once."""
+class FanOutHandler:
+    """Forwards one watch's events to several handlers."""
 
     def __init__(self, handlers: Sequence[Input]) -> None:
         self._handlers = handlers
@@ -289,7 +298,7 @@ class Several:
 
 
 def _metadata_of(raw: bytes | msgspec.Raw) -> _Metadata:
-    """Without a name where it cannot be read."""
+    """Decode an object's metadata; it is empty if decoding fails."""
     try:
         return decoded(_decode_name, raw).metadata
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):

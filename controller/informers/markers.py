@@ -1,8 +1,8 @@
-"""Which Pods of a node the agents may rely on: all that follows from them has been published.
+"""Notify agents once all the policy changes caused by a Pod have been published.
 
-An agent lets a Pod onto the network once the policies that apply to it are in force. It can know that it has
-received all of them only if it is told: after the changes that follow from a Pod, its node's stream carries a
-marker with the Pod's uid, and a stream that begins carries one for each Pod of the node that is known.
+An agent connects a Pod only after its policies are enforced, so it must know when it has them all. After
+those changes, the Node's stream carries a marker with the Pod's UID. A new stream gets one for each known Pod
+on the Node.
 """
 
 from __future__ import annotations
@@ -14,21 +14,23 @@ from typing import Any
 from controller.informers.inputs import Key, Operation
 
 Mark = Callable[[str, str, str, str], object]  # node, namespace, name, uid
-_FEW = 128  # Pods of a node, among which nobody looks for those that have gone
+_FEW = 128  # Pods per Node below which deleted ones are not pruned
 
 
 class Markers:
-    """``mark`` puts a marker into the streams of a node. ``exists`` tells whether a Pod, by key and uid, is
-    still there."""
+    """Sends each agent a marker event once all policies of a new Pod on its Node are published.
+
+    ``mark`` sends the event; ``exists`` checks a Pod by key and UID.
+    """
 
     def __init__(self, mark: Mark, exists: Callable[[Key, str], bool]) -> None:
         self._mark = mark
         self._exists = exists
         self._pods: dict[str, dict[Key, str]] = {}  # by node: the uid of each Pod
-        self._tidy_at: dict[str, int] = {}  # by node: with so many Pods, half of them may have gone
+        self._tidy_at: dict[str, int] = {}  # by Node: the Pod count that triggers the next pruning
 
     def settled(self, operations: Iterable[Operation]) -> None:
-        """The consequences of these states of Pods are in the stores."""
+        """Notify agents that the policies of the new Pods among these updates are fully published."""
         for operation in operations:
             pod: Any = operation.value
             node = pod.spec.node_name
@@ -46,7 +48,7 @@ class Markers:
                     self._tidy(node)
 
     def known(self, node: str) -> Iterator[tuple[str, str, str]]:
-        """(namespace, name, uid) of the node's Pods. What has gone meanwhile is forgotten on the way."""
+        """Prune the Node's deleted Pods, and yield (namespace, name, uid) of the others."""
         self._tidy(node)
         for (namespace, name), uid in self._pods.get(node, {}).items():
             yield namespace, name, uid
@@ -59,10 +61,13 @@ class Markers:
             self._tidy_at[node] = max(2 * len(pods), _FEW)
 
     def _forget_nodes(self) -> None:
-        """A node that has gone asks no more. Each that comes looks at two others, so they do not pile up."""
+        """Check the next two tracked Nodes in rotation, and drop those that have no Pods left.
+
+        This runs whenever a Node is added, so that entries for deleted Nodes do not accumulate.
+        """
         for node in list(islice(self._pods, 2)):
             pods = self._pods.pop(node)
             if any(starmap(self._exists, reversed(pods.items()))):
-                self._pods[node] = pods  # now the last to be looked at
+                self._pods[node] = pods  # move to the end
             else:
                 self._tidy_at.pop(node, None)

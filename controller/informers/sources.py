@@ -1,4 +1,4 @@
-"""What every computation begins with: Kubernetes' own objects, and what each does to the graph."""
+"""Feed Namespaces, Nodes, Pods and NetworkPolicies into the graph."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
-"""What is kept of the objects of a resource, for admission rules and for whoever writes them.
+"""Watch caches for admission rules and reconcilers.
 
     tiers = watches.add(Table(TIERS, "Tier", Tier, lambda tier: tier.spec.priority))
     tiers.objects[("", "emergency")]            # 50
 
-Rules run in threads when the object is large, while the event loop goes on writing here: they may look a key
-up, take a length, or copy (``list(table.objects.values())``), each of which is one step for Python.
+Rules for large objects run in threads while the event loop updates the cache. They may use only atomic
+operations: a key lookup, ``len``, or a copy (``list(table.objects.values())``).
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ Listener = Callable[[Key, Value | None, Value | None], None]  # an object's old 
 
 
 class Metadata(msgspec.Struct):
-    """What the partial struct of a table has as ``metadata``."""
+    """The metadata fields that a table's struct must have."""
 
     name: str = ""
     namespace: str = ""
     uid: str = ""
 
 
-class _AtOnce(Queue):
-    """Hands each operation on as it comes, instead of keeping it for a batch."""
+class _ImmediateQueue(Queue):
+    """Applies each operation immediately instead of queueing it."""
 
     def __init__(self, apply: Callable[[Operation], None]) -> None:
         super().__init__()
@@ -44,11 +44,11 @@ class _AtOnce(Queue):
 
 
 class Table(Generic[Value]):
-    """The objects of one resource, each reduced to a value.
+    """Caches the objects of one resource, each reduced to a value.
 
-    ``shape`` is the partial struct (msgspec) that an object is decoded into; its ``metadata``
-    has the fields of a Metadata. ``reduce`` takes from it what is kept, None for nothing. ``changed`` may be
-    overridden to keep an index.
+    Objects are decoded into the partial struct ``shape``, whose ``metadata`` has Metadata's fields.
+    ``reduce`` returns the value to keep, or None to skip the object. Override ``changed`` to maintain an
+    index.
     """
 
     def __init__(
@@ -57,7 +57,7 @@ class Table(Generic[Value]):
         self.resource = resource
         self.kind = kind
         self.input = Input(
-            resource.plural, kind, msgspec.json.Decoder(shape).decode, _AtOnce(self._operation)
+            resource.plural, kind, msgspec.json.Decoder(shape).decode, _ImmediateQueue(self._operation)
         )
         self._reduce = reduce
         self._values: dict[Key, Value] = {}
@@ -66,41 +66,41 @@ class Table(Generic[Value]):
 
     @property
     def listed(self) -> bool:
-        """Everything that exists is known. A resource that the cluster does not have has no objects."""
+        """Whether the cache is synced. A resource that is not served counts as synced and empty."""
         if self._reflector is not None and self._reflector.unlisted:
             return self.missing
         return self.input.listed or self.missing
 
     @property
     def missing(self) -> bool:
-        """The cluster does not have the resource. It may answer so while it starts."""
+        """Whether the resource is not served, which can also happen while the API server starts."""
         return self._reflector is not None and self._reflector.missing
 
     @property
     def objects(self) -> Mapping[Key, Value]:
-        """By (namespace, name). Raises StatusError (503) while it is not known what exists."""
+        """The values by (namespace, name). Raises StatusError (503) while the cache is not synced."""
         self.require()
         return {} if self.missing else self._values
 
     @property
     def heard(self) -> Mapping[Key, Value]:
-        """By (namespace, name): what has been heard of until now, and not been deleted."""
+        """The values received so far by (namespace, name), even if the cache is not synced."""
         return self._values
 
     def require(self) -> None:
-        """Raises StatusError (503) while it is not known what exists: better no answer than a wrong one."""
+        """Raise StatusError (503) if the cache is not synced."""
         if not self.listed:
             raise unavailable(
                 f"antrea-controller has not read the cluster's {self.resource.plural} yet; try again"
             )
 
     def followed(self, reflector: Reflector) -> None:
-        """It keeps the table up to date from now on."""
+        """Set the reflector that feeds this table."""
         self._reflector = reflector
 
     @contextmanager
-    def told(self, listener: Listener[Value]) -> Iterator[None]:
-        """Tell it of every change from now on, until the end of the ``with`` block."""
+    def subscribed(self, listener: Listener[Value]) -> Iterator[None]:
+        """Call ``listener`` on every change during the ``with`` block."""
         self._listeners.append(listener)
         try:
             yield
@@ -108,7 +108,7 @@ class Table(Generic[Value]):
             self._listeners.remove(listener)
 
     def changed(self, key: Key, old: Value | None, new: Value | None) -> None:
-        """An object came, changed or went (``new`` is None)."""
+        """Hook called when an object is added, updated or deleted (``new`` is None)."""
 
     def _operation(self, operation: Operation) -> None:
         new = None if operation.value is None else self._reduce(operation.value)

@@ -1,8 +1,8 @@
-"""What is followed of the Kubernetes API: one watch for each resource, however many need it.
+"""Share one watch per Kubernetes resource among all its consumers.
 
-watches.compute(TIERS, codec.TIERS, apply)     # each state of an object enters the computation
-watches.also(TIERS, heard)                     # and is told to somebody else after that
-watches.add(table)                             # what admission rules and others look up
+watches.compute(TIERS, codec.TIERS, apply)     # feed each update into the computation
+watches.also(TIERS, callback)                  # then pass it to another subscriber
+watches.add(table)                             # maintain a cache
 """
 
 from __future__ import annotations
@@ -15,28 +15,31 @@ from apis.kubernetes.protobuf import ListCodec
 from client.reflector import Reflector
 from client.resources import Resource
 from client.rest import RestClient
-from controller.informers.inputs import Input, Key, Queue, Several
+from controller.informers.inputs import FanOutHandler, Input, Key, Queue
 from controller.informers.tables import Table
 from runtime.backoff import Backoff
 
 Apply = Callable[[Key, Any], None]
-"""Takes the new state of an object, or None: its end."""
+"""Receives an object's new state, or None for a deletion."""
 
-# A resource that is not there (its definition may be installed later) is asked for again this often.
+# Retry interval for a missing resource, whose CRD may be installed later.
 MISSING_SECONDS = 10.0
 
 AnyTable = TypeVar("AnyTable", bound=Table[Any])
 
 
 class Watches:
-    """``inputs`` and ``applications`` are for the pump, by the resource's name; ``queue`` leads there."""
+    """Registers the controller's Kubernetes watches, one for each resource, and their consumers.
+
+    The batch processor reads ``queue``, ``inputs`` and ``applications``.
+    """
 
     def __init__(self) -> None:
         self.queue = Queue()
         self.inputs: dict[str, Input] = {}
         self.applications: dict[str, Apply] = {}
         self.tables: list[Table[Any]] = []
-        self._followed: dict[Resource, _Followed] = {}
+        self._followed: dict[Resource, _Consumers] = {}
 
     def add(self, table: AnyTable) -> AnyTable:
         self.tables.append(table)
@@ -52,9 +55,11 @@ class Watches:
         lists: ListCodec[Any] | None = None,
         required: bool = False,
     ) -> None:
-        """The first state is computed once all of these resources are listed.
+        """Feed a resource into the computation, which starts once all such resources are listed.
 
-        ``lists`` reads them as protobuf, where that takes less. ``required``: every cluster has them."""
+        ``lists`` decodes lists as protobuf, which is cheaper. ``required`` means that every cluster serves
+        it.
+        """
         name = name_of(resource)
         self.inputs[name] = Input(name, codec.kind, codec.object, self.queue)
         self.applications[name] = apply
@@ -62,24 +67,27 @@ class Watches:
         followed.input, followed.lists, followed.required = self.inputs[name], lists, required
 
     def also(self, resource: Resource, apply: Apply) -> None:
-        """Tell of each state that the computation has taken; of none, where it does not need the resource."""
+        """Subscribe ``apply`` to the updates of a resource that the policy computation accepts.
+
+        Does nothing if the computation does not watch the resource.
+        """
         name = name_of(resource)
         if name in self.applications:
             self.applications[name] = _both(self.applications[name], apply)
 
     def reflectors(self, client: RestClient) -> dict[str, Reflector]:
-        """What keeps everything up to date, by the resource's name; the caller runs it."""
+        """Return a reflector per resource name, for the caller to run."""
         return {
             name_of(resource): followed.reflector(client, resource)
             for resource, followed in self._followed.items()
         }
 
-    def _of(self, resource: Resource) -> _Followed:
-        return self._followed.setdefault(resource, _Followed())
+    def _of(self, resource: Resource) -> _Consumers:
+        return self._followed.setdefault(resource, _Consumers())
 
 
-class _Followed:
-    """Who needs a resource."""
+class _Consumers:
+    """The consumers of one resource."""
 
     def __init__(self) -> None:
         self.tables: list[Table[Any]] = []
@@ -91,7 +99,7 @@ class _Followed:
         handlers = [table.input for table in self.tables]
         if self.input is not None:
             handlers.append(self.input)
-        [handler] = handlers if len(handlers) == 1 else [Several(handlers)]
+        [handler] = handlers if len(handlers) == 1 else [FanOutHandler(handlers)]
         reflector = Reflector(
             client,
             resource.path(),
@@ -117,7 +125,7 @@ class _Followed:
 
 
 def name_of(resource: Resource) -> str:
-    """As kubectl takes it; of Antrea's in full, because both have networkpolicies."""
+    """Return the kubectl name. Antrea's resources include the group, as networkpolicies is ambiguous."""
     return resource.full_name if resource.group.endswith("antrea.io") else resource.plural
 
 

@@ -1,1 +1,1 @@
-"""What Antrea says of itself: the AntreaControllerInfo, and an AntreaAgentInfo for every Node."""
+"""Maintain the AntreaControllerInfo, and an AntreaAgentInfo for every Node."""

@@ -1,8 +1,7 @@
-"""An AntreaAgentInfo for every Node, none for others: agents fill theirs in and never create it.
+"""Create and delete AntreaAgentInfos to match the Nodes. Agents only update theirs.
 
-Nodes that come and go are noted by the computation's input; what has to be created or deleted is done here,
-one after the other, and again later where the API refuses. Once, after the first list of Nodes, objects of
-Nodes that went while no controller was there are deleted too (Antrea v2.7, "AntreaAgentInfo").
+Writes are sequential and retried on failure. After the initial Node list, the objects of Nodes that were
+deleted while no controller ran are removed too (Antrea v2.7, "AntreaAgentInfo").
 """
 
 from __future__ import annotations
@@ -15,26 +14,26 @@ from client.errors import ApiError, ConnectionFailed
 from client.resources import AGENT_INFOS
 from client.rest import RestClient
 from controller.informers.inputs import Key
-from runtime import log
 from runtime.backoff import Backoff
-
-logger = log.get("controller.agent_infos")
+from runtime.workqueue import ReconcileLoop
 
 NO_SUCH_KIND_WAIT = 60.0  # the CustomResourceDefinition may be installed later
 
 
 class AgentInfos:
-    """``seen`` notes what is wanted; ``run`` brings it about."""
+    """Creates and deletes AntreaAgentInfos to match the Nodes that are reported to ``seen``."""
 
     def __init__(self, client: RestClient) -> None:
         self._client = client
         self._nodes: set[str] = set()
-        self._due: dict[str, None] = {}  # names to be looked at, in order
-        self._surveyed = False  # until then there is nothing to be noted: all will be looked at
-        self._wake = asyncio.Event()
+        self._due: dict[str, None] = {}  # names to reconcile, in order
+        self._surveyed = False  # nothing needs queueing before the initial full sync
+        self._loop = ReconcileLoop(
+            "agent-infos", self._reconcile, expected=(ApiError, ConnectionFailed), backoff=Backoff(1, 60)
+        )
 
     def seen(self, key: Key, node: object | None) -> None:
-        """A Node as it is now; None when it is gone."""
+        """Record a Node update, or its deletion (None)."""
         name = key[1]
         if node is None:
             self._nodes.discard(name)
@@ -46,40 +45,36 @@ class AgentInfos:
     def _note(self, node: str) -> None:
         if self._surveyed:
             self._due[node] = None
-            self._wake.set()
+            self._loop.trigger()
 
     async def run(self, nodes_listed: asyncio.Event) -> None:
-        """Never returns; cancel it. It may be run again."""
+        """Reconcile until cancelled. Can be restarted."""
         await nodes_listed.wait()
-        backoff = Backoff(initial=1, maximum=60)
-        self._surveyed, complaint = False, ""
-        while True:
-            try:
-                if not self._surveyed:
-                    await self._survey()
-                while self._due:
-                    await self._settle(next(iter(self._due)))
-                backoff.reset()
-                complaint = ""
-                self._wake.clear()
-                if not self._due:
-                    await self._wake.wait()
-            except (ApiError, ConnectionFailed) as error:
-                if str(error) != complaint:
-                    logger.warning("Cannot keep the AntreaAgentInfos: %s", error)
-                complaint = str(error)
-                unknown_kind = isinstance(error, ApiError) and error.status == 404
-                await asyncio.sleep(NO_SUCH_KIND_WAIT if unknown_kind else backoff.next())
+        self._surveyed = False
+        await self._loop.run()
+
+    async def _reconcile(self) -> None:
+        self._loop.cooldown = 0
+        try:
+            if not self._surveyed:
+                await self._survey()
+            while self._due:
+                await self._settle(next(iter(self._due)))
+        except ApiError as error:
+            if error.status == 404:
+                self._loop.cooldown = NO_SUCH_KIND_WAIT
+            raise
 
     async def _survey(self) -> None:
-        """Compare what is there with the Nodes, once."""
+        """Queue the Nodes without an AntreaAgentInfo, and the AntreaAgentInfos without a Node."""
         body = await self._client.get(AGENT_INFOS.path())
         present = {item["metadata"]["name"] for item in json.loads(body).get("items") or ()}
         self._due = dict.fromkeys(sorted(self._nodes ^ present))
         self._surveyed = True
 
     async def _settle(self, name: str) -> None:
-        if name in self._nodes:
+        exists = name in self._nodes
+        if exists:
             document: dict[str, Any] = {
                 "apiVersion": AGENT_INFOS.api_version,
                 "kind": "AntreaAgentInfo",
@@ -88,7 +83,8 @@ class AgentInfos:
             await self._ignoring(409, self._client.create(AGENT_INFOS.path(), document))
         else:
             await self._ignoring(404, self._client.delete(AGENT_INFOS.path(name)))
-        self._due.pop(name, None)
+        if exists == (name in self._nodes):  # otherwise the Node changed during the request
+            del self._due[name]
 
     @staticmethod
     async def _ignoring(status: int, request: Any) -> None:

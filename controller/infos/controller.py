@@ -1,4 +1,4 @@
-"""What the controller says of itself: AntreaControllerInfo, live under system.antrea.io and as an object."""
+"""Build the AntreaControllerInfo, served live under system.antrea.io and stored as a custom resource."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 
 from apiserver.stores import Stores
 from client.errors import ApiError, ConnectionFailed
+from client.overwrite import overwrite
 from client.resources import CONTROLLER_INFOS
 from client.rest import RestClient
 from controller.api.written import now_text
@@ -19,7 +20,7 @@ logger = log.get("controller.info")
 
 NAME = "antrea-controller"
 PERIOD = 60.0  # seconds between heartbeats
-SOON = 1.0  # changed numbers are written this soon, at most this often
+SOON = 1.0  # seconds between checks for changed counts
 RETRY = 5.0
 
 
@@ -38,7 +39,7 @@ class ControllerInfo:
         self._environment = environment
         self._port = port
         self._agents = agents  # how many agents are connected
-        self._missing = missing  # a sentence on APIServices that are not there
+        self._missing = missing  # returns a message about missing APIServices
 
     def document(self) -> dict[str, Any]:
         """The object without kind and apiVersion, fields in upstream's order."""
@@ -74,7 +75,7 @@ class ControllerInfo:
         return document
 
     def fingerprint(self) -> str:
-        """What changes only when something besides the heartbeat does."""
+        """Return a string that changes when any field except the heartbeat time does."""
         document = self.document()
         for condition in document["controllerConditions"]:
             del condition["lastHeartbeatTime"]
@@ -82,15 +83,14 @@ class ControllerInfo:
 
 
 class InfoWriter:
-    """Keeps the object ``antrea-controller`` of crd.antrea.io up to date. Without that API it goes on trying,
-    rarely: the kind may be installed later."""
+    """Keeps the AntreaControllerInfo custom resource up to date. Retries slowly if the CRD is missing."""
 
     def __init__(self, client: RestClient, info: ControllerInfo) -> None:
         self._client = client
         self._info = info
 
     async def run(self) -> None:
-        """Never returns; cancel it."""
+        """Write on each change and heartbeat, until cancelled."""
         complained = False
         while True:
             written = self._info.fingerprint()
@@ -118,11 +118,4 @@ class InfoWriter:
             "kind": "AntreaControllerInfo",
             **self._info.document(),
         }
-        path = CONTROLLER_INFOS.path(NAME)
-        try:
-            # A patch needs no version to be read first, and nobody else writes these fields.
-            await self._client.patch(path, document)
-        except ApiError as error:
-            if error.status != 404:
-                raise
-            await self._client.create(CONTROLLER_INFOS.path(), document)
+        await overwrite(self._client, CONTROLLER_INFOS, document)

@@ -1,4 +1,4 @@
-"""The controller's own state, live and as an object; its support bundle; and the agents' objects, by Node."""
+"""Serve the controller's info and support bundle, and maintain the controller and agent info objects."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from client.resources import NODES
 from controller.api import system
 from controller.api.bundles import support_bundles
 from controller.api.paths import FeatureGatesPath
+from controller.context import Controller
 from controller.feature import Feature
 from controller.informers.watches import Watches
 from controller.infos.agents import AgentInfos
 from controller.infos.controller import ControllerInfo, InfoWriter
-from controller.replicas.duties import Work
-from controller.shared import Controller
+from controller.replicas.leader_tasks import Work
 
 
 class Infos(Feature):
@@ -30,8 +30,8 @@ class Infos(Feature):
         )
 
     def _connected(self) -> int:
-        """How many agents follow what is served."""
-        return len({watcher.selection.node for watcher in self.controller.stores.all_watchers()} - {""})
+        """Return the number of Nodes with an open watch."""
+        return len(self.controller.stores.watching_nodes())
 
     def follow(self, watches: Watches) -> None:
         watches.also(NODES, self._agents.seen)

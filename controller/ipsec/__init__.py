@@ -1,4 +1,4 @@
-"""Certificates with which nodes prove to one another who they are, for IPsec.
+"""Issue the certificates with which Nodes authenticate each other for IPsec.
 
-agent ─▶ CertificateSigningRequest ─▶ requests: is it that node's agent? ─▶ authority: signed ─▶ agent
+An agent creates a CertificateSigningRequest, ``requests`` validates it, and ``authority`` signs it.
 """

@@ -16,7 +16,7 @@ from controller.ipsec.requests import Request
 
 LIFETIME = timedelta(days=365)
 AUTHORITY_LIFETIME = timedelta(days=3650)
-BACKDATED = timedelta(minutes=5)  # for clocks that are a little behind
+BACKDATED = timedelta(minutes=5)  # allows for clock skew
 IPSEC_TUNNEL = x509.ObjectIdentifier("1.3.6.1.5.5.7.3.6")
 
 
@@ -26,7 +26,7 @@ class Authority(msgspec.Struct, frozen=True):
 
     @classmethod
     def read(cls, data: Mapping[str, str]) -> Authority:
-        """From the data of a Secret. Raises ValueError."""
+        """Load the CA from a Secret's data. Raises ValueError."""
         try:
             certificate = x509.load_pem_x509_certificate(base64.b64decode(data["tls.crt"]))
             key = serialization.load_pem_private_key(base64.b64decode(data["tls.key"]), None)
@@ -46,11 +46,13 @@ class Authority(msgspec.Struct, frozen=True):
         return self.certificate.public_bytes(serialization.Encoding.PEM).decode()
 
     def sign(self, request: Request, now: datetime, seconds: int | None = None) -> bytes:
-        """A certificate (PEM) for a year, or for ``seconds`` if that is less, and never beyond the CA's own
-        end. Raises ValueError where that has come."""
+        """Issue a PEM certificate valid for a year at most, limited by ``seconds`` and the CA's expiry.
+
+        Raises ValueError if the CA has expired.
+        """
         end = self.certificate.not_valid_after_utc
         if end <= now:
-            raise ValueError(f"the CA has ended on {end:%Y-%m-%d}: replace it, or check the clock")
+            raise ValueError(f"the CA expired on {end:%Y-%m-%d}: replace it, or check the clock")
         lifetime = min(LIFETIME, timedelta(seconds=seconds)) if seconds else LIFETIME
         return (
             x509.CertificateBuilder()

@@ -1,4 +1,4 @@
-"""Section ``ipsecCSRSigner`` of antrea-controller.conf. What is left out is true."""
+"""Section ``ipsecCSRSigner`` of antrea-controller.conf. Omitted keys default to true."""
 
 from __future__ import annotations
 

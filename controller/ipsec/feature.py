@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from controller.feature import Feature
 from controller.ipsec.signer import Signer
-from controller.replicas.duties import Work
+from controller.replicas.leader_tasks import Work
 
 
 class IPsecCertAuth(Feature):

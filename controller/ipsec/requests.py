@@ -1,4 +1,4 @@
-"""Which CertificateSigningRequests get a certificate: what they may ask for, and who may ask."""
+"""Validate the contents and the requester of an IPsec CertificateSigningRequest."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from client.rest import RestClient
 
 MOST_BYTES = 16_384
 MOST_BITS = 8192
-EXTRA = "authentication.kubernetes.io"  # what the API says of a token that is bound to an object
+EXTRA = "authentication.kubernetes.io"  # prefix of a bound token's extra user fields
 
 
 class Refused(Exception):
-    """For good; the text says why."""
+    """The request is permanently rejected."""
 
 
 class Request(NamedTuple):
-    """All that is taken from a request into its certificate."""
+    """The only CSR fields that are copied into the certificate."""
 
     node: str
     key: rsa.RSAPublicKey
@@ -39,7 +39,7 @@ class Request(NamedTuple):
 
 
 def read(spec: Mapping[str, Any]) -> Request:
-    """Raises Refused."""
+    """Parse and validate a CSR's spec. Raises Refused."""
     if spec.get("usages") != [USAGE]:
         raise Refused(f'its only usage has to be "{USAGE}"')
     if len(spec.get("request", "")) > MOST_BYTES:
@@ -71,8 +71,10 @@ def read(spec: Mapping[str, Any]) -> Request:
 
 
 async def check_requester(kube: RestClient, namespace: str, spec: Mapping[str, Any], node: str) -> None:
-    """It is the agent on that very node; all agents have one account, so its token has to say where it runs.
-    Raises Refused, ApiError, ConnectionFailed."""
+    """Check that the requester is the agent on ``node``. Raises Refused, ApiError, ConnectionFailed.
+
+    All agents share one ServiceAccount, so the Node is taken from the token's binding.
+    """
     account = f"system:serviceaccount:{namespace}:antrea-agent"
     if spec.get("username") != account:
         raise Refused(f"it comes from {spec.get('username')!r}, and only {account} may ask")

@@ -1,4 +1,4 @@
-"""Keeps the CA in its Secret and its ConfigMap, and answers the requests that name this signer."""
+"""Maintain the IPsec CA's Secret and ConfigMap, and approve and sign the CSRs for this signer."""
 
 from __future__ import annotations
 
@@ -29,21 +29,25 @@ _FAILURES = (ApiError, ConnectionFailed, ValueError)
 
 
 class Signer:
-    """For one term of a leader. A write to a request carries the version that was judged."""
+    """Signs CSRs during one leadership term. Updates carry the resourceVersion that was validated."""
 
     def __init__(self, kube: RestClient, namespace: str, config: IPsecCSRSigner) -> None:
         self._kube, self._namespace, self._config = kube, namespace, config
         self._authority: Authority | None = None  # once it is published
         self._secret, self._published = Table("Secret", _data), Table("ConfigMap", _data)
         self._open = Table("CertificateSigningRequest", _unanswered)
-        self._keeping = WorkQueue(self._keep_authority, expected=_FAILURES, complain=_no_authority, workers=1)
-        self._answering = WorkQueue(self._answer, expected=_FAILURES, complain=_no_answer)
+        self._keeping = WorkQueue(
+            self._keep_authority, name="ipsec-ca", expected=_FAILURES, complain=_log_ca_error, workers=1
+        )
+        self._answering = WorkQueue(
+            self._answer, name="ipsec-signing-requests", expected=_FAILURES, complain=_log_request_error
+        )
         for table in (self._secret, self._published):
             table.on_change(lambda: self._keeping.add(f"{namespace}/{AUTHORITY}"))
         self._open.on_object(lambda name, *_: self._answering.add(name))
 
     async def run(self) -> None:
-        """Never returns; cancel it."""
+        """Run the watches and work queues until cancelled."""
         async with asyncio.TaskGroup() as group:
             for path, table, selector in (
                 (SECRETS.path(namespace=self._namespace), self._secret, f"metadata.name={AUTHORITY}"),
@@ -67,7 +71,7 @@ class Signer:
             data = {"tls.crt": _base64(made.certificate), "tls.key": _base64(made.key)}
             secret = {**head, "kind": "Secret", "type": "kubernetes.io/tls", "data": data}
             await self._kube.create(SECRETS.path(namespace=namespace), secret)
-            return  # the watch brings it
+            return  # the watch triggers the next step
         authority = await asyncio.to_thread(Authority.read, self._secret.objects[key])
         wanted = {**head, "kind": "ConfigMap", "data": {AUTHORITY_KEY: authority.pem}}
         if key not in self._published.objects:
@@ -79,7 +83,7 @@ class Signer:
             self._answering.add(name)
 
     async def _answer(self, name: str) -> None:
-        """One step: the watch brings an approved request back to be signed."""
+        """Approve, deny or sign a CSR. After approval, the watch requeues it for signing."""
         if (document := self._open.objects.get(name)) is None:
             return
         spec, approved = document["spec"], "Approved" in _conditions(document)
@@ -88,7 +92,7 @@ class Signer:
                 request, seconds = requests.read(spec), spec.get("expirationSeconds")
                 signed = await asyncio.to_thread(authority.sign, request, datetime.now(UTC), seconds)
                 await self._write(document, "status", certificate=_base64(signed))
-                logger.info("Node %r has got a certificate for IPsec (%s)", request.node, name)
+                logger.info("Issued an IPsec certificate to Node %r (%s)", request.node, name)
             elif not approved and self._config.auto_approve is not False:
                 node = requests.read(spec).node
                 await requests.check_requester(self._kube, self._namespace, spec, node)
@@ -129,9 +133,9 @@ def _base64(content: bytes) -> str:
     return base64.b64encode(content).decode()
 
 
-def _no_authority(key: str, error: Exception) -> None:
+def _log_ca_error(key: str, error: Exception) -> None:
     logger.warning("No certificate for IPsec can be signed with the Secret %s: %s", key, error)
 
 
-def _no_answer(name: str, error: Exception) -> None:
-    logger.warning("CertificateSigningRequest %s cannot be answered yet: %s", name, error)
+def _log_request_error(name: str, error: Exception) -> None:
+    logger.warning("Failed to process CertificateSigningRequest %s, retrying: %s", name, error)

@@ -1,1 +1,1 @@
-"""Kubernetes' network policies, and how agents get what is computed from these and from Antrea's own."""
+"""Kubernetes NetworkPolicies, and the distribution of all computed policies to agents."""

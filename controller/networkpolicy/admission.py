@@ -1,7 +1,7 @@
-"""Namespaces carry their name as a label, so that selectors can name them; edits of the label are undone.
+"""An optional webhook that labels each Namespace with its name and reverts edits of that label.
 
-Kubernetes has ``kubernetes.io/metadata.name`` for that since 1.21; this is Antrea's own, for clusters whose
-policies use it. The webhook is optional."""
+It is for policies that use Antrea's label rather than ``kubernetes.io/metadata.name`` (Kubernetes 1.21+).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Admission of the annotation that stages a policy, for all kinds."""
+"""Validate the annotation that marks a policy of any kind as staged (logged but not enforced)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Policy(GoStruct):
 
 
 def validate(request: AdmissionRequest) -> Verdict:
-    """A misspelt value is refused. One that is stored already stands in the way of no other change."""
+    """Reject a misspelled annotation value, or only warn if it was already stored."""
     problem = _misspelling(request.object)
     if not problem:
         return ALLOWED

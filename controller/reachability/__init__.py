@@ -1,4 +1,8 @@
-"""Whether policies let a connection pass, and why: ConnectionReviews, as `antctl explain` makes them.
+"""ConnectionReviews and LocalConnectionReviews: whether a connection passes, and why.
 
-question ─▶ ends (who is meant) ─▶ computation.reachability ─▶ answer, with what agents say is in force
+question ─▶ routing ─┬▶ forwarding ───────────────┬▶ paths ─▶ verdicts ─▶ status
+                     └▶ balancing ─▶ forwarding ──┘              └▶ redaction, for one Namespace
+
+``forwarding`` and ``balancing`` model the agent's datapath. tests/e2e/test_answers.py compares them with
+real packets.
 """

@@ -1,7 +1,7 @@
-"""With which address a Pod arrives at a machine outside of the cluster, and what the machine says to it.
+"""Determine the source IP of a Pod's traffic to an external machine, and evaluate that machine's rules.
 
-That is its Node's address, an Egress IP, or its own. The rules are asked about each that ``leaving`` cannot
-rule out, and there is a verdict where all agree.
+The source is a Node IP, an Egress IP or the Pod IP. Rules are evaluated for each candidate from
+``source_ips``, and the verdict is known only if all results agree.
 """
 
 from __future__ import annotations
@@ -19,16 +19,24 @@ from computation.graph import Graph
 from computation.pods import Endpoint
 from computation.reachability import words
 from computation.reachability.ends import Address, End, Traffic
-from computation.reachability.explaining import MAY_FIT, Direction, Look, Side, direction, rules_of, side
-from computation.reachability.rules import INGRESS, Rule
-from controller.reachability import leaving
+from computation.reachability.explaining import (
+    MAY_FIT,
+    Direction,
+    EvaluatedRule,
+    Side,
+    direction,
+    rules_of,
+    side,
+)
+from computation.reachability.rules import INGRESS, Rule, Rules
+from controller.reachability import source_ips
 
-Arrivals = dict[str, End]  # by their names in a sentence, the likeliest first
-MOST_EGRESSES = 8  # that are fetched for one question; the addresses of further ones are not known
+Arrivals = dict[str, End]  # keyed by description, most likely first
+MOST_EGRESSES = 8  # fetched per review; the IPs of any others count as unknown
 
 
 class Origin(NamedTuple):
-    """A Pod, with its address of the connection's family, and what stands between it and the outside."""
+    """A source Pod in the connection's IP family, with its Node and the Egresses that select it."""
 
     pod: End
     node: End
@@ -37,7 +45,7 @@ class Origin(NamedTuple):
 
 
 def origin(graph: Graph, pod: Endpoint, own: End) -> Generator[None, None, Origin]:
-    """A question to the graph."""
+    """Query the graph for the Pod's Node and Egresses."""
     groups = (each.applied_to for each in pod.label_set.selections)
     egresses = sorted(group.name for group in groups if isinstance(group, EgressGroup))
     endpoint = graph.node(pod.node)
@@ -47,17 +55,17 @@ def origin(graph: Graph, pod: Endpoint, own: End) -> Generator[None, None, Origi
 
 async def look_up(kube: RestClient, source: Origin, destination: Address) -> Arrivals:
     agent, *fetched = await asyncio.gather(
-        leaving.fetch(kube, AGENT_INFOS.path(), source.node_name),
-        *(leaving.fetch(kube, EGRESSES.path(), name) for name in source.egresses[:MOST_EGRESSES]),
+        source_ips.fetch(kube, AGENT_INFOS.path(), source.node_name),
+        *(source_ips.fetch(kube, EGRESSES.path(), name) for name in source.egresses[:MOST_EGRESSES]),
     )
     egresses = {name: fetched[at] if at < len(fetched) else {} for at, name in enumerate(source.egresses)}
-    return possible(source, leaving.ways(agent, egresses, _ip(destination)))
+    return possible(source, source_ips.ways(agent, egresses, _ip(destination)))
 
 
-def possible(source: Origin, ways: leaving.Ways) -> Arrivals:
+def possible(source: Origin, ways: source_ips.PossibleSourceIPs) -> Arrivals:
     own = source.pod.addresses[0]
 
-    def having(ip: leaving.IPAddress | None) -> End:
+    def having(ip: source_ips.IPAddress | None) -> End:
         address = own._replace(number=int(ip or 0))
         return (source.node if address in source.node.addresses else End())._replace(addresses=(address,))
 
@@ -73,7 +81,7 @@ def possible(source: Origin, ways: leaving.Ways) -> Arrivals:
 
 
 def with_owners(graph: Graph, arrivals: Arrivals) -> Generator[None, None, Arrivals]:
-    """A question to the graph. An Egress IP may be another Node's own, which rules select by its labels."""
+    """Query the graph for each source IP's owner: an Egress IP may belong to a Node that rules select."""
     found = dict(arrivals)
     for name, end in arrivals.items():
         if not end.inside and (
@@ -83,25 +91,39 @@ def with_owners(graph: Graph, arrivals: Arrivals) -> Generator[None, None, Arriv
     return found
 
 
-def _ip(address: Address) -> leaving.IPAddress:
+def _ip(address: Address) -> source_ips.IPAddress:
     return IPv4Address(address.number) if address.version == 4 else IPv6Address(address.number)
 
 
 def judge(
     arrivals: Arrivals, machine: Side, traffic: Traffic, staged: bool
 ) -> Generator[None, None, Direction]:
-    """In steps."""
+    """Evaluate the machine's ingress rules for each possible source, yielding between steps."""
     rules = yield from rules_of(machine, INGRESS, staged)
+    return (yield from compare(rules, arrivals, machine.end, traffic))
+
+
+def compare(
+    rules: Rules, arrivals: Arrivals, subject: End, traffic: Traffic
+) -> Generator[None, None, Direction]:
+    """Evaluate an endpoint's rules for each address that its peer may have after NAT.
+
+    The verdict is unknown unless all results agree.
+    """
     answers: dict[str, Direction] = {}
     for name, end in arrivals.items():
-        answers[name] = direction(rules, traffic, machine.end, end)
+        answers[name] = direction(rules, traffic, subject, end)
         yield
     if len({each.allowed for each in answers.values()}) == 1:
-        return next(iter(answers.values()))
+        name, first = next(iter(answers.items()))
+        peer = arrivals[name]
+        if first.allowed is None and not peer.name and not all(each.number for each in peer.addresses):
+            return first._replace(depends_on=f"an address that the cluster's objects do not hold: {name}")
+        return first
     asked: dict[Rule, str] = {}
     for each in answers.values():
         for rule, answer in each.looks:
             asked[rule] = answer if asked.get(rule, answer) == answer else MAY_FIT
-    looks = tuple(Look(rule, asked[rule]) for rule in sorted(asked, key=lambda rule: rule.place))
+    looks = tuple(EvaluatedRule(rule, asked[rule]) for rule in sorted(asked, key=lambda rule: rule.place))
     cases = ", ".join(f"{words.VERDICTS[each.allowed]} from {name}" for name, each in answers.items())
     return Direction(None, looks, None, (), depends_on=f"the address with which the Pod arrives: {cases}")

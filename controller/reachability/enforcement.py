@@ -1,4 +1,4 @@
-"""Whether the policies that were asked are in force on the Node that has to enforce them."""
+"""Report whether the evaluated policies are realized on the Node that enforces them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Enforcement:
         self._realization = realization
 
     def on(self, node: str, policies: Iterable[Source]) -> Object:
-        """What the Node's agent has reported of the policies' present versions."""
+        """Return the realization state of the policies' current generations on the Node."""
         if not node:
             return {"state": "Unknown", "messages": ["no Node is known that enforces it"]}
         pending, failed = [], []

@@ -1,4 +1,4 @@
-"""Several controllers at once: who writes for all of them, and what they tell one another.
+"""Leader election and report replication between controller replicas.
 
-Each computes and serves the same by itself. See docs/architecture.md, "Several controllers".
+Each replica computes and serves policies independently. See controller/replicas/README.md.
 """

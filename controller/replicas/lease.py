@@ -1,6 +1,6 @@
-"""The Lease ``antrea-controller``: followed by a watch, claimed as the election says.
+"""Watch and write the Lease ``antrea-controller`` for leader election.
 
-Whoever holds it writes for all replicas. Who that is, is known to each of them within milliseconds.
+Its holder writes on behalf of all replicas. The watch reports a new holder within milliseconds.
 """
 
 from __future__ import annotations
@@ -49,22 +49,24 @@ _decode = msgspec.json.Decoder(_Lease).decode
 
 
 def clock() -> float:
-    """Seconds that also pass while the machine is suspended, and that nobody sets."""
+    """Return monotonic seconds that include time spent suspended."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 class Leadership:
-    """Takes part in the election while it runs."""
+    """Runs leader election for this replica."""
 
-    def __init__(self, client: RestClient, namespace: str, pod: str) -> None:
+    def __init__(self, client: RestClient, namespace: str, pod: str, lease: str = LEASE) -> None:
+        self._lease = lease
         self.election = Election(f"{pod or socket.gethostname()}_{secrets.token_hex(4)}")
         self._client = client
         self._namespace = namespace
         self._listed = False
-        self._wake = asyncio.Event()  # something has been heard
-        self._changed = asyncio.Event()  # of this moment: the next change has another
+        self._wake = asyncio.Event()  # set by Lease events
+        self._changed = asyncio.Event()  # set and replaced on each leadership change
         self._complaint = ""
-        self._told = ("", False)
+        self._notified = ("", False)
+        self._nodes: set[str] = set()
 
     @property
     def name(self) -> str:
@@ -76,35 +78,43 @@ class Leadership:
 
     @property
     def holder(self) -> str:
-        """The name of the replica that leads, empty where nobody does."""
+        """The leader's name, or "" if there is none."""
         return self.election.holder
 
     def left(self) -> float:
-        """For how many seconds this replica may write."""
+        """Return how many seconds this replica may still write."""
         return self.election.left(clock())
 
+    def node_changed(self, key: tuple[str, str], node: object | None) -> None:
+        """Record a Node update, or its deletion (None). The Lease's duration depends on their number."""
+        if node is None:
+            self._nodes.discard(key[1])
+        else:
+            self._nodes.add(key[1])
+        self.election.cluster_size = len(self._nodes)
+
     async def until(self, leads: bool) -> None:
-        """Returns when this replica leads, or does not."""
+        """Wait until this replica is the leader or, if ``leads`` is false, until it is not."""
         while self.election.leads is not leads:
             await self._changed.wait()
 
     async def run(self) -> None:
-        """Never returns; cancel it, and `release`."""
+        """Take part in the election until cancelled. Call `release` afterwards."""
         path = LEASES.path(namespace=self._namespace)
         patience = Backoff(initial=0.1, maximum=2, reset_after=5)
         reflector = Reflector(
-            self._client, path, self, field_selector=f"metadata.name={LEASE}", backoff=patience
+            self._client, path, self, field_selector=f"metadata.name={self._lease}", backoff=patience
         )
         async with asyncio.TaskGroup() as group:
             group.create_task(reflector.run())
             group.create_task(self._take_part())
 
     async def release(self) -> None:
-        """Let others take over at once. Call it when nothing is written any more."""
+        """Free the Lease for immediate takeover. Call it after all writes have ended."""
         claim = self.election.release()
         if claim is not None:
             await self._write(claim)
-            self._tell()
+            self._notify()
 
     async def _take_part(self) -> None:
         while True:
@@ -112,24 +122,24 @@ class Leadership:
             claim = self.election.claim(clock())
             if claim is not None:
                 await self._write(claim)
-            self._tell()
+            self._notify()
             wait = self.election.wait(clock())
             try:
                 await wait_for(self._wake.wait(), min(wait, 60.0))
             except TimeoutError:
                 pass
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         now = self.election.holder, self.election.leads
-        if now == self._told:
+        if now == self._notified:
             return
-        self._told = now
+        self._notified = now
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
         if self.election.leads:
-            logger.info("This replica leads, and writes for all of them")
+            logger.info("This replica is now the leader")
         elif self.election.holder != self.name:
-            logger.info("%s leads", self.election.holder or "Nobody")
+            logger.info("%s leads", self.election.holder or "No replica")
 
     # --- writing ---
 
@@ -140,19 +150,19 @@ class Leadership:
         except (ApiError, ConnectionFailed, msgspec.MsgspecError, ValueError) as error:
             now = clock()
             self.election.failed(began, now, in_time=now - began < patience)
-            # Refused because somebody was quicker: the watch says who.
+            # A conflict means that another replica won; the watch will report it.
             expected = isinstance(error, ApiError) and error.status == 409
             if isinstance(error, ApiError) and error.status == 404 and claim.instead:
-                self._gone()  # perhaps the watch has said so before the last answer came
+                self._gone()  # the DELETED event may have preceded the last response
             if not expected and str(error) != self._complaint:
-                logger.warning("Cannot write the Lease %s/%s: %s", self._namespace, LEASE, error)
+                logger.warning("Cannot write the Lease %s/%s: %s", self._namespace, self._lease, error)
                 self._complaint = str(error)
         else:
             self.election.won(claim, version, began, clock())
             self._complaint = ""
 
     async def _send(self, claim: Claim, patience: float) -> int:
-        """The version that the Lease has now."""
+        """Create or patch the Lease, and return its new resourceVersion."""
         now = stamp_micro()
         spec: dict[str, Any] = {
             "holderIdentity": claim.holder,
@@ -164,9 +174,9 @@ class Leadership:
             spec["acquireTime"] = now
         if claim.instead:
             document: dict[str, Any] = {"metadata": {"resourceVersion": str(claim.instead)}, "spec": spec}
-            method, path, content_type = "PATCH", LEASES.path(LEASE, self._namespace), MERGE_PATCH
+            method, path, content_type = "PATCH", LEASES.path(self._lease, self._namespace), MERGE_PATCH
         else:
-            metadata = {"name": LEASE, "namespace": self._namespace, "labels": {"app": "antrea"}}
+            metadata = {"name": self._lease, "namespace": self._namespace, "labels": {"app": "antrea"}}
             document = {
                 "apiVersion": LEASES.api_version,
                 "kind": "Lease",
@@ -179,7 +189,7 @@ class Leadership:
         )
         return int(_decode(answer.body).metadata.resource_version)
 
-    # --- what the watch says ---
+    # --- watch handlers ---
 
     async def list_started(self) -> None:
         self._listed = False
@@ -209,7 +219,7 @@ class Leadership:
             lease = _decode(raw)
             version = int(lease.metadata.resource_version)
         except (msgspec.MsgspecError, ValueError) as error:
-            logger.warning("The Lease %s/%s cannot be read: %s", self._namespace, LEASE, error)
+            logger.warning("The Lease %s/%s cannot be read: %s", self._namespace, self._lease, error)
             return
         spec = lease.spec
         self.election.heard(

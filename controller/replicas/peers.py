@@ -1,4 +1,4 @@
-"""The other replicas: found as agents find them, by the endpoints of the Service, and followed."""
+"""Discover the other replicas from the Service's endpoints, as agents do, and stream their reports."""
 
 from __future__ import annotations
 
@@ -17,36 +17,36 @@ from client.reflector import Reflector
 from client.resources import ENDPOINT_SLICES
 from client.rest import RestClient
 from client.watch import WatchFrame
-from controller.replicas.exchange import BEAT, PATH, Exchange, Word
+from controller.replicas.replication import BEAT, PATH, ReplicatedEntry, ReportReplicator
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.timeouts import wait_for
 
 logger = log.get("controller.replicas")
 
-LOOK_AGAIN: Final = 30.0  # seconds, also without news
-TRY_AGAIN: Final = 0.2  # seconds between two looks at words that came early, at least
+LOOK_AGAIN: Final = 30.0  # resync interval in seconds
+TRY_AGAIN: Final = 0.2  # minimum seconds between retries of deferred entries
 LONGEST_LINE: Final = 64 << 20  # bytes
 
-_words = msgspec.json.Decoder(list[Word]).decode
+_words = msgspec.json.Decoder(list[ReplicatedEntry]).decode
 _name = msgspec.json.Decoder(str).decode
 
 
 class Peers:
-    """Follows each of them while it runs."""
+    """Maintains a replication stream from each other replica."""
 
-    def __init__(self, client: RestClient, namespace: str, exchange: Exchange) -> None:
+    def __init__(self, client: RestClient, namespace: str, exchange: ReportReplicator) -> None:
         self._client = client
         self._namespace = namespace
         self._exchange = exchange
         self._locator = ControllerLocator(client, client.endpoint.headers, namespace=namespace)
         self._look = exchange.followed
         self._following: dict[str, asyncio.Task[None]] = {}
-        # Words may stay early for good, where the other replica has a feature that this one has not.
+        # Resyncs back off: entries stay deferred forever if only the peer has their feature enabled.
         self._retelling = Backoff(initial=BEAT, maximum=300, reset_after=300)
 
     async def run(self, ready: asyncio.Event) -> None:
-        """Never returns; cancel it. ``ready``: what they speak about is known."""
+        """Wait for ``ready`` (the initial state is computed), then replicate until cancelled."""
         await ready.wait()
         path = ENDPOINT_SLICES.path(namespace=self._namespace)
         reflector = Reflector(
@@ -60,7 +60,7 @@ class Peers:
                     self._follow(await self._locator.everywhere(), group)
                 with suppress(TimeoutError):
                     await wait_for(self._look.wait(), LOOK_AGAIN)
-                await asyncio.sleep(BEAT / 10)  # news come in groups
+                await asyncio.sleep(BEAT / 10)  # debounce
 
     def _follow(self, endpoints: dict[str, Endpoint], group: asyncio.TaskGroup) -> None:
         for address in self._following.keys() - endpoints.keys():
@@ -80,14 +80,14 @@ class Peers:
                     return  # this process itself
                 complaint = ""
             except (ApiError, ConnectionFailed, msgspec.MsgspecError, ValueError, TypeError) as error:
-                # The last ones: words of another version of the program.
+                # Decoding errors come from a peer that runs another version.
                 if str(error) != complaint:
-                    logger.info("The replica at %s cannot be followed: %s", address, error)
+                    logger.info("Failed to replicate from the replica at %s: %s", address, error)
                 complaint = str(error)
             await backoff.wait()
 
     async def _listen(self, endpoint: Endpoint) -> bool:
-        """Until the stream ends, or all has to be told again. False: nobody needs to follow himself."""
+        """Read entries until the stream ends or needs a resync. Return False if the peer is this process."""
         dropped, tried = self._exchange.dropped, 0.0
         until: float | None = None
         async with (
@@ -104,7 +104,7 @@ class Peers:
                     name = _name(line)
                     if name == self._exchange.name:
                         return False
-                    logger.info("Following the replica %s at %s", name, endpoint.url)
+                    logger.info("Replicating from the replica %s at %s", name, endpoint.url)
                 now = time.monotonic()
                 if now - tried >= TRY_AGAIN:
                     tried = now
@@ -117,7 +117,7 @@ class Peers:
                     raise ConnectionFailed(f"{endpoint.url}{PATH}: a line has no end")
         return True
 
-    # --- what the watch says ---
+    # --- watch handlers ---
 
     async def list_started(self) -> None:
         pass

@@ -1,1 +1,1 @@
-"""What agents count: the traffic of policies, and how far apart nodes are."""
+"""Statistics that agents report: policy traffic and latency between Nodes."""

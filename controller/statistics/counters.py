@@ -1,7 +1,7 @@
-"""What agents count: the traffic that policies have let through, and how far apart nodes are.
+"""Aggregate the policy traffic counters and Node latencies that agents report.
 
-Everything is in memory and starts anew when no replica was left: a policy's statistics say since when they
-count. Each replica adds up what it is told itself, and knows the sums of the others: all have the same total.
+The data is in memory and resets if all replicas stop; each policy's statistics carry their start time.
+Replicas exchange partial sums, so all report the same totals.
 """
 
 from __future__ import annotations
@@ -14,22 +14,23 @@ from typing import Any, Final
 import msgspec
 
 from apiserver.errors import bad_request
-from apiserver.pace import in_order
 from apiserver.resources import Object
 from controller.api.written import now_text
-from controller.replicas.exchange import Exchange, Key, Topic
+from controller.replicas.replication import Key, ReportReplicator, Topic
+from controller.statistics import multicast
+from controller.statistics.latency import Latest
+from runtime.pace import in_order
 
 _COUNTERS: Final = ("packets", "bytes", "sessions")
 _Counters = dict[str, int]
-PROCESSES: Final = 32  # whose sums are kept for a policy: those of older ones lapse
-BEGINNINGS: Final = 4  # of a node: after that the sums of the oldest one lapse
-FEW: Final = 16  # sums of a policy: more are not added up each time that somebody asks
-MOST_NODES: Final = 100_000
+PROCESSES: Final = 32  # controller processes whose sums are kept per policy; oldest evicted first
+BEGINNINGS: Final = 4  # counter epochs kept per Node; oldest evicted first
+FEW: Final = 16  # a policy with more partial sums keeps a running total
 
 
 @dataclass(slots=True)
 class _Sum:
-    """What one replica was told of a policy, by rule (the name "" : the policy as a whole)."""
+    """A policy's counters from one replica or Node, in total and by rule name."""
 
     stamp: int = 0
     total: Object = field(default_factory=dict)
@@ -47,19 +48,24 @@ class _Policy:
     name: str
     uid: str
     since: str
-    sums: dict[str, _Sum] = field(default_factory=dict)  # by replica, or by node and beginning
+    sums: dict[str, _Sum] = field(default_factory=dict)  # by replica, or by Node and counter epoch
     places: list[str] = field(default_factory=list)  # the keys of ``sums``, in order
-    whole: _Sum | None = None  # of all sums, once they are more than a few
+    whole: _Sum | None = None  # the running total, once there are more than FEW sums
 
     def put(self, place: str, one: _Sum) -> None:
-        """Those of long ago make room."""
+        """Store the policy's counters from one reporter: a controller process or one run of a Node's
+        counters.
+
+        If there are too many entries for controllers, or for that Node, evict the oldest.
+        """
         is_new = place not in self.sums
         self._set(place, one)
         if is_new:
-            node, of_node, _ = place.partition("/")
+            node, of_node, _ = place.rpartition("/")  # the name of an ExternalNode contains a slash
             if of_node:
                 first, end = (bisect.bisect_left(self.places, node + mark) for mark in "/0")  # 0 follows /
-                alike, most = self.places[first:end], BEGINNINGS
+                alike = [other for other in self.places[first:end] if other.rpartition("/")[0] == node]
+                most = BEGINNINGS
             else:
                 alike, most = [other for other in self.places if "/" not in other], PROCESSES
             if len(alike) > most:
@@ -97,7 +103,7 @@ class _Policy:
     def document(self) -> Object:
         place = {"namespace": self.namespace} if self.namespace else {}
         metadata = {"name": self.name, **place, "uid": self.uid, "creationTimestamp": self.since}
-        if not self.sums:  # as of most policies in a long list
+        if not self.sums:  # the common case in a long list
             return {"metadata": metadata, "trafficStats": {}}
         whole = self.whole or self._added_up()
         names: dict[str, Object] = {}  # in an order that all replicas agree on
@@ -112,25 +118,27 @@ class _Policy:
 
 
 class PolicyStatistics:
-    """One entry for each policy of a kind that exists; reports about others are dropped.
+    """Traffic counters for the existing policies of one kind. Reports about unknown policies are dropped.
 
-    ``enabled``: the feature gate NetworkPolicyStats, without which nothing is kept. ``topic`` names the kind
-    among replicas."""
+    ``enabled`` is the NetworkPolicyStats feature gate. ``topic`` is the kind's replication topic.
+    """
 
-    def __init__(self, enabled: bool = True, exchange: Exchange | None = None, topic: str = "") -> None:
+    def __init__(
+        self, enabled: bool = True, exchange: ReportReplicator | None = None, topic: str = ""
+    ) -> None:
         self._enabled = enabled
-        self._exchange = exchange or Exchange()
+        self._exchange = exchange or ReportReplicator()
         self._topic = topic
         self._by_key: dict[tuple[str, str], _Policy] = {}
         self._by_uid: dict[str, _Policy] = {}
 
     def check(self) -> None:
-        """Raises BadRequest where the feature is disabled."""
+        """Raise BadRequest if the feature is disabled."""
         if not self._enabled:
             raise bad_request("feature NetworkPolicyStats disabled")
 
     def seen(self, key: Key, policy: Any) -> None:
-        """A policy as it is now; None when it is gone."""
+        """Record a policy update, or its deletion (None)."""
         if policy is None:
             self.gone(*key)
         else:
@@ -144,7 +152,7 @@ class PolicyStatistics:
             return
         self.gone(namespace, name)
         self._by_key[(namespace, name)] = self._by_uid[uid] = _Policy(namespace, name, uid, now_text())
-        self._exchange.tell(self._topic, (uid, ""))
+        self._exchange.replicate(self._topic, (uid, ""))
 
     def gone(self, namespace: str, name: str) -> None:
         policy = self._by_key.pop((namespace, name), None)
@@ -152,8 +160,7 @@ class PolicyStatistics:
             self._by_uid.pop(policy.uid, None)
 
     def add(self, reports: Iterable[Mapping[str, Any]]) -> None:
-        """Add what one node has counted since its last report: of a policy, or of each of its rules by
-        name."""
+        """Add a Node's counter deltas, which are reported per policy or per rule."""
         replica = self._exchange.name
         for report in reports:
             policy = self._by_uid.get((report.get("networkPolicy") or {}).get("uid", ""))
@@ -161,17 +168,19 @@ class PolicyStatistics:
                 continue
             total = report.get("trafficStats") or {}
             more = _Sum(self._exchange.stamp(), _counters(total))
-            if not total.get("bytes"):  # agents of old count policies as a whole
+            if not total.get("bytes"):  # older agents count per policy only
                 for rule in report.get("ruleTrafficStats") or ():
                     more.rules[rule.get("name", "")] = _counters(rule.get("trafficStats"))
             for counters in more.rules.values():
                 _count(more.total, counters)
             policy.add(replica, more)
-            self._exchange.tell(self._topic, (policy.uid, replica))
+            self._exchange.replicate(self._topic, (policy.uid, replica))
 
     def take(self, node: str, beginning: str, reports: Iterable[Mapping[str, Any]]) -> None:
-        """What a node has counted in all since it began, of the rules that are named. It counts from zero
-        under another ``beginning``."""
+        """Store a Node's cumulative counters for the reported rules.
+
+        ``beginning`` identifies one run of the counters, and changes when they restart from zero.
+        """
         place = f"{node}/{beginning}"
         for report in reports:
             policy = self._by_uid.get((report.get("networkPolicy") or {}).get("uid", ""))
@@ -183,7 +192,7 @@ class PolicyStatistics:
             for counters in (report.get("trafficStats") or {}, *one.rules.values()):
                 _count(one.total, counters)
             policy.put(place, one)
-            self._exchange.tell(self._topic, (policy.uid, place))
+            self._exchange.replicate(self._topic, (policy.uid, place))
 
     def get(self, namespace: str, name: str) -> Object | None:
         policy = self._by_key.get((namespace, name))
@@ -198,12 +207,11 @@ class PolicyStatistics:
         )
 
     async def names(self, namespace: str = "") -> list[tuple[str, str]]:
-        """In order; of all namespaces, or of one."""
+        """Return the sorted policy keys of one Namespace, or of all."""
         keys = self._by_key
         return await in_order([key for key in keys if key[0] == namespace] if namespace else keys)
 
-    # --- between replicas (controller.replicas.exchange.Topic): (policy, replica) has a sum, and (policy, "")
-    # says since when there are any ---
+    # --- replication.Topic: (policy, replica) holds a sum, and (policy, "") the start time ---
 
     def keys(self) -> Iterator[Key]:
         for policy in list(self._by_uid.values()):
@@ -245,51 +253,16 @@ def _counters(document: Mapping[str, Any] | None) -> Object:
 def _count(counters: Object, more: Mapping[str, Any], sign: int = 1) -> None:
     for counter in _COUNTERS:
         amount = int(more.get(counter) or 0)
-        if amount:
+        if amount > 0:  # a negative report would cancel other nodes' counts
             counters[counter] = counters.get(counter, 0) + sign * amount
 
 
-class Latest:
-    """The last report of each node, None where it was deleted."""
-
-    def __init__(self, exchange: Exchange, topic: str) -> None:
-        self._exchange = exchange
-        self._topic = topic
-        self._reports: dict[str, tuple[int, Object | None]] = {}
-
-    def get(self, node: str) -> Object | None:
-        return self._reports.get(node, (0, None))[1]
-
-    def all(self) -> list[Object]:
-        return [report for _, (_, report) in sorted(self._reports.items()) if report is not None]
-
-    @property
-    def is_full(self) -> bool:
-        return len(self._reports) > MOST_NODES
-
-    def put(self, node: str, report: Object | None) -> None:
-        self._reports[node] = (self._exchange.stamp(), report)
-        self._exchange.tell(self._topic, (node, ""))
-
-    def keys(self) -> list[Key]:
-        return [(node, "") for node in self._reports]
-
-    def word(self, key: Key) -> tuple[int, Any] | None:
-        return self._reports.get(key[0])
-
-    def learn(self, key: Key, stamp: int, value: Any) -> bool | None:
-        if self._reports.get(key[0], (0, None))[0] >= stamp:
-            return False
-        self._reports[key[0]] = (stamp, msgspec.convert(value, Object | None))
-        return True
-
-
 class Statistics:
-    """Of the kinds of policies, and of the ways between nodes."""
+    """The traffic counters of every policy kind, and the Node latencies."""
 
-    def __init__(self, enabled: bool = True, exchange: Exchange | None = None) -> None:
-        exchange = exchange or Exchange()
-        self.taker = exchange.name  # agents tell a process everything once
+    def __init__(self, enabled: bool = True, exchange: ReportReplicator | None = None) -> None:
+        exchange = exchange or ReportReplicator()
+        self.taker = exchange.name  # agents resend all totals when this changes
         self.kubernetes = PolicyStatistics(enabled, exchange, "counted/kubernetes")
         self.antrea = PolicyStatistics(enabled, exchange, "counted/antrea")
         self.cluster = PolicyStatistics(enabled, exchange, "counted/cluster")
@@ -298,6 +271,7 @@ class Statistics:
         self.would_drop = PolicyStatistics(True, exchange, "counted/would-drop")
         self.would_allow = PolicyStatistics(True, exchange, "counted/would-allow")
         self.latency = Latest(exchange, "latency")
+        self.multicast = multicast.MulticastGroups(exchange)
         self.topics: dict[str, Topic] = {
             "counted/kubernetes": self.kubernetes,
             "counted/antrea": self.antrea,
@@ -306,16 +280,17 @@ class Statistics:
             "counted/would-drop": self.would_drop,
             "counted/would-allow": self.would_allow,
             "latency": self.latency,
+            multicast.TOPIC: self.multicast,
         }
 
     def of(self, uid: str) -> Object:
-        """The fields of a PolicyState."""
+        """Return the policy's traffic fields for its PolicyState."""
         fields = [("traffic", each) for each in (self.kubernetes, self.antrea, self.cluster, self.others)]
         fields += [("wouldDrop", self.would_drop), ("wouldAllow", self.would_allow)]
         return {name: found for name, each in fields if (found := each.traffic(uid))}
 
     def seen(self, kind: str, key: Key, policy: Any) -> None:
-        """A policy as it is now, or None when it is gone. ``kind`` is the short name that kubectl has."""
+        """Record a policy update, or its deletion (None). ``kind`` is the kubectl short name."""
         among_all = (key[0], f"{kind}:{key[1]}")
         if own := {"netpol": self.kubernetes, "annp": self.antrea, "acnp": self.cluster}.get(kind):
             own.seen(key, policy)

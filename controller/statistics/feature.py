@@ -1,4 +1,4 @@
-"""What agents count is added up, and served as stats.antrea.io. With the gate off the answer says so."""
+"""Aggregate agents' counters and serve stats.antrea.io, which reports it if the feature gate is off."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from apiserver.server import ApiServer
 from client import resources
 from controller.api import stats
 from controller.config import Settings
+from controller.context import Controller
 from controller.feature import Feature
 from controller.informers.watches import Watches
 from controller.networkpolicy.feature import NetworkPolicy
-from controller.shared import Controller
 from controller.statistics import overviews
 from controller.statistics.counters import Statistics
 from controller.statistics.states import PolicyStates
@@ -28,7 +28,7 @@ KINDS = {
 
 
 class NetworkPolicyStats(Feature):
-    gates = ("NetworkPolicyStats",)
+    gates = ("NetworkPolicyStats", "Multicast")
 
     @classmethod
     def wanted(cls, settings: Settings) -> bool:
@@ -38,15 +38,22 @@ class NetworkPolicyStats(Feature):
         super().__init__(controller)
         enabled = controller.settings.gates.enabled("NetworkPolicyStats")
         self.statistics = Statistics(enabled, controller.exchange)
+        self.statistics.multicast.enabled = controller.settings.gates.enabled("Multicast")
         controller.exchange.topics |= self.statistics.topics
         policies = controller.find(NetworkPolicy)
         assert policies is not None
-        self._states = PolicyStates(controller.stores, policies.realization, self.statistics)
+        self._states = PolicyStates(
+            controller.stores,
+            policies.realization,
+            self.statistics,
+            controller.settings.config.namespace_limits,
+        )
         controller.published.append(self._states.published)
-        # Words about realization and counters are filed under the policy's uid.
+        # Replicated realization reports and counters are keyed by policy UID.
         controller.exchange.listeners.append(lambda key: self._states.changed(key[0]))
 
     def follow(self, watches: Watches) -> None:
+        watches.also(resources.NODES, self.statistics.latency.node_changed)
         for kind, resource in KINDS.items():
             watches.also(resource, functools.partial(self.statistics.seen, kind))
 

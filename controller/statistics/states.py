@@ -1,7 +1,7 @@
-"""policystates: realization and counters of all policies as one watch, which upstream's resources lack.
+"""Serve policystates: one watch for the realization and counters of all policies. Upstream has none.
 
-A watch begins with every policy, then a bookmark. Nothing is stored for it: a watcher has the set of policies
-of which there is news, and gets each as it is when its turn comes. So a watch cannot be resumed.
+A watch sends every policy, a bookmark, and then the latest state of each changed policy. No history is kept,
+so a watch cannot be resumed.
 """
 
 from __future__ import annotations
@@ -19,7 +19,6 @@ from apis.record import Change
 from apis.schemas import definitions
 from apiserver import errors
 from apiserver.endpoints import Endpoint, aborter
-from apiserver.pace import Pace
 from apiserver.parsing.options import read_options
 from apiserver.request import JSON, Context
 from apiserver.resources import Object, ResourceInfo
@@ -27,8 +26,11 @@ from apiserver.responses import render
 from apiserver.stores import Stores
 from apiserver.watch.stream import STUCK_SECONDS
 from controller.api.resources import NETWORK_POLICIES, REACHABILITY
+from controller.limits import SHARED_RESOURCES, NamespaceLimits
 from controller.statistics.counters import Statistics
 from controller.status.realization import Realization
+from runtime.pace import Pace
+from runtime.quota import Quota, QuotaExceeded
 
 STATES: Final = ResourceInfo(
     REACHABILITY,
@@ -39,26 +41,41 @@ STATES: Final = ResourceInfo(
     verbs=("watch",),
     definitions=definitions(),
 )
-MOST_WATCHES: Final = 64
-GATHER: Final = 0.5  # seconds in which news of one policy become one event
-NAMED: Final = 5  # nodes
+MOST_WATCHES: Final = 192
+RESERVED_WATCHES: Final = 64  # for cluster-wide watches
+GATHER: Final = 0.5  # seconds over which a policy's changes are coalesced
+NAMED: Final = 5  # Nodes listed per field
 _TYPE: Final = {"kind": STATES.kind, "apiVersion": STATES.api_version}
 
 
-class _News:
+class _WatchState:
     def __init__(self, policies: Iterable[str]) -> None:
         self.policies = set(policies)
         self.sent: dict[str, str] = {}  # the Namespace of each policy that the watcher has
 
 
 class PolicyStates(Endpoint):
-    def __init__(self, stores: Stores, realization: Realization, statistics: Statistics) -> None:
+    def __init__(
+        self,
+        stores: Stores,
+        realization: Realization,
+        statistics: Statistics,
+        limits: NamespaceLimits | None = None,
+    ) -> None:
         super().__init__(STATES)
         self._stores = stores
         self._realization = realization
         self._statistics = statistics
-        self._watches: set[_News] = set()
+        self._watches: set[_WatchState] = set()
         self._closed = False
+        self._quota = Quota(
+            "watches of policystates",
+            capacity=MOST_WATCHES,
+            reserved=RESERVED_WATCHES,
+            per_namespace=(limits or NamespaceLimits()).policy_state_watches,
+            setting="namespaceLimits.policyStateWatches",
+        )
+        SHARED_RESOURCES.track("policy_state_watches", self._quota.usage)
 
     def served_media(self) -> tuple[str, ...]:
         return (JSON,)
@@ -81,11 +98,16 @@ class PolicyStates(Endpoint):
                 "policystates are watched from the start, and selected by Namespace only"
             )
         options = read_options(STATES, ctx.query, ctx.info.namespace, watch=True)
-        if len(self._watches) >= MOST_WATCHES:
-            raise errors.too_many_requests()
-        news = _News(name for _, name in self._stores.keys(NETWORK_POLICIES.store))
+        try:
+            self._quota.check(ctx.info.namespace)
+        except QuotaExceeded as error:
+            raise errors.StatusError(
+                429, "TooManyRequests", str(error), headers={"Retry-After": "1"}
+            ) from error
+        news = _WatchState(name for _, name in self._stores.keys(NETWORK_POLICIES.store))
         response = web.StreamResponse(headers={**render.HEADERS, "Content-Type": JSON})
         self._watches.add(news)
+        self._quota.acquire(news, ctx.info.namespace)
         try:
             await response.prepare(ctx.http)
             async with asyncio.timeout(options.timeout):
@@ -100,9 +122,10 @@ class PolicyStates(Endpoint):
             aborter(ctx.http)()
         finally:
             self._watches.remove(news)
+            self._quota.release(news)
         return response
 
-    async def _send(self, response: web.StreamResponse, news: _News, namespace: str) -> None:
+    async def _send(self, response: web.StreamResponse, news: _WatchState, namespace: str) -> None:
         due, news.policies = news.policies, set()
         pace, events = Pace(), []
         for uid in due:
@@ -111,7 +134,7 @@ class PolicyStates(Endpoint):
             if pace.due():
                 await _write(response, events)
                 events.clear()
-                await pace.rest()
+                await pace.yield_to_loop()
         await _write(response, events)
 
     def _event(self, uid: str, sent: dict[str, str], wanted: str) -> Object | None:
@@ -153,7 +176,7 @@ class PolicyStates(Endpoint):
 
 
 async def _write(response: web.StreamResponse, events: list[Object]) -> None:
-    """Raises ConnectionError."""
+    """Send watch events. Raises ConnectionError if the client is gone or stops reading."""
     if not events:
         return
     try:

@@ -1,8 +1,8 @@
-"""What became of policies with tiers and of groups: their status, for Antrea's own as Antrea v2.7 words it.
+"""Compute the status of tiered policies and groups. Antrea's own kinds use Antrea v2.7's messages.
 
-A policy's status counts the nodes that have put its present generation into force, as agents report it. One
-that is applied to a Group with Pods in other namespaces is in force nowhere, and says why. Policies of
-policy.networking.k8s.io have conditions only. A group says whether it is known whom it stands for.
+A policy's status counts the Nodes that have realized its current generation. A policy applied to a Group with
+Pods in other Namespaces is reported as not realizable. Policies of policy.networking.k8s.io have only
+conditions. A group's status reports whether its members are computed.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from client.resources import (
     POLICIES,
     Resource,
 )
+from computation.errors import MalformedObject
 from controller.informers.inputs import Key
 from controller.status.clustersets import waiting
 from controller.status.realization import Realization, Summary
@@ -37,6 +38,7 @@ _NESTED: Final = (
     "The childGroups of this {kind} must not have childGroups of their own. Its members cannot be computed "
     "and it is not realized: fix its definition, or the definition of one of its childGroups."
 )
+_INVALID: Final = "The affected rules allow nothing until the field is corrected."
 # By the type in a policy's sourceRef.
 _RESOURCES: Final[Mapping[str, Resource]] = {
     "AntreaClusterNetworkPolicy": CLUSTER_POLICIES,
@@ -48,15 +50,24 @@ _RESOURCES: Final[Mapping[str, Resource]] = {
 
 
 class _Object(NamedTuple):
-    """A policy as the watch has shown it. Its record follows at the end of the batch."""
+    """A watched policy. Its computed record arrives at the end of the batch."""
 
     target: Target
     staged: bool
-    remarks: tuple[Condition, ...]  # what follows from the object alone
+    remarks: tuple[Condition, ...]  # conditions that depend only on the object
+    fault: MalformedObject | None
 
 
 class Outcomes:
-    def __init__(self, statuses: Statuses, realization: Realization) -> None:
+    def __init__(
+        self,
+        statuses: Statuses,
+        realization: Realization,
+        stretched: bool = False,
+        multicluster: bool = False,
+    ) -> None:
+        self._multicluster = multicluster
+        self._stretched = stretched
         self._statuses = statuses
         self._realization = realization
         self._records: dict[str, NativePolicyRecord] = {}  # by uid
@@ -65,24 +76,37 @@ class Outcomes:
 
     # --- policies ---
 
-    def policy_seen(self, key: Key, policy: AntreaPolicy | None) -> None:
-        """One of Antrea's own."""
-        self._seen(Target(POLICIES if key[0] else CLUSTER_POLICIES, *key), policy)
+    def policy_seen(
+        self, key: Key, policy: AntreaPolicy | None, fault: MalformedObject | None = None
+    ) -> None:
+        """Record an update or deletion (None) of an Antrea-native policy."""
+        self._seen(Target(POLICIES if key[0] else CLUSTER_POLICIES, *key), policy, fault)
 
-    def cluster_policy_seen(self, kind: type[ClusterPolicy], name: str, policy: ClusterPolicy | None) -> None:
-        self._seen(Target(_RESOURCES[kind.reference], "", name), policy)
+    def cluster_policy_seen(
+        self,
+        kind: type[ClusterPolicy],
+        name: str,
+        policy: ClusterPolicy | None,
+        fault: MalformedObject | None = None,
+    ) -> None:
+        self._seen(Target(_RESOURCES[kind.reference], "", name), policy, fault)
 
-    def _seen(self, target: Target, policy: AntreaPolicy | ClusterPolicy | None) -> None:
-        self._objects.pop(self._uids.pop(target, ""), None)  # it may have been another of that name
+    def _seen(
+        self, target: Target, policy: AntreaPolicy | ClusterPolicy | None, fault: MalformedObject | None
+    ) -> None:
+        self._objects.pop(self._uids.pop(target, ""), None)  # the policy may have been recreated
         if policy is None:
             self._statuses.forget(target)
             return
         meta = policy.metadata
-        found = (waiting(policy) if isinstance(policy, AntreaPolicy) else None, staged(meta))
+        scope = (
+            waiting(policy, self._stretched, self._multicluster) if isinstance(policy, AntreaPolicy) else None
+        )
+        found = (scope, staged(meta))
         self._uids[target] = meta.uid
-        self._objects[meta.uid] = _Object(target, meta.staged, tuple(filter(None, found)))
+        self._objects[meta.uid] = _Object(target, meta.staged, tuple(filter(None, found)), fault)
         self._statuses.seen(target, policy.status, meta.resource_version)
-        self.reported(meta.uid)  # somebody else may have written it
+        self.reported(meta.uid)  # another client may have written the status
 
     def published(self, changes: Iterable[Change]) -> None:
         for change in changes:
@@ -93,7 +117,7 @@ class Outcomes:
                 self._records.pop(change.old.uid, None)
 
     def reported(self, uid: str) -> None:
-        """A node has said something about a policy."""
+        """Schedule a status update for the policy."""
         known = self._objects.get(uid)
         if known is not None and uid in self._records:
             self._statuses.due(known.target, lambda: self._policy_status(uid))
@@ -101,10 +125,19 @@ class Outcomes:
     def _policy_status(self, uid: str) -> PolicyStatus | Status | None:
         record, known = self._records.get(uid), self._objects.get(uid)
         if record is None or known is None or known.staged != (record.generation < 0):
-            return None  # it has gone, or is due again with its next record
+            return None  # deleted, or requeued when its next record is published
         summary = self._realization.summary(uid, record.span, record.generation)
         others, generation = known.remarks, abs(record.generation)  # negative while staged
-        if record.source.type not in ("AntreaClusterNetworkPolicy", "AntreaNetworkPolicy"):
+        is_antrea = record.source.type in ("AntreaClusterNetworkPolicy", "AntreaNetworkPolicy")
+        if known.fault is not None:
+            text = f"{known.fault.field}: {known.fault.problem[:LONGEST]}. {_INVALID}"
+            if not is_antrea:
+                return Status(
+                    (Condition("Realized", "False", None, "InvalidSpec", text, generation), *others)
+                )
+            invalid = condition("Realizable", False, "InvalidSpec", text)
+            return PolicyStatus("Failed", generation, summary.current, summary.desired, (invalid, *others))
+        if not is_antrea:
             return Status((self._realized(record, summary), *others))
         if record.barred_by:
             problem = f"Group {record.barred_by} with Pods in other Namespaces can not be used as AppliedTo"
@@ -129,7 +162,7 @@ class Outcomes:
         return text if len(text) <= LONGEST else text[:LONGEST] + "..."
 
     def _realized(self, record: NativePolicyRecord, summary: Summary) -> Condition:
-        """The condition of a kind whose API leaves it open what conditions there are."""
+        """Return the Realized condition for policy.networking.k8s.io, which does not prescribe any."""
         state = "Staged" if record.generation < 0 else "In force"
         text = f"{state} on {summary.current} of {summary.desired} Nodes"
         if summary.failed:
@@ -152,7 +185,7 @@ class Outcomes:
             self._statuses.seen(_group(key), group.status, group.metadata.resource_version)
 
     def group_computed(self, key: Key, computed: bool | None) -> None:
-        """None: its children have children."""
+        """Schedule a group's status update. ``computed`` is None if its children are nested too deeply."""
         target = _group(key)
         self._statuses.due(target, lambda: self._group_status(target, computed))
 
@@ -161,7 +194,7 @@ class Outcomes:
         if computed is None:
             message = _NESTED.format(kind="Group" if target.namespace else "ClusterGroup")
             return GroupStatus((condition(kind, False, "ChildGroupsNestingExceeded", message),))
-        if not computed:  # children are missing; only that they are no longer nested is told
+        if not computed:  # children are missing; write only to clear a nesting error
             present = self._statuses.present(target)
             if present is None or not any(each.reason for each in present.conditions or ()):
                 return None

@@ -1,12 +1,11 @@
-"""Which nodes have put which generation of a policy into force: what agents report, kept in memory.
+"""Track in memory which Nodes have realized which generation of each policy. Reports are replicated.
 
-Kinds with a status subresource get it written there (``outcomes``); Kubernetes' NetworkPolicy has none, so
-its realization is read at ``networkpolicies/NAME/status`` of controlplane.antrea.io. Each replica knows what
-agents have told the others.
+``outcomes`` writes the result to the policy's status. Kubernetes NetworkPolicies have none, so theirs is
+served at ``networkpolicies/NAME/status`` of controlplane.antrea.io.
 
-A node that leaves a policy's span and comes back has to report again. But replicas compute at their own pace,
-and a batch may hide the gap: only the replica that the agent has reported to knows whether the agent saw it.
-That one withdraws the report. The others set it aside, and count it again if it has not been withdrawn.
+A Node that leaves a policy's span and returns must report again. Batching may hide that gap on some replicas,
+so only the agent's own replica knows whether the agent saw it. That replica withdraws the report. The others
+set it aside, and count it again unless it was withdrawn.
 """
 
 from __future__ import annotations
@@ -17,20 +16,20 @@ from typing import Any, Final
 import msgspec
 
 from apis.record import Change
-from controller.replicas.exchange import Exchange, Key
+from controller.replicas.replication import Key, ReportReplicator
 
 REALIZED: Final = "realized"
 MOST_ASIDE = 20_000  # reports of nodes that have left a span
-_WITHDRAWN: Final = (0, False, "has left the span")  # earlier versions take it for a report on no generation
+_WITHDRAWN: Final = (0, False, "has left the span")  # older versions read it as a report for generation 0
 
 
 class NodeReport(msgspec.Struct, frozen=True, gc=False):
-    """One node's word on one policy."""
+    """One Node's realization report for one policy."""
 
     generation: int
     failed: bool
     message: str
-    stamp: int = 0  # see controller.replicas.exchange
+    stamp: int = 0  # see controller.replicas.replication
     direct: bool = False  # from the agent, not from another replica
 
     @property
@@ -43,7 +42,7 @@ _Said = tuple[int, bool, str]  # generation, failed, message
 
 
 class Summary(msgspec.Struct, frozen=True):
-    """A policy's realization: how many of the nodes in its span have the given generation in force."""
+    """The numbers of Nodes that should realize a policy generation, have done so, and have failed."""
 
     desired: int
     current: int
@@ -51,30 +50,33 @@ class Summary(msgspec.Struct, frozen=True):
 
     @property
     def phase(self) -> str:
-        """Upstream's word for it (Antrea v2.7, policy status)."""
+        """The policy's status phase, as in Antrea v2.7."""
         if self.current == self.desired:
             return "Realized"
         return "Failed" if self.current + self.failed == self.desired else "Realizing"
 
 
 class Realization:
-    """Reports by policy and node. ``published`` follows the store, so that what is gone is forgotten.
-    ``concerns`` says whether there is a policy that the node has to put into force."""
+    """Stores agents' realization reports by policy and Node.
+
+    ``concerns`` returns whether a Node should enforce a policy.
+    """
 
     def __init__(
         self,
-        exchange: Exchange | None = None,
+        exchange: ReportReplicator | None = None,
         concerns: Callable[[str, str], bool] = lambda policy, node: True,
     ) -> None:
-        self._exchange = exchange or Exchange()
+        self._exchange = exchange or ReportReplicator()
         self._concerns = concerns
         self._reports: dict[str, dict[str, NodeReport]] = {}
         self._aside: dict[str, dict[str, NodeReport]] = {}  # not counted; by policy, the oldest first
         self._aside_count = 0
         self.reported: Callable[[str], None] = lambda policy: None  # called after each report
+        self.failed: Callable[[str], None] = lambda policy: None  # and after each that names a failure
 
     def report(self, policy: str, nodes: Iterable[Mapping[str, Any]]) -> None:
-        """What is in a NetworkPolicyStatus."""
+        """Record the per-Node entries of a NetworkPolicyStatus."""
         for node in nodes:
             self.note(
                 policy,
@@ -89,11 +91,13 @@ class Realization:
             return
         report = NodeReport(generation, failed, message, self._exchange.stamp(), True)
         self._reports.setdefault(policy, {})[node] = report
-        self._exchange.tell(REALIZED, (policy, node))
+        self._exchange.replicate(REALIZED, (policy, node))
         self.reported(policy)
+        if failed:
+            self.failed(policy)
 
     def published(self, changes: Iterable[Change]) -> None:
-        """Forget policies that are gone, and follow the spans of the others."""
+        """Update the stored reports for policies that were deleted or now apply to different Nodes."""
         for change in changes:
             if change.resource != "networkpolicies" or change.old is None:
                 continue
@@ -114,10 +118,10 @@ class Realization:
         for node in [node for node in reports if node not in span]:
             report = reports.pop(node)
             if report.direct:
-                # Later than this report only: the agent may have made a newer one to another replica.
+                # Supersede only this report: the agent may have sent a newer one to another replica.
                 self._set_aside(policy, node, NodeReport(*_WITHDRAWN, report.stamp + 1))
                 self._exchange.stamp()  # the next report is later still
-                self._exchange.tell(REALIZED, (policy, node))
+                self._exchange.replicate(REALIZED, (policy, node))
             else:
                 self._set_aside(policy, node, report)
 
@@ -133,7 +137,7 @@ class Realization:
             else:
                 del self._aside[name]
 
-    # --- between replicas (controller.replicas.exchange.Topic) ---
+    # --- replication.Topic ---
 
     def keys(self) -> Iterator[Key]:
         for policy in list(self._reports):
@@ -151,7 +155,7 @@ class Realization:
             return None
         said: _Said = msgspec.convert(value, _Said)
         withdrawn = said == _WITHDRAWN
-        # A withdrawal's stamp is made up, and may be that of the next report.
+        # A withdrawal's timestamp is synthetic and may equal that of the next report.
         if known and (known.stamp > stamp or (known.stamp == stamp and (withdrawn or not known.withdrawn))):
             return False
         reports = self._reports.setdefault(policy, {})
@@ -161,9 +165,11 @@ class Realization:
             reports.pop(node, None)
             self._set_aside(policy, node, NodeReport(*said, stamp))
         self.reported(policy)
+        if said[1]:
+            self.failed(policy)
         return True
 
-    # --- what is told ---
+    # --- queries ---
 
     def of(self, policy: str) -> Mapping[str, NodeReport]:
         return self._reports.get(policy, {})

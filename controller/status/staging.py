@@ -1,4 +1,4 @@
-"""What the status of a policy says of the annotation that stages it."""
+"""Build a policy's Staged condition from its enforcement annotation."""
 
 from __future__ import annotations
 

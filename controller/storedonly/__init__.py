@@ -1,1 +1,1 @@
-"""Kinds of Antrea that this version stores, and does nothing else with."""
+"""Antrea kinds that this version stores but does not implement."""

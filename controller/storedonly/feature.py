@@ -1,4 +1,4 @@
-"""Who writes an object of a kind that nothing acts on, and that has no rule either, is told so."""
+"""Keep serving the webhook that older manifests call for kinds that were only stored. It allows all."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from controller.feature import Feature
 
 
 class StoredOnly(Feature):
-    built = False
     webhooks = ("/validate/stored-only",)
 
     def admit(self, path: str) -> Handler:

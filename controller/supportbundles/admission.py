@@ -1,4 +1,4 @@
-"""SupportBundleCollection: what has started stays as it is, and the requester may read the Secret used."""
+"""Validate SupportBundleCollections: immutable once started, and the user must have access to the Secret."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class SupportBundleCollectionSpec(V1Alpha1):
 
     @property
     def host_public_key(self) -> bytes:
-        """Raises GoJSONError."""
+        """The decoded host key. Raises GoJSONError."""
         return decode_base64((self.file_server.host_public_key if self.file_server else None) or "")
 
     @property
@@ -60,7 +60,7 @@ class SupportBundleCollectionSpec(V1Alpha1):
 
     @property
     def server(self) -> tuple[str, str]:
-        """Where the bundle goes and as whom: to change it is to use the Secret."""
+        """The authentication and file server settings. Changing either requires access to the Secret."""
         return (
             marshal(self.authentication or BundleServerAuthConfiguration()),
             marshal(self.file_server or BundleFileServer()),
@@ -95,7 +95,7 @@ class SupportBundleCollection(V1Alpha1):
 
 
 class SupportBundleCollections(Table[Known]):
-    """All of them, as they are."""
+    """Caches all SupportBundleCollections."""
 
     def __init__(self) -> None:
         super().__init__(
@@ -103,7 +103,7 @@ class SupportBundleCollections(Table[Known]):
         )
 
     def under_way(self, name: str) -> bool:
-        """Whether the collection has started, and has not come to its end."""
+        """Return whether the collection has started but not completed."""
         collection = self.objects.get(("", name))
         return collection is not None and collection.holds("Started") and not collection.holds("Completed")
 
@@ -138,7 +138,7 @@ class SupportBundleRules:
 
 
 def _decoded(text: msgspec.Raw | None) -> SupportBundleCollection:
-    """Raises GoJSONError."""
+    """Decode a collection and check its host key's base64. Raises GoJSONError."""
     collection = SupportBundleCollection() if text is None else unmarshal(text, SupportBundleCollection)
     _ = _spec(collection).host_public_key
     return collection

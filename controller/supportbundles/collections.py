@@ -1,18 +1,14 @@
-"""Begins SupportBundleCollections, follows what agents report of them, and ends them.
+"""Start SupportBundleCollections, track the agents' reports, and complete them.
 
-At most one at a time asks Nodes, and one the ExternalNodes of a namespace (Antrea v2.7); the others wait, the
-oldest first. What has begun when a controller starts begins anew: agents that are done say so once more.
-
-Each replica does this for the agents that are connected to it, and passes on what they say; one writes the
-statuses.
+Only one runs at a time on Nodes, and one per Namespace on ExternalNodes (Antrea v2.7); the others wait,
+oldest first. After a controller restart, running collections start again and finished agents report again.
+Each replica serves its own agents and replicates their reports; the leader writes the statuses.
 """
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -26,27 +22,28 @@ from client.errors import ApiError, ConnectionFailed
 from client.resources import SUPPORT_BUNDLE_COLLECTIONS
 from client.rest import RestClient
 from controller.informers.inputs import Key
-from controller.replicas.exchange import Exchange
+from controller.replicas.replication import ReportReplicator
 from controller.status.writer import Statuses, Target
 from controller.supportbundles import conditions
 from controller.supportbundles.admission import SupportBundleCollections
 from controller.supportbundles.conditions import Report
 from controller.supportbundles.credentials import Unusable, credentials
 from controller.supportbundles.record import CollectionRecord
-from controller.supportbundles.span import span_of
+from controller.supportbundles.span import reporting_node, span_of
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.workqueue import ReconcileLoop
 
 logger = log.get("controller.supportbundles")
 
-RETRY = 10.0  # seconds until what could not begin is tried again: its Secret may be there by then
+RETRY = 10.0  # seconds before retrying a failed start, e.g. for a missing Secret
 STORE = "supportbundlecollections"
-BUNDLES: Final = "bundles"  # what agents have said, among replicas
+BUNDLES: Final = "bundles"  # the replication topic
 
 
 @dataclass(eq=False, slots=True)
 class _Active:
-    """A collection that agents have been told of."""
+    """A collection that has been published to agents."""
 
     record: CollectionRecord
     places: frozenset[str]
@@ -55,7 +52,7 @@ class _Active:
 
 
 class Collections:
-    """``report`` is for the API server; ``run`` it. Whoever leads runs ``statuses`` as well."""
+    """Manages active collections. Every replica calls ``run``; the leader also runs ``statuses``."""
 
     def __init__(
         self,
@@ -63,7 +60,7 @@ class Collections:
         statuses: Statuses,
         table: SupportBundleCollections,
         publish: Callable[[list[Change]], object],
-        exchange: Exchange,
+        exchange: ReportReplicator,
     ) -> None:
         self.statuses = statuses
         self._client = client
@@ -71,24 +68,23 @@ class Collections:
         self._publish = publish
         self._exchange = exchange
         self._active: dict[str, _Active] = {}
-        self._wake = asyncio.Event()
+        self._loop = ReconcileLoop("support-bundles", self._settle)
 
     def report(self, name: str, nodes: Iterable[Mapping[str, Any]]) -> None:
-        """What agents say of their bundles for a collection; nothing, where it has ended."""
+        """Record agents' results for a collection. Ignored unless it is active."""
         active = self._active.get(name)
         if active is None:
             return
         for node in nodes:
-            namespace, own = node.get("nodeNamespace", ""), node.get("nodeName", "")
-            key = f"{namespace}/{own}" if namespace else own
+            key = reporting_node(node)
             if key in active.record.span:
                 active.reports[key] = Report(
                     bool(node.get("completed")), str(node.get("error") or ""), self._exchange.stamp()
                 )
-                self._exchange.tell(BUNDLES, (active.record.uid, key))
-        self._wake.set()
+                self._exchange.replicate(BUNDLES, (active.record.uid, key))
+        self._loop.trigger()
 
-    # --- between replicas (controller.replicas.exchange.Topic) ---
+    # --- replication.Topic ---
 
     def keys(self) -> list[Key]:
         return [(active.record.uid, node) for active in self._active.values() for node in active.reports]
@@ -107,23 +103,23 @@ class Collections:
             return False
         completed, error = msgspec.convert(value, tuple[bool, str])
         active.reports[key[1]] = Report(completed, error, stamp)
-        self._wake.set()
+        self._loop.trigger()
         return True
 
     def _by_uid(self, uid: str) -> _Active | None:
         return next((active for active in self._active.values() if active.record.uid == uid), None)
 
-    # --- from begin to end ---
+    # --- lifecycle ---
 
     async def run(self) -> None:
-        """Never returns; cancel it."""
+        """Reconcile collections until cancelled."""
         patience = Backoff(initial=0.05, maximum=1)
         while not self._table.listed or self._table.missing:
             await patience.wait()
-        with self._table.told(self._changed):
+        with self._table.subscribed(self._changed):
             for key, collection in list(self._table.heard.items()):
                 self._changed(key, None, collection)
-            await self._follow()
+            await self._loop.run()
 
     def _changed(
         self, key: Key, old: SupportBundleCollection | None, new: SupportBundleCollection | None
@@ -132,18 +128,10 @@ class Collections:
             self.statuses.forget(_target(key[1]))
         else:
             self.statuses.seen(_target(key[1]), new.status, new.metadata.resource_version)
-        self._wake.set()
-
-    async def _follow(self) -> None:
-        while True:
-            self._wake.clear()
-            patience = await self._settle()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(patience):
-                    await self._wake.wait()
+        self._loop.trigger()
 
     async def _settle(self) -> float | None:
-        """Seconds until it has to be looked at again, whatever happens; None: no need."""
+        """Reconcile all collections. Return the seconds until the next expiry or retry, or None."""
         present = {name: collection for (_, name), collection in self._table.heard.items()}
         for name, active in list(self._active.items()):
             collection = present.get(name)
@@ -169,11 +157,11 @@ class Collections:
         return min([*waits, *([RETRY] if retry else [])], default=None)
 
     async def _begin(self, collection: SupportBundleCollection) -> CollectionStatus | None:
-        """Tells the agents; or else the status that says why not."""
+        """Publish the collection to its agents, or return a status that explains why it cannot start."""
         metadata, spec = collection.metadata, collection.spec
         expires = parse_time(metadata.creation_timestamp) + 60 * spec.expiration_minutes
         if time.time() >= expires:
-            return conditions.too_late()
+            return conditions.expired_before_start()
         places = _places(spec)
         if any(places & active.places for active in self._active.values()):
             return conditions.waiting("Conflict", conditions.CONFLICT)
@@ -189,17 +177,17 @@ class Collections:
             }
             span = await span_of(self._client, spec)
         except (Unusable, SelectorError, ApiError, ConnectionFailed) as error:
-            logger.warning("SupportBundleCollection %s cannot begin: %s", metadata.name, error)
+            logger.warning("SupportBundleCollection %s cannot start: %s", metadata.name, error)
             return conditions.waiting("InternalError", str(error))
         record = CollectionRecord(metadata.name, metadata.uid, span, content)
         self._active[metadata.name] = _Active(record, places, expires)
         self._publish([Change(STORE, None, record)])
-        logger.info("SupportBundleCollection %s asks %d agents", metadata.name, len(span))
+        logger.info("SupportBundleCollection %s started on %d agents", metadata.name, len(span))
         return None
 
     def _write(self, name: str, uid: str, status: CollectionStatus) -> None:
         def wanted() -> CollectionStatus | None:
-            """By its turn another leader may have ended the collection, or the name may be another's."""
+            """Return the status, unless the collection has since been completed, deleted or recreated."""
             now = self._table.heard.get(("", name))
             return status if now and now.metadata.uid == uid and not now.holds("Completed") else None
 
@@ -212,13 +200,13 @@ def _target(name: str) -> Target:
 
 
 def _order(collection: SupportBundleCollection) -> tuple[bool, str, str]:
-    """What has begun under an earlier controller comes first, then the oldest."""
+    """Sort key: already started collections first, then the oldest."""
     metadata = collection.metadata
     return not collection.holds("Started"), metadata.creation_timestamp, metadata.name
 
 
 def _places(spec: CollectionSpec) -> frozenset[str]:
-    """Where two collections are in each other's way: the Nodes (""), the ExternalNodes of a namespace."""
+    """Return the scopes in which collections conflict: "" for Nodes, the Namespace for ExternalNodes."""
     external = [spec.external_nodes.namespace] if spec.external_nodes is not None else []
     return frozenset([*([""] if spec.nodes is not None else []), *external])
 

@@ -1,4 +1,4 @@
-"""What the status of a SupportBundleCollection says, as in Antrea v2.7. Pure."""
+"""Pure functions that build a SupportBundleCollection's status, as in Antrea v2.7."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ SILENT = "nothing was heard of it before the collection expired"
 
 
 class Report(NamedTuple):
-    """What became of one node's bundle."""
+    """One node's collection result."""
 
     completed: bool
     error: str = ""
-    stamp: int = 0  # see controller.replicas.exchange
+    stamp: int = 0  # see controller.replicas.replication
 
 
 def waiting(reason: str, message: str) -> CollectionStatus:
-    """It has not begun, and may later."""
+    """Return the status of a collection that cannot start yet."""
     return CollectionStatus(
         conditions=(
             condition("Started", False, reason, message),
@@ -35,8 +35,8 @@ def waiting(reason: str, message: str) -> CollectionStatus:
     )
 
 
-def too_late() -> CollectionStatus:
-    """It has expired before it could begin."""
+def expired_before_start() -> CollectionStatus:
+    """Return the status of a collection that expired before it started."""
     return CollectionStatus(
         conditions=(
             condition("Started", False, "Expired"),
@@ -48,7 +48,7 @@ def too_late() -> CollectionStatus:
 
 
 def progress(span: frozenset[str], reports: Mapping[str, Report], expired: bool) -> CollectionStatus:
-    """``reports`` by node. With ``expired`` those count as failed that have not reported."""
+    """Return a started collection's status. If ``expired``, nodes without a report count as failed."""
     collected, failed = 0, dict[str, list[str]]()
     for node in sorted(span):
         report = reports.get(node)

@@ -1,4 +1,4 @@
-"""How agents authenticate to the file server: what the Secret of a SupportBundleCollection says."""
+"""Read the file server credentials from a SupportBundleCollection's Secret."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ KEYS: Final = {  # of the Secret, by authType (Antrea v2.7)
 
 
 class Unusable(Exception):
-    """The collection cannot begin like that; the text says why."""
+    """The collection's credentials are missing or invalid."""
 
 
 class _Secret(msgspec.Struct):
@@ -29,7 +29,7 @@ class _Secret(msgspec.Struct):
 
 
 async def credentials(client: RestClient, wanted: BundleServerAuthConfiguration) -> dict[str, Any]:
-    """As controlplane.antrea.io has them. Raises Unusable, ApiError, ConnectionFailed."""
+    """Return credentials in controlplane.antrea.io format. Raises Unusable, ApiError, ConnectionFailed."""
     reference = wanted.auth_secret
     if reference is None:
         raise Unusable("spec.authentication.authSecret is missing: it names the Secret for the file server")

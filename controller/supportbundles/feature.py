@@ -1,4 +1,4 @@
-"""SupportBundleCollections: agents are asked for a bundle, and the status says what became of it."""
+"""The SupportBundleCollection feature."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from controller.admission.secret_access import SecretAccess
 from controller.api import policies
 from controller.feature import Feature
 from controller.informers.watches import Watches
-from controller.replicas.duties import Work
+from controller.replicas.leader_tasks import Work
 from controller.status.writer import Statuses
 from controller.supportbundles.admission import SupportBundleCollections, SupportBundleRules
 from controller.supportbundles.collections import BUNDLES, Collections
@@ -26,7 +26,7 @@ class SupportBundleCollection(Feature):
         self._table = watches.add(SupportBundleCollections())
         self._collections = Collections(
             controller.kube,
-            Statuses(controller.leader),
+            Statuses(controller.leader, name="support-bundle-status"),
             self._table,
             controller.stores.publish,
             controller.exchange,

@@ -1,4 +1,4 @@
-"""A SupportBundleCollection as agents watch it. It comes and goes, and never changes in between."""
+"""The immutable control plane SupportBundleCollection that agents watch."""
 
 from __future__ import annotations
 
@@ -16,7 +16,9 @@ KIND = "SupportBundleCollection"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class CollectionRecord:
-    """An `apis.record.Record`. ``content`` is the JSON form without metadata: it holds a password."""
+    """A SupportBundleCollection as served to agents. ``content`` is its JSON without metadata, and has a
+    password.
+    """
 
     namespace: ClassVar[str] = ""
     labels: ClassVar[Mapping[str, str]] = {}

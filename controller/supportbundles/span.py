@@ -1,6 +1,9 @@
-"""Which nodes a SupportBundleCollection asks. It is found out once, when the collection begins."""
+"""Resolve the nodes that a SupportBundleCollection selects, once at its start."""
 
 from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
 
 import msgspec
 
@@ -32,9 +35,17 @@ class _Page(msgspec.Struct):
 _decode = msgspec.json.Decoder(_Page).decode
 
 
+def reporting_node(entry: Mapping[str, Any]) -> str:
+    """Return a status entry's node: a Node's name, or an ExternalNode's namespace/name."""
+    namespace, name = entry.get("nodeNamespace"), entry.get("nodeName") or ""
+    return f"{namespace}/{name}" if namespace else name
+
+
 async def span_of(client: RestClient, spec: CollectionSpec) -> frozenset[str]:
-    """Nodes by their names, ExternalNodes as namespace/name. Raises ApiError, ConnectionFailed, and
-    SelectorError."""
+    """Return the selected Nodes by name, and ExternalNodes as namespace/name.
+
+    Raises ApiError, ConnectionFailed, SelectorError.
+    """
     asked = set()
     if spec.nodes is not None:
         asked |= await _selected(client, NODES.path(), spec.nodes)
@@ -46,7 +57,7 @@ async def span_of(client: RestClient, spec: CollectionSpec) -> frozenset[str]:
 
 
 async def _selected(client: RestClient, path: str, nodes: BundleNodes) -> set[str]:
-    """Names of nodes that do not exist are passed over (Antrea v2.7)."""
+    """Return the nodes selected by name or label. Unknown names are ignored (Antrea v2.7)."""
     found: set[str] = set()
     selector = from_label_selector(nodes.node_selector, "nodeSelector")
     if nodes.node_names:

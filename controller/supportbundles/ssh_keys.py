@@ -1,7 +1,6 @@
-"""Public keys of SSH servers, in the wire format of RFC 4253 §6.6.
+"""Validate SSH host public keys in the wire format of RFC 4253 §6.6.
 
-Antrea's agents hand the key to Go's SSH library (golang.org/x/crypto/ssh); what it would not read is refused,
-in its words.
+The checks and messages match golang.org/x/crypto/ssh, which upstream's agents use.
 """
 
 from __future__ import annotations
@@ -19,11 +18,11 @@ _CERTIFICATE: Final = b"-cert-v01@openssh.com"
 
 
 class KeyRefused(ValueError):
-    """The bytes are no public key; the text says why."""
+    """The bytes are not a valid SSH public key."""
 
 
 class _Reader:
-    """Fields of the wire format: each has its length before it, 4 bytes."""
+    """Reads fields that have a 4-byte length prefix."""
 
     def __init__(self, data: bytes) -> None:
         self.rest = data
@@ -42,7 +41,7 @@ class _Reader:
 
 
 def check(key: bytes) -> None:
-    """Raises KeyRefused."""
+    """Validate a public key. Raises KeyRefused."""
     reader = _Reader(key)
     algorithm = reader.string()
     if algorithm.endswith(_CERTIFICATE):
@@ -100,7 +99,7 @@ def _ed25519(reader: _Reader) -> None:
 
 
 def _security_key(then: Callable[[_Reader], None]) -> Callable[[_Reader], None]:
-    """A key in a hardware token has the application's name after it."""
+    """Return a parser for hardware token keys, which append an application name to the key."""
 
     def read(reader: _Reader) -> None:
         then(reader)

@@ -1,7 +1,7 @@
-"""Traceflow, the controller's part: which traces run, with which tags, and when they are over.
+"""The controller's part of Traceflow: allocate data plane tags, and start and finish traces.
 
-Traceflows ──watch──▶ assignment ──▶ tags          each packet carries one, so that agents know it
-                          │    └───▶ outcome       what the nodes' results mean
+Traceflows ──watch──▶ assignment ──▶ tags          identify traced packets to agents
+                          │    └───▶ outcome       interprets the Nodes' results
                           ▼
-                 status: phase, dataplaneTag, reason ──watch──▶ agents, which add what they see
+                 status: phase, dataplaneTag, reason ──watch──▶ agents, which add observations
 """

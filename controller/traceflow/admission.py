@@ -1,4 +1,4 @@
-"""Traceflow: a packet is made up in the name of a Pod, which must be there and have a network of its own."""
+"""Validate Traceflows. An injected packet's source Pod must exist and must not use hostNetwork."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from client.rest import RestClient
 from controller.admission.objects import ObjectMeta, V1Beta1
 
 TIMEOUT: Final = 3.0  # seconds; kube-apiserver waits 5 for a webhook
-# What can stand in a path as a name. Nothing else is the name of a Pod or a Namespace.
+# Matches all valid Pod and Namespace names, and is safe in a URL path.
 _NAME: Final = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 
 
@@ -54,7 +54,7 @@ class _Pod(msgspec.Struct):
 
 
 class TraceflowRules:
-    """Asks the Kubernetes API for the Pod: Traceflows are rare, and a Pod may be a second old."""
+    """Validates Traceflows. Reads the Pod uncached: Traceflows are rare, and the Pod may be new."""
 
     def __init__(self, client: RestClient) -> None:
         self._client = client
@@ -83,7 +83,7 @@ class TraceflowRules:
         return ALLOWED
 
     async def _pod(self, namespace: str, name: str) -> _Pod | None:
-        """None if there is none. Raises StatusError (503) if that cannot be found out."""
+        """Return the Pod, or None if it does not exist. Raises StatusError (503) if the read fails."""
         if not _NAME.fullmatch(namespace) or not _NAME.fullmatch(name):
             return None
         try:

@@ -1,5 +1,4 @@
-"""What the results of the nodes mean: whether the packet's way is known to its end, and in a sentence how it
-ended, or what it says that nothing more came."""
+"""Decide from the Nodes' results whether a Traceflow is complete, and describe its outcome or timeout."""
 
 from __future__ import annotations
 
@@ -9,6 +8,7 @@ from typing import Final
 from apis.antrea.traceflows import (
     DENIED,
     ENDS,
+    TO_OTHER_CLUSTER,
     Action,
     Component,
     End,
@@ -17,12 +17,13 @@ from apis.antrea.traceflows import (
     Traceflow,
 )
 
-TIMEOUT: Final = "Traceflow timeout"  # Antrea's words; what it means follows
+TIMEOUT: Final = "Traceflow timeout"  # Antrea's message; an explanation is appended
+HINT: Final = ". What comes closest: "
 AGENTS: Final = "`kubectl -n kube-system get pods -l component=antrea-agent -o wide` shows whether it runs"
 
 
 def complete(trace: Traceflow) -> bool:
-    """Whether there is nothing more to wait for."""
+    """Return whether all expected results have arrived."""
     if trace.spec.live_traffic and trace.spec.dropped_only:
         return bool(trace.results)
     begun = any(result.sent_here for result in trace.results) or not trace.spec.source.pod
@@ -30,26 +31,28 @@ def complete(trace: Traceflow) -> bool:
 
 
 def ending(trace: Traceflow) -> str:
-    """How the way of a packet ended that is complete."""
+    """Describe what happened to the packet of a completed Traceflow."""
     steps = [(node, step) for node, step in _steps(trace) if step.action in ENDS]
     if not steps:
         return ""
-    # What stopped the packet says more than where it would have gone.
+    # Prefer a drop or reject over any other final observation.
     node, step = next((found for found in steps if found[1].action in DENIED), steps[-1])
     if step.action in DENIED:
         # While it runs, an agent may have written which rules nearly allow the packet.
-        hint = f". What comes closest: {trace.status.reason}" if trace.status.reason else ""
-        return f"{step.action} on Node {node} {_by_whom(step, trace.spec.destination)}{hint}"
+        hint = HINT + trace.status.reason if trace.status.reason else ""
+        return f"{step.action} on Node {node} {_denial_cause(step, trace.spec.destination)}{hint}"
     if step.action == Action.DELIVERED:
         return (
             f"Delivered to Pod {step.pod} on Node {node}" if step.pod else f"Delivered to Node {node} itself"
         )
+    if step.component_info == TO_OTHER_CLUSTER:
+        return f"Leaves Node {node} for another cluster"
     egress = next((one for _, one in _steps(trace) if one.action == Action.MARKED_FOR_SNAT), None)
     address = f" with the address {egress.egress_ip} of Egress {egress.egress}" if egress is not None else ""
     return f"Leaves the pod network on Node {node}{address}"
 
 
-def _by_whom(step: Observation, destination: End) -> str:
+def _denial_cause(step: Observation, destination: End) -> str:
     if step.component == Component.LB:
         service = f"Service {destination}" if destination.service else "the Service"
         return (
@@ -62,11 +65,12 @@ def _by_whom(step: Observation, destination: End) -> str:
     if step.component_info.endswith("DefaultRule"):
         return f"because no {direction} rule allows it and the Pod is isolated by {step.network_policy}"
     rule = f"the {direction} rule {step.network_policy_rule}" if step.network_policy_rule else "a rule"
-    return f"by {rule} of {step.network_policy}"
+    tier = f" in tier {step.details['tier']}" if "tier" in step.details else ""
+    return f"by {rule} of {step.network_policy}{tier}"
 
 
 def silence(trace: Traceflow) -> str:
-    """What it means that time is over."""
+    """Return the timeout message with its likely cause."""
     return f"{TIMEOUT}: {_silence(trace)}"
 
 
@@ -86,7 +90,7 @@ def _silence(trace: Traceflow) -> str:
 
 
 def _lost(sender: NodeResult) -> str:
-    """It left the node, and nobody has seen it again."""
+    """Describe a packet that left the sender's pipeline and was not observed again."""
     last = sender.steps[-1]
     if last.component == Component.LB:
         return (
@@ -106,7 +110,7 @@ def _lost(sender: NodeResult) -> str:
 
 
 def _steps(trace: Traceflow) -> Iterator[tuple[str, Observation]]:
-    """Every step with its node."""
+    """Yield each observation of the Traceflow with the name of its node."""
     for result in trace.results:
         for step in result.steps:
             yield result.node, step

@@ -30,7 +30,7 @@ from client.watch import WatchFrame, watch
 from lab import apply
 from lab.bootstrap import MANIFESTS, direct_to
 from lab.ports import reserve
-from tests.kubernetes.cluster import Cluster
+from tests.kubernetes.cluster import TOKEN_SECONDS, Cluster
 from tests.support.forked import LAB_API, Forked
 from tests.support.lab import command
 from tests.support.patience import stretched
@@ -68,12 +68,12 @@ class ControlPlane:
     def log(self, name: str) -> str:
         return (self.directory / f"{name}.log").read_text()
 
-    async def start_api(self) -> None:
+    async def start_api(self, *options: str) -> None:
         if self.cluster is not None:
             self.kube = self.cluster.kube
             return
         state = ("--state-dir", str(self.directory / "api"))
-        arguments = (*state, "--listen", f"127.0.0.1:{self.api_port}", "--no-scheduler")
+        arguments = (*state, "--listen", f"127.0.0.1:{self.api_port}", "--no-scheduler", *options)
         self.processes["api"] = Forked(LAB_API, arguments, self.directory / "api.log")
         path = self.directory / "api" / "kubeconfig"
         await eventually(path.exists, "the API writes its kubeconfig")
@@ -120,7 +120,7 @@ class ControlPlane:
         request = {
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenRequest",
-            "spec": {"audiences": []},
+            "spec": {"audiences": [], "expirationSeconds": TOKEN_SECONDS},
         }
         answer = await self.kube.create(SERVICE_ACCOUNTS.path(name, "kube-system", "token"), request)
         document = yaml.safe_load((self.directory / "api" / "kubeconfig").read_text())

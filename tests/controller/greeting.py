@@ -15,7 +15,7 @@ from controller import features
 from controller.feature import Feature
 from controller.informers.tables import Metadata, Table
 from controller.informers.watches import Watches
-from controller.replicas.duties import Work
+from controller.replicas.leader_tasks import Work
 
 
 class Node(msgspec.Struct):

@@ -30,9 +30,9 @@ from client.endpoint import Endpoint
 from computation.graph import Graph
 from controller.api.resources import StatsCodec
 from controller.config import ControllerConfig, Environment, Settings
+from controller.context import Controller
 from controller.features import FEATURES
 from controller.networkpolicy.feature import NetworkPolicy
-from controller.shared import Controller
 from controller.statistics.counters import Statistics
 from controller.statistics.feature import NetworkPolicyStats
 from controller.status.realization import Realization
@@ -160,7 +160,7 @@ async def controller(
         Environment("kube-system", "antrea-controller-0", "n0"),
         Endpoint("http://127.0.0.1:1"),  # nobody is there: defaults are answered
     )
-    whole.equip(FEATURES)
+    whole.register_features(FEATURES)
     whole.pump.synced.set()
     server, graph = whole.server, whole.graph
     server.authenticators = [StaticTokens({"secret": User("admin", ("system:masters",))})]

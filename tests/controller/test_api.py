@@ -158,6 +158,11 @@ async def test_latencies_are_kept_per_node(controller: Recorded) -> None:
     table = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
     _, shown, _ = await ask(controller, {"method": "GET", "path": path, "headers": table})
     assert [row["cells"] for row in shown["rows"]] == [["n1", 1, "1.5ms", "2ms"]]
+    dead = {"targetIP": "10.0.1.1", "lastSendTime": "2026-01-01T00:00:00Z"}
+    body["peerNodeLatencyStats"].append({"nodeName": "n3", "targetIPLatencyStats": [dead]})
+    await ask(controller, {**post, "body": json.dumps(body)})
+    _, shown, _ = await ask(controller, {"method": "GET", "path": path, "headers": table})
+    assert [row["cells"] for row in shown["rows"]] == [["n1", 2, "1.5ms", "2ms (1 unreachable)"]]
     code, _, _ = await ask(controller, {"method": "DELETE", "path": f"{path}/n1"})
     assert code == 200
     code, _, _ = await ask(controller, {"method": "DELETE", "path": f"{path}/n1"})

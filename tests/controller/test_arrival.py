@@ -10,7 +10,7 @@ import pytest
 
 from apis.antrea.sourcenat import ANNOTATION
 from computation.reachability.ends import Address, End
-from controller.reachability import arrival, leaving
+from controller.reachability import arrival, source_ips
 
 NEAR, FAR = "192.0.2.200", "198.51.100.7"
 NODE, OWN, EGRESS = "192.0.2.1 of Node n", "its own address", "192.0.2.9 of Egress 0"
@@ -51,4 +51,4 @@ def test_addresses(nat: Any, egresses: list[Any], machine: str, expected: list[s
     }
     named = {str(number): each for number, each in enumerate(egresses)}
     origin = arrival.Origin(end("10.0.1.5"), end("192.0.2.1", "203.0.113.1", "10.0.1.1"), "n", list(named))
-    assert list(arrival.possible(origin, leaving.ways(agent, named, ip_address(machine)))) == expected
+    assert list(arrival.possible(origin, source_ips.ways(agent, named, ip_address(machine)))) == expected

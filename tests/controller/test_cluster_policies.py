@@ -72,6 +72,13 @@ async def test_each_kind_is_computed_and_says_where_it_is_in_force(tmp_path: Pat
             await report(plane, uid, "n1")
             assert (await realized(plane, resource, "Realized"))["status"] == "True"
 
+        invalid = {"matchExpressions": [{"key": "team", "operator": "NotIn"}]}
+        await plane.kube.patch(
+            ADMIN_NETWORK_POLICIES.path("default"), {"spec": {"subject": {"namespaces": invalid}}}
+        )
+        condition = await realized(plane, ADMIN_NETWORK_POLICIES, "InvalidSpec")
+        assert condition["message"].startswith("spec.subject.namespaces.matchExpressions[0]: operator notin")
+
         with pytest.raises(ApiError, match="Invalid CIDR format provided"):
             await plane.create(
                 written(
@@ -103,7 +110,8 @@ async def test_a_policy_about_other_clusters_says_that_it_waits(tmp_path: Path) 
         realizable, waiting = document["status"]["conditions"]
         assert realizable["status"] == "True"
         assert (waiting["type"], waiting["status"]) == ("WaitingForMulticluster", "True")
-        assert waiting["message"].endswith("spec.ingress[0].from[0], spec.egress[0].toServices[0]")
+        assert "drop all traffic from other clusters" in waiting["message"]
+        assert waiting["message"].endswith("local one: spec.ingress[0].from[0], spec.egress[0].toServices[0]")
         del spec["egress"], spec["ingress"][0]["from"]
         await plane.kube.patch(CLUSTER_POLICIES.path("far"), {"spec": {**spec, "egress": None}})
 

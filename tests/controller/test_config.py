@@ -20,7 +20,7 @@ PROJECT = Path(__file__).parents[2]
 # As upstream's manifest renders it, every key with its default.
 UPSTREAM = """
 featureGates:
-  Multicast: true
+  Multicluster: true
 clientConnection: {kubeconfig: /k, qps: 50, burst: 100}
 apiPort: 10349
 enablePrometheusMetrics: true
@@ -51,19 +51,23 @@ def load(text: str, tmp_path: Path) -> config.Settings:
 def test_every_key_of_upstream_is_known_and_idle_ones_are_named_once(tmp_path: Path) -> None:
     settings = load(UPSTREAM, tmp_path)
     assert settings.config.client_connection.kubeconfig == "/k"
-    [keys, gates] = settings.notes
+    [keys] = settings.notes
     assert [word.strip(" .") for word in keys.rpartition(":")[2].split(",")] == [
-        "clientConnection.qps", "clientConnection.burst", "nodeIPAM", "multicluster",
-        "legacyCRDMirroring",
+        "clientConnection.qps", "clientConnection.burst", "legacyCRDMirroring",
     ]  # fmt: skip
-    assert "Multicast" in gates
+
+
+def test_a_gate_that_no_feature_uses_is_reported(tmp_path: Path) -> None:
+    path = tmp_path / "antrea-controller.conf"
+    path.write_text("featureGates: {Multicluster: true}")
+    [idle] = config.load(str(path), [each for each in FEATURES if "Multicluster" not in each.gates]).notes
+    assert "no effect" in idle
+    assert idle.endswith(": Multicluster.")
 
 
 def test_gates_that_only_admit_objects_are_named_as_such(tmp_path: Path) -> None:
-    gates = "{L7NetworkPolicy: true, Egress: false, AntreaPolicy: true, Multicast: true}"
-    idle, admitting = load(f"featureGates: {gates}", tmp_path).notes
-    assert "no effect" in idle
-    assert idle.endswith(": Multicast.")
+    gates = "{L7NetworkPolicy: true, Egress: false, AntreaPolicy: true, Multicluster: true}"
+    [admitting] = load(f"featureGates: {gates}", tmp_path).notes
     assert "only admits the objects" in admitting
     assert admitting.endswith(": L7NetworkPolicy.")
 
@@ -81,14 +85,11 @@ def test_an_empty_file_and_none_mean_the_defaults(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("apiPrt: 1", ["apiPrt", "apiPort"]),
         ("apiPort: 0", ["apiPort", "1 to 65535"]),
         ("apiPort: text", ["apiPort", "whole number"]),
-        ("maxConnections: 0", ["maxConnections", "nobody is served"]),
-        ("maxConnectionsPerAddress: -1", ["maxConnectionsPerAddress", "nobody is served"]),
+        ("maxConnections: 0", ["maxConnections", "no client is served"]),
+        ("maxConnectionsPerAddress: -1", ["maxConnectionsPerAddress", "no client is served"]),
         ("apiAddress: here", ["apiAddress", "an IP address"]),
-        ("nodeIPAM: {enable: true}", ["nodeIPAM.enable"]),
-        ("featureGates: {Antrea: true}", ["Antrea", "no feature gate"]),
         ("featureGates: {AntreaPolicy: 1}", ["featureGates"]),
         ("tlsMinVersion: TLS12", ["tlsMinVersion", "VersionTLS12"]),
         ("tlsCipherSuites: TLS_RSA_WITH_RC4_128_SHA", ["tlsCipherSuites", "TLS_RSA_WITH_RC4_128_SHA"]),
@@ -101,14 +102,26 @@ def test_mistakes_name_key_and_file(text: str, words: list[str], tmp_path: Path)
         assert word in str(refused.value)
 
 
+@pytest.mark.parametrize(
+    ("text", "warning"),
+    [
+        ("apiPrt: 1", "did you mean apiPort?"),
+        ("nodeIPAM: {enable: true}", "'nodeIPAM.enable', which is not known and is ignored"),
+        ("featureGates: {Antrea: true}", "'Antrea', which is no feature gate of Antrea and is ignored"),
+    ],
+)
+def test_unknown_keys_and_gates_are_ignored_with_a_warning(text: str, warning: str, tmp_path: Path) -> None:
+    assert warning in load(text, tmp_path).notes[0]
+
+
 def test_the_process_ends_with_the_sentence_and_status_one(tmp_path: Path) -> None:
     path = tmp_path / "antrea-controller.conf"
-    path.write_text("selfSignedCrt: true")
+    path.write_text("selfSignedCert: perhaps")
     command = [sys.executable, "-m", "controller.main", "--config", str(path)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=stretched(30), cwd=PROJECT)
     assert done.returncode == 1
-    assert "selfSignedCrt" in done.stderr
-    assert "did you mean selfSignedCert?" in done.stderr
+    assert "selfSignedCert" in done.stderr
+    assert "true or false" in done.stderr
     assert "Traceback" not in done.stderr
 
 

@@ -102,3 +102,12 @@ async def test_the_gates_of_a_labs_agents_are_listed(config_maps: tuple[ConfigMa
     maps.items = lab_gates.config_maps(facts)
     listed = await FeatureGatesPath(client, "kube-system", FeatureGates("C")).list()
     assert {"FlowExporter", "L7FlowExporter"} <= {e["name"] for e in listed if e["status"] == "Enabled"}
+
+
+async def test_the_agents_all_alpha_is_applied(config_maps: tuple[ConfigMaps, RestClient]) -> None:
+    maps, client = config_maps
+    data = {"antrea-agent.conf": "featureGates: {AllAlpha: true, BGPPolicy: false}"}
+    maps.items = [own_config_map() | {"data": data}]
+    gates = await FeatureGatesPath(client, "kube-system", FeatureGates("C")).list()
+    agent = {gate["name"]: gate["status"] for gate in gates if gate["component"] == "agent"}
+    assert (agent["TrafficControl"], agent["BGPPolicy"]) == ("Enabled", "Disabled")

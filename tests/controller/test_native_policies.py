@@ -12,6 +12,7 @@ from client.resources import (
     CLUSTER_POLICIES,
     CP_NETWORK_POLICIES,
     CUSTOM_RESOURCE_DEFINITIONS,
+    GROUP_EVENTS,
     GROUPS,
     POLICIES,
     TIERS,
@@ -94,6 +95,13 @@ async def test_a_policy_is_computed_and_says_where_it_is_in_force(tmp_path: Path
         document = await status(plane, path, "Failed", 1)
         failure = document["status"]["conditions"][1]
         assert failure["message"] == 'Failed Nodes count 1: "n2":"no bridge"'
+
+        async def events() -> Any:
+            return (await plane.json(GROUP_EVENTS.path(namespace="default")))["items"]
+
+        [event] = await eventually(events, "the failure has an Event")
+        assert (event["reason"], event["note"]) == ("RealizationFailed", "Node n2: no bridge")
+        assert (event["regarding"]["kind"], event["regarding"]["uid"]) == ("ClusterNetworkPolicy", uid)
         await report(plane, uid, "n2")
         await status(plane, path, "Realized", 2)
 
@@ -154,7 +162,7 @@ async def test_a_kind_that_is_installed_later_is_followed_from_then_on(tmp_path:
 
         await eventually(made, "the kind is served")
         await status(plane, CLUSTER_POLICIES.path("late"), "Realizing", 0)
-        words = f"does not have {CLUSTER_POLICIES.path()}; it is followed as soon as it does"
+        words = f"does not have {CLUSTER_POLICIES.path()}; waiting for it to be installed"
         assert plane.log("controller").count(words) == 1
     finally:
         await plane.end()

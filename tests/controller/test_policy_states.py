@@ -1,7 +1,13 @@
 """policystates: one watch tells where policies are in force and what they count."""
 
+import asyncio
+
 import pytest
 
+from antctl import mode
+from antctl.install import health
+from antctl.install.kube import Kube
+from antctl.session import Session
 from client.errors import ApiError
 from client.resources import NETWORK_POLICIES
 from tests.controller.control_plane import eventually, running, watching
@@ -23,6 +29,13 @@ async def test_a_policys_life_as_its_namespace_sees_it(tmp_path):
                 "POST", "/agentreports", query={"nodeName": "n1"}, body=[[uid, 1, *words]]
             )
 
+        async def antctl_status():
+            kube = Kube(Session(mode.current(), str(tmp_path / "api/kubeconfig")))
+            found = await asyncio.to_thread(health.policies, kube)
+            return [found.summary, *(f"{each.subject}: {each.reason}" for each in found.problems)]
+
+        await eventually(lambda: plane.kube.get(GROUP), "the aggregated API is available")
+        assert await antctl_status() == ["0/1 realized", "K8sNetworkPolicy shop/web: not yet realized on n1"]
         async with watching(plane.direct, f"{GROUP}/namespaces/shop/policystates") as events:
             await events.until(lambda kind, _: kind == "BOOKMARK")
             assert [kind for kind, _ in events.seen] == ["ADDED", "BOOKMARK"]
@@ -30,6 +43,7 @@ async def test_a_policys_life_as_its_namespace_sees_it(tmp_path):
             await plane.create(namespace("other"), policy("other", "secret", {}))
             await report("no room")
             await events.until(lambda _, state: state["failures"] == ["n1: no room"])
+            assert (await antctl_status())[1:] == ["K8sNetworkPolicy shop/web: n1: no room"]
             await report()
             await events.until(lambda _, state: state["realizedNodes"] == state["desiredNodes"] == 1)
             counted = {"networkPolicy": {"uid": uid}, "trafficStats": {"packets": 7}}

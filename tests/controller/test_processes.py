@@ -241,6 +241,13 @@ async def test_the_controller_reports_itself(plane: ControlPlane) -> None:
         assert info["apiPort"] == plane.controller_port
         assert [c["status"] for c in info["controllerConditions"]] == ["True"]
 
+    async def counts_nothing() -> bool:
+        info = await plane.json(CONTROLLER_INFOS.path("antrea-controller"))
+        return not any(info["networkPolicyControllerInfo"].values())
+
+    await plane.kube.delete("/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/web")
+    await eventually(counts_nothing, "the counts return to zero")
+
 
 async def test_every_node_has_an_agent_info_and_others_have_none(plane: ControlPlane) -> None:
     async def names() -> set[str]:

@@ -112,3 +112,10 @@ async def test_what_cannot_be_answered(
 ) -> None:
     code, document = await review(controller, source, destination, **more)
     assert (code, document["message"]) == (400, message)
+
+
+async def test_a_multicast_group_is_not_treated_as_an_outside_host(controller: Recorded) -> None:
+    for source in (C, {"ip": "192.0.2.1"}):  # no agent has reported its settings
+        _, answer = await review(controller, source, {"ip": "239.1.1.1"}, protocol="UDP", port=5000)
+        assert answer["status"]["ingress"]["verdict"] == "Unknown"
+        assert "multicast.enable" in answer["status"]["ingress"]["reason"]

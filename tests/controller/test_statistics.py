@@ -12,7 +12,7 @@ from controller.statistics import counters
 from controller.statistics.counters import BEGINNINGS, PolicyStatistics
 
 report = st.tuples(
-    st.sampled_from(("n", "n-1", "n0")),
+    st.sampled_from(("n", "n-1", "n0", "n/vm-1", "n/vm-2")),
     st.sampled_from("abcdef"),  # when it began to count
     st.dictionaries(st.sampled_from("xyz"), st.integers(0, 9)),  # packets, by rule
     st.booleans(),  # whether they are sums, and not what is new
@@ -48,3 +48,11 @@ def test_the_last_beginnings_of_all_nodes_are_added_up(reports: list[Any], few: 
     assert {rule["name"]: rule["trafficStats"] for rule in found.get("ruleTrafficStats", ())} == {
         name: counted(sum(packets for other, packets in every if other == name)) for name, _ in every
     }
+
+
+def test_a_node_cannot_evict_or_cancel_the_counts_of_other_nodes() -> None:
+    statistics = PolicyStatistics()
+    statistics.exists("ns", "web", "u1")
+    for node, packets in (*((f"ns/vm-{number}", 1) for number in range(10)), ("ns", -5)):
+        statistics.take(node, "a", [{"networkPolicy": {"uid": "u1"}, "trafficStats": {"packets": packets}}])
+    assert statistics.traffic("u1") == {"trafficStats": {"packets": 10}}

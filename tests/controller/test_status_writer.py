@@ -21,6 +21,7 @@ class Said(msgspec.Struct):
 @pytest.mark.parametrize("watch_is_first", [False, True])
 async def test_an_edit_right_after_a_write_gets_its_status(watch_is_first, monkeypatch):
     monkeypatch.setattr(writer, "CALM", 0)
+    monkeypatch.setattr(writer, "MAX_CALM", 0)
     written = []
 
     class Api:

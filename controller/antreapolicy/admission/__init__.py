@@ -1,1 +1,1 @@
-"""What may be written into Antrea's policies, Tiers and groups."""
+"""Admission checks for Antrea-native policies, Tiers and groups."""

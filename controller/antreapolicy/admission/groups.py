@@ -1,4 +1,4 @@
-"""ClusterGroup and Group: one way to select members, or a list of child groups, one level deep."""
+"""Validate ClusterGroups and Groups: one member selector, or child groups nested one level deep."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from controller.admission.objects import (
     V1Beta1,
     fields_set,
 )
+from controller.antreapolicy.admission.enforceable import group_error
 from controller.antreapolicy.admission.selectors import block_refusal, cidr, is_multicast, labels_refusal
 from controller.informers.inputs import Key
 from controller.informers.tables import Metadata, Table
@@ -32,7 +33,7 @@ CHOICES: Final = {
         "can be set for a Group"
     ),
 }
-# The only two that may be set together with something.
+# The only fields that may be combined.
 _PAIRS: Final = (
     {"namespace_selector", "pod_selector"},
     {"namespace_selector", "external_entity_selector"},
@@ -69,7 +70,7 @@ class _Listed(msgspec.Struct):
 
 
 class Groups(Table[tuple[str, ...]]):
-    """The child groups of each group of one kind; and who is how often a child."""
+    """Caches the children and the parent count of each Group or ClusterGroup."""
 
     def __init__(self, resource: Resource, kind: str) -> None:
         self._parents: Counter[Key] = Counter()
@@ -93,7 +94,7 @@ class Groups(Table[tuple[str, ...]]):
 
 
 class GroupRules:
-    """Checks writes of one of the two kinds."""
+    """Validates either Groups or ClusterGroups."""
 
     def __init__(self, kind: type[ClusterGroup] | type[Group], groups: Groups) -> None:
         self._struct = kind
@@ -106,7 +107,8 @@ class GroupRules:
         group = unmarshal(request.object, self._struct) if request.object else self._struct()
         metadata = group.metadata or ObjectMeta()
         namespace = (metadata.namespace or request.namespace) if self._struct is Group else ""
-        refusal = self.refusal((namespace, metadata.name or ""), group.spec or GroupSpec())
+        key = (namespace, metadata.name or "")
+        refusal = self.refusal(key, group.spec or GroupSpec()) or group_error(request)
         return refused(refusal) if refusal else ALLOWED
 
     def refusal(self, key: Key, spec: GroupSpec) -> str | None:

@@ -1,4 +1,4 @@
-"""How many policies name a Tier: all that its rules need to know of 75,000 policies."""
+"""Count the policies that reference each Tier, without caching whole policies (there may be 75,000)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class _Policy(msgspec.Struct):
 
 
 class TierReferences(Table[str]):
-    """The tier of each policy of one kind, as it is written in ``spec.tier``."""
+    """Caches the ``spec.tier`` of each policy of one kind, to count the references to a Tier."""
 
     def __init__(self, resource: Resource, kind: str) -> None:
         self._counts: Counter[str] = Counter()
@@ -35,7 +35,7 @@ class TierReferences(Table[str]):
             self._counts[new] += 1
 
     def count(self, tier: str) -> int:
-        """How many policies name the Tier. Raises StatusError (503) while that is not known."""
+        """Return how many policies reference the Tier. Raises StatusError (503) until the cache syncs."""
         return self._counts[tier] if self.objects else 0
 
 

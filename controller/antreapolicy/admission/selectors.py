@@ -12,12 +12,12 @@ from apis.labels import problem_with_key, problem_with_value
 from apiserver.documents.formats import label_value, qualified_name
 from controller.admission.objects import IPBlock, LabelSelector
 
-_LONGEST_CIDR: Final = 64  # characters; what is longer is none, and is not kept
+_LONGEST_CIDR: Final = 64  # characters; longer strings are invalid and are not cached
 _LENGTH: Final = re.compile(r"(no more than \d+) characters")
 
 
 def labels_refusal(selectors: Iterable[LabelSelector | None]) -> str | None:
-    """The first label in ``matchLabels`` that cannot be one."""
+    """Return an error for the first invalid label in ``matchLabels``."""
     for selector in selectors:
         if selector is None or not selector.match_labels:
             continue
@@ -30,12 +30,12 @@ def labels_refusal(selectors: Iterable[LabelSelector | None]) -> str | None:
 
 
 def _reworded(problem: str) -> str:
-    # Antrea v2.7 is built with a later release of Kubernetes' libraries than the one that formats speaks for.
+    # Antrea v2.7 uses newer Kubernetes libraries than those whose messages ``formats`` reproduces.
     return _LENGTH.sub(r"\1 bytes", problem).replace("a qualified name must", "a valid label key must")
 
 
 def cidr(text: str) -> CIDR | None:
-    """The CIDR as written, None if it is none."""
+    """Parse a CIDR without masking its address. Return None if it is invalid."""
     return _cidr(text) if len(text) <= _LONGEST_CIDR else None
 
 

@@ -1,4 +1,4 @@
-"""Tiers: how many there may be, which priorities are free, which may not be deleted."""
+"""Validate Tiers: their maximum number, available priorities and deletion."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from controller.informers.tables import Metadata, Table
 
 MAXIMUM: Final = 20  # built-in ones included
 RESERVED: Final = frozenset({251, 252, 254, 255})
-UPSTREAM_PRIORITY: Final = 220  # where policies of policy.networking.k8s.io with tier Admin are put
+UPSTREAM_PRIORITY: Final = 220  # used by policy.networking.k8s.io policies in the Admin tier
 
-LOOK_UP_SECONDS: Final = 2.0  # of the five that kube-apiserver waits for a webhook
+LOOK_UP_SECONDS: Final = 2.0  # kube-apiserver waits 5 s for a webhook
 
 
 class TierSpec(V1Beta1):
@@ -51,7 +51,7 @@ class _Listed(msgspec.Struct):
 
 
 class Tiers(Table[int]):
-    """The priority of each Tier."""
+    """Caches the priority of each Tier."""
 
     def __init__(self) -> None:
         super().__init__(TIERS, "Tier", _Listed, lambda tier: tier.spec.priority if tier.spec else 0)
@@ -64,7 +64,7 @@ class Tiers(Table[int]):
 
 
 async def look_up(client: RestClient, name: str) -> bool:
-    """Whether the cluster has the Tier at this moment; False also where nobody can say."""
+    """Query the API server for whether the Tier exists. Return False if the request fails."""
     try:
         await client.request("GET", TIERS.path(name), timeout=LOOK_UP_SECONDS)
     except (ApiError, ConnectionFailed):

@@ -1,8 +1,9 @@
-"""ClusterNetworkPolicy of policy.networking.k8s.io: refused while it would not be enforced."""
+"""Validate ClusterNetworkPolicies of policy.networking.k8s.io; reject those that would not be enforced."""
 
 from __future__ import annotations
 
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
+from controller.antreapolicy.admission.enforceable import cluster_policy_error
 from controller.antreapolicy.admission.tiers import UPSTREAM_PRIORITY, Tiers
 
 DISABLED = "ClusterNetworkPolicy is not supported: the ClusterNetworkPolicy feature gate is not enabled"
@@ -23,4 +24,5 @@ class UpstreamPolicyRules:
             return refused(DISABLED)
         if request.operation == "CREATE" and UPSTREAM_PRIORITY in self._tiers.priorities():
             return refused(BLOCKED)
-        return ALLOWED
+        error = cluster_policy_error(request)
+        return refused(error) if error else ALLOWED

@@ -18,7 +18,14 @@ import pytest
 import yaml
 
 from apis.antrea.tiers import BUILT_IN
-from client.resources import CUSTOM_RESOURCE_DEFINITIONS, TIERS, VALIDATING_WEBHOOKS
+from client.errors import ApiError
+from client.resources import (
+    CUSTOM_RESOURCE_DEFINITIONS,
+    NETWORK_POLICIES,
+    POLICIES,
+    TIERS,
+    VALIDATING_WEBHOOKS,
+)
 from controller.admission.unbuilt import remark
 from lab import apply
 from tests.controller.admission.replay import Case, recording
@@ -175,3 +182,19 @@ def _kubectl(plane: ControlPlane, case: Case) -> None:
         "stderr": _NOT_BUILT.sub("", done.stderr.replace(str(file), "FILE")),
     }
     assert found == {key: case[key] for key in found}
+
+
+async def check_size_limits(plane: ControlPlane) -> None:
+    """Both namespaced kinds of policy reach the limits, the Kubernetes one through each match condition."""
+    block = {"cidr": "10.0.0.0/8", "except": [f"10.{n // 256}.{n % 256}.0/24" for n in range(1000)]}
+    ports = [{"port": 1, "endPort": 2}] * 1001
+    native = {"priority": 1, "appliedTo": [{"podSelector": {}}]}
+    for resource, spec, key in (
+        (NETWORK_POLICIES, {"podSelector": {}, "ingress": [{}] * 1001}, "policyRules"),
+        (NETWORK_POLICIES, {"podSelector": {}, "ingress": [{"from": [{"ipBlock": block}]}]}, "policyEntries"),
+        (NETWORK_POLICIES, {"podSelector": {}, "egress": [{"ports": ports}]}, "policyEntries"),
+        (POLICIES, {**native, "egress": [{"action": "Drop", "ports": ports}]}, "policyEntries"),
+    ):
+        head = {"apiVersion": resource.api_version, "kind": "NetworkPolicy", "metadata": {"name": "large"}}
+        with pytest.raises(ApiError, match=f"namespaceLimits.{key}"):
+            await plane.kube.create(resource.path(namespace="default"), {**head, "spec": spec})

@@ -26,10 +26,10 @@ from client.endpoint import Endpoint
 from client.rest import RestClient
 from controller.admission.unbuilt import remark
 from controller.config import ControllerConfig, Environment, Settings
+from controller.context import Controller
 from controller.features import FEATURES
 from controller.informers.tables import Table
 from controller.informers.watches import Watches
-from controller.shared import Controller
 from runtime.features import FeatureGates
 from runtime.tasks import Supervisor
 
@@ -127,7 +127,7 @@ async def webhooks(
     supervisor = Supervisor()
     endpoint = client.endpoint if client is not None else Endpoint("http://127.0.0.1:1")
     controller = Controller(supervisor, settings(gates), Environment("kube-system", "", ""), endpoint)
-    controller.equip(FEATURES)
+    controller.register_features(FEATURES)
     controller.server.holding.known = lambda address: True  # reviews are kube-apiserver's here
     if existing is not None:
         await fill_all(controller.watches, existing)

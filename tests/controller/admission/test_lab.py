@@ -37,6 +37,10 @@ async def test_a_kind_whose_gate_is_off_says_so(default_gates: ControlPlane, api
     end_to_end.put_switched_off(api)
 
 
+async def test_a_policy_past_a_size_limit_is_rejected(default_gates: ControlPlane) -> None:
+    await end_to_end.check_size_limits(default_gates)
+
+
 @named("end-to-end-controller-down")
 async def test_without_a_controller(no_controller: ControlPlane, api: Api, case: Case) -> None:
     end_to_end.put(no_controller, api, case)

@@ -6,16 +6,16 @@ from typing import Any
 
 import yaml
 
-from controller.admission.webhooks import open_paths
+from controller.admission.webhooks import unauthenticated_paths
 from controller.features import FEATURES
 from runtime.features import GATES
 from tests.controller.admission.replay import webhooks
 from tests.controller.control_plane import PROJECT
 
-OPEN_PATHS = open_paths(FEATURES)
+OPEN_PATHS = unauthenticated_paths(FEATURES)
 # Served, but not called unless the cluster's administrator asks for it, or by manifests of old.
-NOT_CALLED = {"/mutate/namespace", "/mutate/anp"}
-ONLY_WARNS = ("externalnode.antrea.io", "storedonly.antrea.io")  # of objects that nothing acts on
+NOT_CALLED = {"/mutate/namespace", "/mutate/anp", "/validate/stored-only"}
+ONLY_WARNS = ("externalnode.antrea.io",)  # of objects that nothing acts on
 
 
 def hooks(name: str) -> list[dict[str, Any]]:
@@ -61,13 +61,18 @@ namelabelmutator                 /mutate/namespace                  CU   -  /v1/
 
 def test_who_only_warns_refuses_nothing() -> None:
     found = [hook["failurePolicy"] for hook in hooks("base/webhooks.yaml") if hook["name"] in ONLY_WARNS]
-    assert found == ["Ignore", "Ignore"]
+    assert found == ["Ignore"]
 
 
 def test_each_webhook_is_called_as_antrea_has_it() -> None:
     found = []
     for hook in [*hooks("base/webhooks.yaml"), *hooks("components/namespace-label/webhook.yaml")]:
-        if hook["name"] in (*ONLY_WARNS, "enforcementvalidator.antrea.io"):  # upstream has none
+        if hook["name"] in (
+            *ONLY_WARNS,
+            "enforcementvalidator.antrea.io",
+            "sizevalidator.antrea.io",
+            "packetcapturenodevalidator.antrea.io",
+        ):  # upstream has none
             continue
         [rule] = hook.pop("rules")
         [group], [version], [resource] = rule["apiGroups"], rule["apiVersions"], rule["resources"]

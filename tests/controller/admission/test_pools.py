@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from apis.ippools import parse
 from controller.admission.pools import IPRange, Refused, SubnetInfo, checked_ranges
 from controller.egress.admission import EgressSpec, spec_refusal
-from controller.externalips.admission import ExternalIPPool, overlap_refusal, warnings
+from controller.externalips.admission import ExternalIPPool, overlap_error, warnings
 from controller.externalips.known_pools import ExternalIPPools
 from tests.controller.admission.replay import fill
 
@@ -33,7 +33,7 @@ def judged(wanted: dict[str, Any], known: ExternalIPPools) -> str | None:
         ranges = checked_ranges(written.ranges, written.spec.subnet_info if written.spec else None)
     except Refused as error:
         return str(error)
-    return overlap_refusal(written.name, ranges, known.all())
+    return overlap_error(written.name, ranges, known.all())
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_ranges_without_addresses_are_told(ranges: list[dict[str, str]], empty: 
     [({}, True), ({"podSelector": {}}, False), ({"namespaceSelector": {"matchLabels": {"a": "b"}}}, False)],
 )
 def test_an_egress_for_nobody(applied_to: dict[str, Any], nobody: bool) -> None:
-    assert msgspec.convert({"appliedTo": applied_to}, EgressSpec).selects_nobody is nobody
+    assert msgspec.convert({"appliedTo": applied_to}, EgressSpec).selects_no_pods is nobody
 
 
 def subnet(gateway: str, length: int) -> dict[str, Any]:

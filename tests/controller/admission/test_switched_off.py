@@ -8,12 +8,12 @@ import pytest
 
 from apiserver.admission import Admission
 from controller.admission.switched_off import switched_off as refusal
-from controller.admission.webhooks import open_paths
+from controller.admission.webhooks import unauthenticated_paths
 from controller.feature import Feature
 from controller.features import FEATURES
 from tests.controller.admission.replay import Webhooks, webhooks
 
-OPEN_PATHS = open_paths(FEATURES)
+OPEN_PATHS = unauthenticated_paths(FEATURES)
 # By path, the gates of which one must be on.
 POLICY, GROUP = ("acnp", "annp", "tier"), ("clustergroup", "group", "cnp")
 GATES = {
@@ -64,9 +64,11 @@ async def test_every_path_answers_with_any_gate() -> None:
 
 
 async def test_nobody_is_sent_to_switch_on_what_is_not_there() -> None:
-    async with webhooks({"AntreaIPAM": False}) as served:
-        assert (await ask(served, "/validate/ippool", "CREATE", pool("a")))["message"] == (
-            "Thing needs the feature AntreaIPAM, which this version of antrea-py does not have"
+    greeting = type("Greeting", (Feature,), {"gates": ("Multicluster",), "built": False})
+    async with webhooks({}) as served:
+        Admission(served.server).path("/validate/greeting", refusal(greeting))
+        assert (await ask(served, "/validate/greeting", "CREATE", pool("a")))["message"] == (
+            "Thing needs the feature Multicluster, which this version of antrea-py does not have"
         )
 
 

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from controller.storedonly.feature import StoredOnly
 from tests.controller.admission.replay import review, webhooks
 
 SELECTOR = {"podSelector": {"matchLabels": {"app": "web"}}}
@@ -15,10 +16,12 @@ POLICY = {"priority": 5, "appliedTo": [SELECTOR], "ingress": [{"action": "Drop"}
 EGRESS = {"appliedTo": SELECTOR, "egressIP": "10.0.0.1"}
 CAPTURE = {"source": {"pod": {"namespace": "default", "name": "web"}}, "captureConfig": {}}
 STORED = [
-    ("/validate/packetcapture", "PacketCapture", CAPTURE),
-    ("/validate/stored-only", "BGPPolicy", {"anything": "goes"}),
+    ("/validate/stored-only", "FutureKind", {"anything": "goes"}),
 ]
 COMPLETE = [
+    ("/validate/stored-only", "BGPPolicy", {}),
+    ("/validate/stored-only", "TrafficControl", {}),
+    ("/validate/packetcapture", "PacketCapture", CAPTURE),
     ("/validate/egress", "Egress", EGRESS),
     ("/validate/acnp", "ClusterNetworkPolicy", POLICY),
     ("/validate/annp", "NetworkPolicy", POLICY),
@@ -48,7 +51,10 @@ async def asked(path: str, kind: str, spec: dict[str, Any]) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(("path", "kind", "spec"), STORED)
-async def test_what_is_only_stored_says_so(path: str, kind: str, spec: dict[str, Any]) -> None:
+async def test_what_is_only_stored_says_so(
+    path: str, kind: str, spec: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(StoredOnly, "built", False)
     answer = await asked(path, kind, spec)
     assert answer["allowed"]
     assert answer["warnings"] == [

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from controller.nodeconfig.vlans import vlan_refusal
+from controller.nodeconfig.vlans import vlan_error
 
 
 @pytest.mark.parametrize("text", ["0", "7", " 7 ", "4094", "0-4094", "7-7", "\t1-2\n", "0007"])
 def test_vlans(text: str) -> None:
-    assert vlan_refusal(text) is None
+    assert vlan_error(text) is None
 
 
 @pytest.mark.parametrize(
@@ -35,4 +35,4 @@ def test_vlans(text: str) -> None:
     ],
 )
 def test_what_is_none(text: str, message: str) -> None:
-    assert vlan_refusal(text) == message
+    assert vlan_error(text) == message

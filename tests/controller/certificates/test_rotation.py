@@ -20,7 +20,7 @@ from apiserver.issuing import create_authority, issue, self_signed
 from client.errors import ApiError, ConnectionFailed
 from controller.certificates import serving as module
 from controller.certificates.files import ProvidedFiles
-from controller.certificates.rotation import Identity, Stock, contains, joined, split
+from controller.certificates.rotation import Identity, RotationState, contains, joined, split
 from controller.certificates.serving import Certificates, usable
 from tests.support.patience import stretched
 
@@ -34,7 +34,7 @@ def identity(lifetime: timedelta = timedelta(days=365)) -> Identity:
 
 def test_at_every_step_what_is_published_vouches_for_what_is_served_before_and_after() -> None:
     first, second = identity(), identity()
-    steady = Stock(first)
+    steady = RotationState(first)
     prepared = steady.prepared(second, 1.0)
     promoted = prepared.promoted(2.0)
     settled = promoted.settled(3.0)
@@ -45,7 +45,7 @@ def test_at_every_step_what_is_published_vouches_for_what_is_served_before_and_a
         assert contains(before.bundle, [after.current.ca])
     assert set(split(prepared.bundle)) == set(split(promoted.bundle))
     assert (settled.current, settled.next, settled.previous) == (second, None, b"")
-    assert prepared.abandoned() == Stock(first, None, b"", 1.0)
+    assert prepared.abandoned() == RotationState(first, None, b"", 1.0)
 
 
 def test_bundles_are_certificates_each_once() -> None:
@@ -242,21 +242,21 @@ async def test_what_cannot_be_published_is_not_served(world: World) -> None:
 async def test_a_certificate_about_to_end_is_replaced_though_not_all_is_published(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "make", lambda namespace: identity(timedelta(days=3)))
+    monkeypatch.setattr(module, "make", lambda namespace, key_type, profile: identity(timedelta(days=3)))
     controller = await world.controller("a")
     old = serving(controller)
     world.published = old
-    monkeypatch.setattr(module, "make", lambda namespace: identity())
+    monkeypatch.setattr(module, "make", lambda namespace, key_type, profile: identity())
     world.publishes = False
     await until(lambda: serving(controller) != old, "it is replaced")
     world.violations.clear()  # that is what this rule gives up
 
 
 async def test_near_its_end_it_is_replaced_in_order(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "make", lambda namespace: identity(timedelta(days=89)))
+    monkeypatch.setattr(module, "make", lambda namespace, key_type, profile: identity(timedelta(days=89)))
     controller = await world.controller("a")
     old = serving(controller)
-    monkeypatch.setattr(module, "make", lambda namespace: identity())
+    monkeypatch.setattr(module, "make", lambda namespace, key_type, profile: identity())
     await until(lambda: serving(controller) != old, "it is replaced")
 
 

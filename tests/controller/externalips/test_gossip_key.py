@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from client.resources import SECRETS
-from controller.externalips.gossip_key import SECRET, GossipKey, problem_with
+from controller.externalips.gossip_key import SECRET, GossipKey, gossip_key_error
 from tests.controller.control_plane import ControlPlane, eventually
 
 NAMESPACE = "kube-system"
@@ -90,4 +90,4 @@ async def test_what_cannot_be_read_is_left_as_it_is(
     ],
 )
 def test_which_keys_can_be_used(text: bytes, problem: str) -> None:
-    assert problem_with(text) == problem
+    assert gossip_key_error(text) == problem

@@ -14,7 +14,7 @@ from client.resources import EGRESSES, EXTERNAL_IP_POOLS, SERVICES, Resource
 from client.rest import Response, RestClient
 from client.watch import WatchFrame
 from controller.externalips.assignment import Assignment, Tables, egress_table
-from controller.externalips.catching_up import caught_up
+from controller.externalips.cache_sync import caught_up
 from controller.informers.watches import Watches
 from runtime.features import FeatureGates
 from tests.controller.control_plane import eventually

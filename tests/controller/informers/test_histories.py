@@ -22,9 +22,9 @@ from client.rest import RestClient
 from computation.graph import Graph
 from controller.antreapolicy.admission.references import TierReferences
 from controller.informers import sources
+from controller.informers.batch_processor import BatchProcessor
 from controller.informers.inputs import Key, Queue
 from controller.informers.markers import Markers
-from controller.informers.pump import Pump
 from controller.informers.watches import Watches, name_of
 from runtime.backoff import Backoff
 from tests.client.kubernetes_api import serving
@@ -41,8 +41,7 @@ STORES = ("networkpolicies", "addressgroups", "appliedtogroups")
 def small_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     """A few objects meet all the pauses that a large cluster does."""
     monkeypatch.setattr(Backoff, "next", lambda _: 0.002)
-    monkeypatch.setattr("apiserver.pace.SLICE_SECONDS", 0.0)
-    monkeypatch.setattr("controller.informers.pump.SLICE", 0.0)
+    monkeypatch.setattr("runtime.pace.SLICE_SECONDS", 0.0)
     monkeypatch.setattr("controller.informers.watches.Queue", functools.partial(Queue, 2))
     monkeypatch.setattr("client.reflector.ListSplitter", functools.partial(ListSplitter, 1))
     monkeypatch.setattr("client.reflector.MessageSplitter", functools.partial(MessageSplitter, 1))
@@ -58,7 +57,7 @@ class Controller:
         watches.compute(CLUSTER_POLICIES, antrea.CLUSTER_POLICIES, self._policy)
         self.table = watches.add(TierReferences(CLUSTER_POLICIES, "ClusterNetworkPolicy"))
         self.markers = Markers(self._mark, watches.inputs["pods"].knows)
-        self.pump = Pump(
+        self.pump = BatchProcessor(
             self.graph,
             watches.queue,
             watches.inputs,

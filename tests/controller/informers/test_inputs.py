@@ -24,12 +24,13 @@ from apiserver.stores import Stores
 from client.resources import NETWORK_POLICIES
 from computation.graph import Graph
 from controller.informers import sources
+from controller.informers.batch_processor import BatchProcessor
 from controller.informers.inputs import Input, Keys, Operation, Queue
 from controller.informers.markers import Markers
-from controller.informers.pump import Pump
 from controller.informers.watches import Watches
 from controller.statistics.counters import PolicyStatistics, Statistics
 from controller.status.realization import Realization
+from runtime.pace import Pace
 from tests.apis.goprotobuf import listed, message
 from tests.client.kubernetes_api import nested
 from tests.controller.objects import Object, allow_from, namespace, pod, policy
@@ -60,7 +61,7 @@ class Controller:
         )
         self.batches: list[list[Change]] = []
         watches.also(NETWORK_POLICIES, self.statistics.kubernetes.seen)
-        self.pump = Pump(
+        self.pump = BatchProcessor(
             self.graph,
             self.queue,
             self.inputs,
@@ -358,8 +359,8 @@ async def test_a_question_sees_no_part_of_a_batch(
 ) -> None:
     await controller.list(**shop())
     await asyncio.wait_for(controller.pump.synced.wait(), 60)
-    monkeypatch.setattr("controller.informers.pump.SLICE", 0.0)  # a pause after each object
-    monkeypatch.setattr("controller.informers.inputs.Pace.due", lambda _: False)  # they are queued at once
+    monkeypatch.setattr("runtime.pace.SLICE_SECONDS", 0.0)  # a pause after each object
+    monkeypatch.setattr("controller.informers.inputs.Pace", lambda: Pace(3600))  # they are queued at once
     new = [f"new-{number}" for number in range(20)]
 
     def known() -> Generator[None, None, int]:

@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from agent.ipsec.credentials import PEM, Credentials, signing_request
+from agent.features.encryption.ipsec.credentials import PEM, Credentials, signing_request
 from apiserver.issuing import create_authority
 from controller.ipsec.authority import Authority
 from controller.ipsec.requests import Refused, read

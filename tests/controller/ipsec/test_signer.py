@@ -16,8 +16,8 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from agent.ipsec.certificates import Certificates
-from agent.ipsec.credentials import Credentials
+from agent.features.encryption.ipsec.certificates import Certificates
+from agent.features.encryption.ipsec.credentials import Credentials
 from apis.ipsec import AUTHORITY
 from apiserver.issuing import create_authority
 from client import kubeconfig
@@ -169,7 +169,7 @@ async def test_a_clock_that_is_a_day_ahead_is_named_and_does_no_harm(
 async def test_a_certificate_of_a_signer_whose_clock_was_ahead_is_given_up(
     clients: Clients, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.ipsec.certificates.EARLY", 0.0)
+    monkeypatch.setattr("agent.features.encryption.ipsec.certificates.EARLY", 0.0)
     monkeypatch.setattr("controller.ipsec.authority.BACKDATED", timedelta(days=-1))
     node = agent(clients.agent, tmp_path)
     async with working(clients, node):

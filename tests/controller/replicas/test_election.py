@@ -299,3 +299,14 @@ def test_never_two_at_once_and_always_one_again(
     world.run(SECONDS + 3 * SPREAD)
     [successor] = [each for each in world.candidates if each.may_write]
     assert successor is not leader
+
+
+@pytest.mark.parametrize(("nodes", "seconds"), [(0, 3), (999, 3), (1000, 6), (5000, 15), (50_000, 15)])
+def test_the_lease_is_longer_in_a_large_cluster(nodes: int, seconds: int) -> None:
+    election = Election("a_1")
+    election.cluster_size = nodes
+    election.heard(0, "", 0, 0, now=0)
+    claim = election.claim(0)
+    assert claim.seconds == seconds
+    election.won(claim, 1, 0, 0)
+    assert election.left(0.8 * seconds) > 0

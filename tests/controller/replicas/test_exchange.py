@@ -16,9 +16,9 @@ from apiserver.listener import Listener
 from apiserver.server import ApiServer
 from client.endpoint import Endpoint
 from client.rest import RestClient
-from controller.replicas import exchange as exchange_module
-from controller.replicas.exchange import PATH, Exchange, Word
+from controller.replicas import replication as exchange_module
 from controller.replicas.peers import Peers
+from controller.replicas.replication import PATH, ReplicatedEntry, ReportReplicator
 from controller.statistics.counters import Statistics
 from controller.status.realization import REALIZED, Realization
 from tests.controller.control_plane import eventually
@@ -32,22 +32,22 @@ class Replica:
 
     def __init__(self, *policies: str) -> None:
         self.policies = set(policies)
-        self.exchange = Exchange()
+        self.exchange = ReportReplicator()
         self.realization = Realization(self.exchange, lambda policy, node: policy in self.policies)
         self.statistics = Statistics(exchange=self.exchange)
         self.exchange.topics = {REALIZED: self.realization, **self.statistics.topics}
         for policy in policies:
             self.statistics.cluster.exists("", policy, policy)
 
-    def words(self) -> list[Word]:
+    def words(self) -> list[ReplicatedEntry]:
         """All, as they arrive elsewhere."""
         found = [
-            Word(name, key, *word)
+            ReplicatedEntry(name, key, *word)
             for name, topic in self.exchange.topics.items()
             for key in topic.keys()  # noqa: SIM118 - it is no dict
             if (word := topic.word(key)) is not None
         ]
-        return msgspec.json.decode(msgspec.json.encode(found), type=list[Word])
+        return msgspec.json.decode(msgspec.json.encode(found), type=list[ReplicatedEntry])
 
     def report(self, node: str, generation: int) -> None:
         self.realization.report(POLICY, [{"nodeName": node, "generation": generation}])
@@ -157,9 +157,9 @@ def test_a_word_that_nobody_understands_costs_no_other(
 ) -> None:
     ahead, behind = Replica(POLICY), Replica(POLICY)
     before = behind.answer()
-    behind.exchange.learn([Word(topic, key, stamp, value)])
+    behind.exchange.learn([ReplicatedEntry(topic, key, stamp, value)])
     assert behind.answer() == before
-    assert f"Another replica says of {topic} " in caplog.text
+    assert f"Ignoring the invalid entry {topic} " in caplog.text
     ahead.report("n2", 1)
     behind.exchange.learn(ahead.words())
     assert behind.answer()[0] == {"n2": 1}
@@ -191,6 +191,18 @@ async def test_one_follows_the_other_and_nobody_himself() -> None:
         await eventually(lambda: other.answer() == one.answer(), "so is what comes later")
         await one.exchange.close()
         assert await following is True, "the stream ends in order"
+
+
+async def test_the_journal_keeps_only_unread_entries() -> None:
+    one, other = Replica(POLICY), Replica(POLICY)
+    async with served(one) as endpoint, RestClient(endpoint) as client:
+        following = asyncio.create_task(Peers(client, "kube-system", other.exchange)._listen(endpoint))
+        for generation in (1, 2, 3):
+            one.report("node", generation)
+            await eventually(lambda: other.answer() == one.answer(), "the peer has the report")
+        assert not one.exchange._journal
+        following.cancel()
+        await asyncio.gather(following, return_exceptions=True)
 
 
 async def test_who_falls_behind_begins_anew(monkeypatch: Any) -> None:

@@ -13,7 +13,7 @@ import pytest
 from client.errors import ConnectionFailed
 from client.resources import CONFIG_MAPS, LEASES
 from client.rest import RestClient
-from controller.replicas.duties import Duties, LeadersClient
+from controller.replicas.leader_tasks import LeadersClient, LeaderTasks
 from controller.replicas.lease import LEASE, Leadership
 from tests.controller.control_plane import ControlPlane, eventually
 
@@ -28,7 +28,7 @@ class Replica:
         self.leadership = Leadership(kube, NAMESPACE, name)
         self.writer = LeadersClient(kube.endpoint, name, self.leadership)
         self.working = False
-        duties = Duties(self.leadership, self.writer, {"work": self._work})
+        duties = LeaderTasks(self.leadership, self.writer, {"work": self._work})
         self._tasks = [asyncio.create_task(each()) for each in (self.leadership.run, duties.run)]
 
     async def _work(self) -> None:

@@ -8,7 +8,7 @@ import msgspec
 
 from apis.controlplane.records import PolicyRecord
 from apis.record import Change
-from controller.replicas.exchange import Exchange, Key, Word
+from controller.replicas.replication import Key, ReplicatedEntry, ReportReplicator
 from controller.status.realization import REALIZED, Realization
 
 POLICY = "the-uid"
@@ -17,7 +17,7 @@ POLICY = "the-uid"
 class Counter:
     def __init__(self, generation: int, span: frozenset[str]) -> None:
         self.history = [(generation, span)]  # what its agents are told
-        self.exchange = Exchange()
+        self.exchange = ReportReplicator()
         self.realization = Realization(self.exchange, lambda policy, node: node in self.history[-1][1])
         self.exchange.topics[REALIZED] = self.realization
 
@@ -64,11 +64,15 @@ class Link:
     def send(self) -> None:
         words = [(key, self.source.realization.word(key)) for key in self._keys]
         self._keys.clear()
-        self._lines.append(msgspec.json.encode([Word(REALIZED, key, *word) for key, word in words if word]))
+        self._lines.append(
+            msgspec.json.encode([ReplicatedEntry(REALIZED, key, *word) for key, word in words if word])
+        )
 
     def receive(self) -> None:
         if self._lines:
-            self.follower.exchange.learn(msgspec.json.decode(self._lines.popleft(), type=list[Word]))
+            self.follower.exchange.learn(
+                msgspec.json.decode(self._lines.popleft(), type=list[ReplicatedEntry])
+            )
         self.follower.exchange.try_again()
 
     def flush(self) -> None:

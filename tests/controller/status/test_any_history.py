@@ -122,7 +122,7 @@ def test_statuses_come_right_and_nothing_stays_behind(monkeypatch: pytest.Monkey
 
 
 class _Agent:
-    """It follows one replica, and reports there what it has not said yet (agent.policies.report)."""
+    """It follows one replica, and reports there what it has not said yet (agent.core.policies.report)."""
 
     def __init__(self, node: str, replica: Counter) -> None:
         self.node = node

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from apiserver import pace
 from client.errors import ApiError, ConnectionFailed
+from runtime import pace
 from tests.controller.status.cluster import LONG, Api, Replica, calm_down, without_waiting
 
 MOMENT = 0.3  # seconds: more than a round's pause
@@ -143,7 +143,7 @@ async def test_a_server_in_trouble_is_not_asked_for_each_policy(failure: Excepti
     api.prompt, api.refusing = True, dict.fromkeys(names, failure)
     api.answer(api.requests[0])
     await asyncio.sleep(LONG)
-    assert len(api.asked) < 20
+    assert len(api.asked) < 5 + LONG / 1.5, "after a few quick retries, one request every 1.5 to 3 s"
 
 
 @scene

@@ -18,7 +18,7 @@ from client.resources import (
 )
 from client.resources import SUPPORT_BUNDLE_COLLECTIONS as COLLECTIONS
 from controller.informers.watches import Watches
-from controller.replicas.exchange import Exchange
+from controller.replicas.replication import ReportReplicator
 from controller.status.writer import Statuses
 from controller.supportbundles import collections
 from controller.supportbundles.admission import SupportBundleCollections
@@ -117,7 +117,7 @@ class Run:
 async def controller(plane: ControlPlane, leads: bool = True) -> AsyncIterator[Run]:
     watches, told = Watches(), Told()
     table = watches.add(SupportBundleCollections())
-    made = Collections(plane.kube, Statuses(plane.kube), table, told.publish, Exchange())
+    made = Collections(plane.kube, Statuses(plane.kube), table, told.publish, ReportReplicator())
     tasks = [asyncio.create_task(each.run()) for each in watches.reflectors(plane.kube).values()]
     tasks += [asyncio.create_task(each()) for each in (made.run, *[made.statuses.run] * leads)]
     try:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apis.antrea.supportbundles import CollectionStatus
-from controller.supportbundles.conditions import Report, progress, too_late
+from controller.supportbundles.conditions import Report, expired_before_start, progress
 
 DONE, SPAN = Report(True), frozenset(("a", "b", "n/c"))
 
@@ -49,7 +49,7 @@ def test_nobody_to_be_asked() -> None:
 
 
 def test_too_late_to_begin() -> None:
-    assert said(too_late()) == {
+    assert said(expired_before_start()) == {
         "Started": "False Expired",
         "BundleCollected": "False",
         "CollectionFailure": "True Expired",

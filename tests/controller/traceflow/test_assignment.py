@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from datetime import timedelta
 from typing import Any
 
 import pytest
 import pytest_asyncio
 
 from apis.antrea.traceflows import TAGS
+from apiserver.documents.clock import now, stamp
 from client.resources import TRACEFLOWS
 from client.rest import RestClient
 from controller.informers.watches import Watches
@@ -70,7 +72,7 @@ class Traces:
         for name in names:
             metadata = {"name": name}
             document = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "Traceflow", "metadata": metadata}
-            await self.kube.create(TRACEFLOWS.path(), {**document, "spec": {**ends, **spec}})
+            await self.kube.create(TRACEFLOWS.path(), {**document, "spec": {**ends, "timeout": 300, **spec}})
 
     async def say(self, name: str, **status: Any) -> None:
         """As an agent does."""
@@ -110,10 +112,12 @@ async def test_a_trace_from_its_begin_to_its_end(traces: Traces) -> None:
         await traces.say("t", results=[DELIVERED])
         ended = await traces.until("t", lambda status: status.get("phase") == "Succeeded")
         assert ended.pop("startTime") == running["startTime"]
+        sent, delivered = map(dict, DELIVERED["observations"])
+        delivered["details"] = {"pod": delivered.pop("pod")}
         assert ended == {
             "phase": "Succeeded",
             "reason": "Delivered to Pod shop/web on Node node-1",
-            "results": [DELIVERED],
+            "results": [{**DELIVERED, "observations": [sent, delivered]}],
         }
 
 
@@ -145,9 +149,10 @@ async def test_more_than_there_are_tags(traces: Traces) -> None:
 
 async def test_another_controller_goes_on(traces: Traces) -> None:
     async with assigning(traces.kube):
-        await traces.begin("a", "late", timeout=2)
+        await traces.begin("a", "late")
         before = {name: await traces.runs(name) for name in ("a", "late")}
     await traces.say("a", results=[DELIVERED])
+    await traces.say("late", startTime=stamp(now() - timedelta(seconds=298)))
     await traces.begin("new")
     async with assigning(traces.kube):
         await traces.until("a", lambda status: status.get("phase") == "Succeeded")

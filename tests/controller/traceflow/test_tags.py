@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from apis.antrea.traceflows import TAGS
-from controller.traceflow.tags import Tags
+from controller.traceflow.tags import RESERVED, Tags
 
 NAMES = st.sampled_from([f"t{number}" for number in range(len(TAGS) + 6)])
 
@@ -64,3 +64,21 @@ def test_what_objects_say_counts_once() -> None:
     tags.restore("c", 8)  # is no tag
     assert [tags.of(name) for name in "abc"] == [7, 0, 0]
     assert tags.take("b") not in (0, 7)
+
+
+def test_teams_together_cannot_take_the_reserved_tags() -> None:
+    tags = Tags()
+    taken = [tags.take(f"t{number}", f"team-{number}") for number in range(len(TAGS))]
+    assert taken.count(0) == RESERVED
+    assert all(tags.take(f"admin-{number}") for number in range(RESERVED))
+    tags.release("admin-0")
+    assert tags.next() == []
+    tags.release("t0")
+    assert tags.next() == [f"t{taken.index(0)}"]
+
+
+def test_restored_tags_count_toward_the_limit_of_their_namespace() -> None:
+    tags = Tags(per_namespace=1)
+    tags.restore("a", 7, "shop")
+    tags.restore("b", 11, "shop")
+    assert [tags.take(name, "shop") for name in "abc"] == [7, 11, 0]

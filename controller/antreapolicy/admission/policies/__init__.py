@@ -1,5 +1,4 @@
-"""Antrea's two kinds of policy, ClusterNetworkPolicy and NetworkPolicy of crd.antrea.io: one set of rules.
+"""Admission checks shared by ClusterNetworkPolicy and NetworkPolicy of crd.antrea.io.
 
-``objects`` has the structs, ``naming`` the mutation, ``rules`` the order in which the checks of the other
-files are made: the first that fails is the refusal.
+``objects`` has the structs and ``naming`` the mutation. ``rules`` runs the other modules' checks in order.
 """

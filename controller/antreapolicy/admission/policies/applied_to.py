@@ -1,4 +1,4 @@
-"""What a policy is applied to: either all of it or rule by rule, and which selectors go together."""
+"""Validate appliedTo: it is set either in the spec or in every rule, and its selectors are compatible."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def _rules_refusal(rules: Sequence[Rule], *, services: bool) -> str | None:
 
 
 def _list_refusal(items: Sequence[AppliedTo], *, services: bool) -> str | None:
-    """``services``: whether the list may name Services, which only what is received can be applied to."""
+    """Validate one appliedTo list. ``services`` allows Services, which are valid only for ingress."""
     for item in items:
         if found := _item_refusal(item, services):
             return found
@@ -62,5 +62,5 @@ def _item_refusal(item: AppliedTo, services: bool) -> str | None:
 
 
 def is_services(items: Sequence[AppliedTo] | None) -> bool:
-    """Whether a list names Services; they are all or none, so the first tells."""
+    """Return whether a list selects Services. Valid lists are never mixed, so the first item decides."""
     return items is not None and len(items) > 0 and items[0].service is not None

@@ -1,7 +1,7 @@
-"""What is filled in before a policy is checked: names of rules, and the tier.
+"""The mutating webhook that fills in a policy's default rule names and tier.
 
-A rule without a name gets one made of its direction, its action and a hash of its content, so that equal
-rules have equal names in every cluster. The hash is over Go's encoding of the rule (Antrea v2.7).
+An unnamed rule is named after its direction, action and content hash, so equal rules have equal names in
+every cluster. The hash covers Go's encoding of the rule (Antrea v2.7).
 """
 
 from __future__ import annotations
@@ -19,7 +19,10 @@ HASH_LENGTH: Final = 7
 
 
 def mutate(request: AdmissionRequest) -> Verdict:
-    """Handles both kinds; goes by the kind's name only, whatever its group."""
+    """Fill in the default tier and rule names of an Antrea NetworkPolicy or ClusterNetworkPolicy.
+
+    Dispatches on the kind's name and ignores its API group.
+    """
     kind = KINDS.get(request.kind.kind)
     if kind is None:
         return NOT_MINE
@@ -30,7 +33,10 @@ def mutate(request: AdmissionRequest) -> Verdict:
 
 
 def patch(spec: Spec | None) -> list[dict[str, Any]]:
-    """JSON Patch operations; ``replace`` also where nothing is yet, which kube-apiserver takes as ``add``."""
+    """Return the JSON Patch that sets default rule names and the default tier.
+
+    kube-apiserver treats ``replace`` on a missing field as ``add``.
+    """
     operations: list[dict[str, Any]] = []
     if spec is not None:
         operations += _names("ingress", spec.ingress or ())
@@ -44,7 +50,7 @@ def _names(direction: str, rules: Sequence[Rule]) -> list[dict[str, Any]]:
     return [
         {"op": "replace", "path": f"/spec/{direction}/{index}/name", "value": name(direction, rule)}
         for index, rule in enumerate(rules)
-        # A rule without an action gets no name: the schema refuses it, in better words than ours.
+        # Skip rules without an action: schema validation rejects them with a clearer error.
         if not rule.name and rule.action is not None
     ]
 

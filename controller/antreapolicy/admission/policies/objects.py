@@ -1,4 +1,4 @@
-"""The policies' structs, fields in the order in which Go encodes them: names of rules are hashes of that."""
+"""Policy structs. Fields are in Go's order, because generated rule names hash the encoded rule."""
 
 from __future__ import annotations
 

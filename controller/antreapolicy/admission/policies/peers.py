@@ -1,4 +1,4 @@
-"""Whom a rule lets in or out: selectors that go together, address blocks, names."""
+"""Validate a rule's peers: selector combinations, IP blocks and FQDNs."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def _namespaces_refusal(namespaces: PeerNamespaces) -> str | None:
 
 
 def services_refusal(spec: Spec) -> str | None:
-    """What is applied to Services can only tell its peers by address: they come from outside."""
+    """Require ipBlock peers in rules applied to Services, whose clients are outside the cluster."""
     whole = is_services(spec.applied_to)
     for rule in spec.ingress or ():
         if not whole and not is_services(rule.applied_to):

@@ -1,4 +1,4 @@
-"""The checks of a policy in their order: the first that fails is the refusal, creating and changing alike."""
+"""Run the policy checks in order on create and update, and return the first error."""
 
 from __future__ import annotations
 
@@ -7,19 +7,23 @@ from typing import Final
 
 from apis.gojson import quote, unmarshal
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
+from controller.antreapolicy.admission.enforceable import policy_error
 from controller.antreapolicy.admission.policies import applied_to, peers, traffic
 from controller.antreapolicy.admission.policies.objects import KINDS, PASS, NetworkPolicySpec, Rule, Spec
 
-# Names that policies could carry before Tiers were objects.
+# Tier names from before the Tier CRD existed.
 LEGACY_TIERS: Final = frozenset(
     {"Emergency", "SecurityOps", "NetworkOps", "Platform", "Application", "Baseline"}
 )
-NODE_LABEL_LENGTH: Final = 12  # of a log label, in the kernel's log on a Node
+NODE_LABEL_LENGTH: Final = 12  # maximum length of a log label in a Node's kernel log
 
 
 class PolicyRules:
-    """Checks writes of both kinds. ``tier_exists`` knows the Tiers that have been heard of; ``look_up`` asks
-    the cluster, for a Tier that was made a moment ago, by the same ``kubectl apply`` perhaps."""
+    """Validates Antrea NetworkPolicies and ClusterNetworkPolicies.
+
+    ``tier_exists`` reads the cache; ``look_up`` queries the API server for a Tier that was just created,
+    perhaps by the same ``kubectl apply``.
+    """
 
     def __init__(
         self,
@@ -38,7 +42,7 @@ class PolicyRules:
         kind = KINDS[request.kind.kind]
         policy = unmarshal(request.object, kind) if request.object else kind()
         spec: Spec = policy.spec or NetworkPolicySpec()
-        refusal = self.refusal(spec)
+        refusal = self.refusal(spec) or policy_error(request)
         verdict = refused(refusal) if refusal else Verdict(True, warnings=warnings(spec))
         missing = self._missing_tier(spec)
         return self._unless_there(missing, verdict) if missing else verdict
@@ -51,7 +55,7 @@ class PolicyRules:
         return "" if not tier or tier in LEGACY_TIERS or self._tier_exists(tier) else tier
 
     def refusal(self, spec: Spec) -> str | None:
-        """The first fault of a policy whose Tier exists."""
+        """Return the policy's first validation error, assuming that its Tier exists."""
         rules = [*(spec.ingress or ()), *(spec.egress or ())]
         egress = spec.egress or ()
         return (
@@ -81,7 +85,7 @@ def _names_refusal(rules: list[Rule]) -> str | None:
 
 
 def warnings(spec: Spec) -> list[str]:
-    """What is accepted but will not be quite as written."""
+    """Return warnings about log labels that will be truncated."""
     if not any(item.node_selector is not None for item in spec.applied_to or ()):
         return []
     return [

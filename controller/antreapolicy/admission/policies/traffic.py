@@ -1,4 +1,4 @@
-"""Which traffic a rule is about: multicast, IGMP, layer 7, ports."""
+"""Validate a rule's multicast, IGMP, layer 7 and port fields."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def _has_selector(peer: NetworkPolicyPeer) -> bool:
 
 
 def igmp_refusal(rules: Sequence[Rule]) -> str | None:
-    """``rules`` in order: what was seen in one counts for all that follow, as with Antrea."""
+    """Validate IGMP rules. As in Antrea, IGMP or ICMP in one rule also counts for all later rules."""
     igmp = icmp = False
     for rule in rules:
         for protocol in rule.protocols or ():
@@ -75,7 +75,7 @@ def igmp_refusal(rules: Sequence[Rule]) -> str | None:
 
 
 def _group_refusal(text: str) -> str | None:
-    """The address is told as it was understood: in its shortest form, or as Go's nil."""
+    """Require a multicast address. The error shows it in canonical form, or as Go's nil if invalid."""
     try:
         address = from_bytes(to_bytes(text))
     except AddressError:

@@ -1,7 +1,7 @@
-"""Who has which address of which pool, and who waits for one.
+"""Track the IP allocations of each pool, and the objects waiting for an IP.
 
-The ledger is in memory only. What counts is written in the objects themselves: it is made from them at start,
-and they are written from it.
+The state is in memory only. The Egresses and Services are the source of truth; it is rebuilt from them at
+start.
 """
 
 from __future__ import annotations
@@ -16,17 +16,19 @@ from controller.externalips.pool import AddressPool
 from controller.status.writer import Target
 
 
-class Holding(NamedTuple):
+class Allocation(NamedTuple):
     pool: str
     address: IPAddress
 
 
 class Written(NamedTuple):
-    """What an object says that it has. Where two say the same, the smaller ``rank`` has it."""
+    """An IP allocation recorded in an Egress or Service. If two claim the same IP, the lower
+    ``rank`` wins.
+    """
 
     holder: Target
-    holding: Holding
-    confirmed: bool  # it did get the address, and did not only ask for it
+    holding: Allocation
+    confirmed: bool  # the IP was allocated, not just requested
     since: str  # the holder's creationTimestamp
 
     @property
@@ -34,36 +36,39 @@ class Written(NamedTuple):
         return not self.confirmed, self.since, self.holder.namespace, self.holder.name
 
 
-class Ledger:
-    """Holders are Egresses and Services. ``used`` is told of a pool when its usage may be another;
-    ``chance`` of a holder that waits, when it may get now what it did not get before."""
+class IPAllocator:
+    """Allocates IPs from pools to Egresses and Services, which are called holders.
+
+    The callback ``used`` reports that a pool's usage may have changed, and ``chance`` that a waiting holder
+    should retry.
+    """
 
     def __init__(self, used: Callable[[str], None], chance: Callable[[Target], None]) -> None:
         self._used = used
         self._chance = chance
         self._pools: dict[str, AddressPool] = {}
-        self._holdings: dict[Target, Holding] = {}
-        self._holders: dict[Holding, set[Target]] = {}  # several Services may share one
-        self._waiting: dict[str, dict[Target, None]] = {}  # by pool, in the order in which they came
-        self._awaited: dict[Target, str] = {}  # the pool of each of those
+        self._holdings: dict[Target, Allocation] = {}
+        self._holders: dict[Allocation, set[Target]] = {}  # several Services may share one
+        self._waiting: dict[str, dict[Target, None]] = {}  # by pool, in arrival order
+        self._awaited: dict[Target, str] = {}  # the pool that each holder waits for
 
     # --- pools ---
 
     def define(self, name: str, ranges: Iterable[PoolRange] | None) -> None:
-        """A pool has come, changed, or gone (None). Who has an address that it still has keeps it."""
+        """Add, update or delete (None) a pool. Allocations that are still in its ranges are kept."""
         held = [holding.address for holding in self._holders if holding.pool == name]
         if ranges is None:
             self._pools.pop(name, None)
         else:
             self._pools[name] = AddressPool(ranges, held)
         self._used(name)
-        if ranges is None or self._pools[name].used < len(held):  # somebody has lost an address
+        if ranges is None or self._pools[name].used < len(held):  # an allocation became invalid
             for holder in [each for each, holding in self._holdings.items() if holding.pool == name]:
                 self._chance(holder)
         self.freed(name)
 
     def usage(self, name: str) -> tuple[int, int] | None:
-        """How many addresses the pool has, and how many of them are taken."""
+        """Return the pool's total and used IP counts, or None for an unknown pool."""
         pool = self._pools.get(name)
         return None if pool is None else (pool.total, pool.used)
 
@@ -71,34 +76,35 @@ class Ledger:
         return name in self._pools
 
     def freed(self, name: str) -> None:
-        """Those who wait for something of the pool may try again."""
+        """Requeue the Egresses and Services that are waiting for an IP from the pool."""
         for holder in self._waiting.pop(name, {}):
             del self._awaited[holder]
             self._chance(holder)
 
     # --- holders ---
 
-    def holding(self, holder: Target) -> Holding | None:
+    def holding(self, holder: Target) -> Allocation | None:
         return self._holdings.get(holder)
 
-    def holders(self, holding: Holding) -> frozenset[Target]:
+    def holders(self, holding: Allocation) -> frozenset[Target]:
         return frozenset(self._holders.get(holding, ()))
 
-    def valid(self, holding: Holding) -> bool:
-        """Whether its pool is there and has the address."""
+    def valid(self, holding: Allocation) -> bool:
+        """Return whether the allocation's pool exists and contains its IP."""
         pool = self._pools.get(holding.pool)
         return pool is not None and holding.address in pool
 
     def take(
         self, holder: Target, pool: str, address: IPAddress | None = None, *, share: bool = False
     ) -> IPAddress:
-        """That address, or any. Raises PoolError where it is not to be had.
+        """Allocate ``address``, or the lowest free IP. Raises PoolError if it is unavailable.
 
-        The pool exists and the holder has nothing yet. With ``share`` others may have the address too."""
+        The pool must exist and the holder must have no IP. ``share`` allows an IP that others hold.
+        """
         found = self._pools[pool]
         if address is None:
             address = found.lowest_free()
-        holding = Holding(pool, address)
+        holding = Allocation(pool, address)
         if not (share and holding in self._holders and address in found):
             found.take(address)
         self._note(holder, holding)
@@ -106,7 +112,7 @@ class Ledger:
         return address
 
     def restore(self, written: Written) -> None:
-        """Before anything is given out, the best claims first. Services may have come to share an address."""
+        """Restore a recorded allocation. Call in rank order, before allocating. Only Services share IPs."""
         holding = written.holding
         others = self._holders.get(holding, ())
         if others and any(each.resource != SERVICES for each in (written.holder, *others)):
@@ -116,7 +122,7 @@ class Ledger:
                 self._pools[holding.pool].take(holding.address)
         elif not written.confirmed:
             return
-        # Else its pool has been replaced meanwhile, and it is to get another address.
+        # A confirmed IP that has left its pool is recorded too, so that it gets replaced.
         self._note(written.holder, holding)
         self._used(holding.pool)
 
@@ -134,14 +140,14 @@ class Ledger:
         self.freed(holding.pool)
 
     def wait(self, holder: Target, pool: str) -> None:
-        """Be told when the pool has changed or something of it has been released."""
+        """Requeue the Egress or Service later, when the pool changes or one of its IPs is released."""
         if self._awaited.get(holder) != pool:
             self._stop_waiting(holder)
             self._awaited[holder] = pool
             self._waiting.setdefault(pool, {})[holder] = None
 
     def forget(self, holder: Target) -> None:
-        """It is gone, or wants nothing of any pool."""
+        """Drop the state of an Egress or Service that was deleted or no longer uses a pool."""
         self._stop_waiting(holder)
         self.release(holder)
 
@@ -152,6 +158,6 @@ class Ledger:
             if not self._waiting[pool]:
                 del self._waiting[pool]
 
-    def _note(self, holder: Target, holding: Holding) -> None:
+    def _note(self, holder: Target, holding: Allocation) -> None:
         self._holdings[holder] = holding
         self._holders.setdefault(holding, set()).add(holder)

@@ -1,7 +1,7 @@
-"""Who begins to lead has to have heard of all that the last leader has written.
+"""Make a new leader wait until its watches include the previous leader's writes.
 
-A version guards only the object that is written: an address that another object got a moment ago would seem
-to be free, and one of a range that was added a moment ago to be of no pool.
+A resourceVersion protects only the object being written. With stale caches, a just-allocated IP would look
+free, and an IP from a just-added range would look invalid.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from apiserver.pace import paced
 from client.errors import ApiError, ConnectionFailed
 from client.listing import ListMeta
 from client.nesting import decoded
@@ -25,10 +24,11 @@ from controller.informers.inputs import Key
 from controller.informers.tables import Table
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.pace import paced
 
 logger = log.get("controller.externalips")
 
-PACE: Final = 0.05  # seconds between two looks at the table
+PACE: Final = 0.05  # polling interval in seconds
 
 T = TypeVar("T")
 
@@ -57,8 +57,10 @@ _decode = msgspec.json.Decoder(_Page).decode
 
 
 async def caught_up(client: RestClient, table: Table[T], version: Callable[[T], str]) -> None:
-    """Until the table has each object that exists now in its present version or a later one, however long
-    that takes. ``version`` is that of one of its values."""
+    """Wait, without a timeout, until the table has every existing object's current version or a later one.
+
+    ``version`` returns the resourceVersion of a table value.
+    """
 
     def heard(key: Key, wanted: int) -> bool:
         value = table.heard.get(key)
@@ -70,10 +72,10 @@ async def caught_up(client: RestClient, table: Table[T], version: Callable[[T], 
         try:
             present = await _versions(client, table.resource)
         except (ApiError, ConnectionFailed, msgspec.MsgspecError) as error:
-            logger.warning("No external address is given out before %s are listed: %s", name, error)
+            logger.warning("Failed to list %s, delaying external IP allocation: %s", name, error)
             await backoff.wait()
             continue
-        # One that has gone meanwhile may never be heard of.
+        # Stop waiting for deleted objects, which the watch may never deliver.
         waited_for = present if behind is None else behind
         behind = {key: wanted async for key, wanted in paced(waited_for.items()) if key in present}
         until = time.monotonic() + backoff.next()
@@ -84,11 +86,11 @@ async def caught_up(client: RestClient, table: Table[T], version: Callable[[T], 
             if time.monotonic() >= until:
                 break
             await asyncio.sleep(PACE)
-        logger.warning("No external address is given out while the watch of %s is behind", name)
+        logger.warning("Delaying external IP allocation while the watch of %s is behind", name)
 
 
 async def _versions(client: RestClient, resource: Resource) -> dict[Key, int]:
-    """As they are at this moment; of Services only those of load balancers."""
+    """List the objects' current resourceVersions. Services other than LoadBalancers are skipped."""
     found = {}
     query: dict[str, str | int] = {"limit": PAGE_SIZE}
     while True:

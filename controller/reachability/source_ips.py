@@ -1,4 +1,4 @@
-"""With which addresses a Pod may leave for a destination, by what its agent and its Egresses report."""
+"""Derive a Pod's possible source IPs after SNAT from its agent's report and its Egresses."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ IPAddress = IPv4Address | IPv6Address
 TIMEOUT = 5.0
 
 
-class Ways(NamedTuple):
-    """Everything that cannot be ruled out."""
+class PossibleSourceIPs(NamedTuple):
+    """The source IPs that cannot be ruled out."""
 
     egresses: Mapping[str, IPAddress | None]  # None: its address is not known
     masqueraded: bool = True
     untranslated: bool = True
     on_link: IPAddress | None = None  # the Node's address in the destination's subnet
-    gateways: tuple[IPAddress, ...] = ()  # the Node's addresses towards its Pods, with which nothing leaves
+    gateways: tuple[IPAddress, ...] = ()  # the Node's gateway IPs, never used for masquerading
 
 
 async def fetch(kube: RestClient, collection: str, name: str) -> Object:
-    """Empty where it cannot be had. It is asked for as a list, which is what the controller's role allows."""
+    """Return an object, or {} on failure. Uses list, because the controller's role does not allow get."""
     try:
         query = {"fieldSelector": f"metadata.name={name}"}
         items = (await kube.request("GET", collection, query=query, timeout=TIMEOUT)).json().get("items")
@@ -37,15 +37,15 @@ async def fetch(kube: RestClient, collection: str, name: str) -> Object:
     return dict(items[0]) if items else {}
 
 
-def ways(agent: Object, egresses: Mapping[str, Object], destination: IPAddress) -> Ways:
-    """``agent``: the AntreaAgentInfo of the Pod's Node. ``egresses``: those that select the Pod."""
+def ways(agent: Object, egresses: Mapping[str, Object], destination: IPAddress) -> PossibleSourceIPs:
+    """Return a Pod's possible source IPs, given its Node's AntreaAgentInfo and its Egresses."""
     try:
         return _ways(agent, egresses, destination)
     except (ValueError, msgspec.DecodeError):
-        return Ways(dict.fromkeys(egresses))
+        return PossibleSourceIPs(dict.fromkeys(egresses))
 
 
-def _ways(agent: Object, egresses: Mapping[str, Object], destination: IPAddress) -> Ways:
+def _ways(agent: Object, egresses: Mapping[str, Object], destination: IPAddress) -> PossibleSourceIPs:
     annotations = agent.get("metadata", {}).get("annotations") or {}
     nat = msgspec.json.decode(annotations.get(ANNOTATION, "{}"), type=SourceNAT)
     if nat.egress is False or any(destination in ip_interface(each).network for each in nat.except_cidrs):
@@ -60,8 +60,10 @@ def _ways(agent: Object, egresses: Mapping[str, Object], destination: IPAddress)
             if address or not egress:  # one that has no address translates nothing
                 addresses[name] = address
     if nat.egress and assigned and all(assigned):
-        return Ways(addresses, masqueraded=False, untranslated=False)
+        return PossibleSourceIPs(addresses, masqueraded=False, untranslated=False)
     links = map(ip_interface, agent.get("networkInfo", {}).get("transportInterfaceIPs") or ())
     on_link = next((each.ip for each in links if destination in each.network), None)
     gateways = tuple(ip_interface(each).ip + 1 for each in agent.get("nodeSubnets") or ())
-    return Ways(addresses, nat.masquerade is not False, nat.masquerade is not True, on_link, gateways)
+    return PossibleSourceIPs(
+        addresses, nat.masquerade is not False, nat.masquerade is not True, on_link, gateways
+    )

@@ -1,6 +1,6 @@
-"""What the features of the controller share: made once, in the order in which one part needs another.
+"""The components that all controller features share, built once in dependency order.
 
-watches ──▶ pump: computation ──▶ stores ──▶ API server ──▶ agents, kubectl, antctl
+watches ──▶ batch processor ──▶ stores ──▶ API server ──▶ agents, kubectl, antctl
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from apiserver.diagnostics.paths import register_diagnostics
 from apiserver.server import ApiServer
 from apiserver.stores import Stores
 from client.endpoint import Endpoint
+from client.resources import NODES
 from client.rest import RestClient
 from computation.graph import Graph
 from controller.admission import webhooks
@@ -20,13 +21,14 @@ from controller.certificates.publication import Publisher
 from controller.certificates.serving import Certificates
 from controller.config import Environment, Settings
 from controller.feature import Feature
-from controller.informers import sources
+from controller.informers import sources, sync_metrics
+from controller.informers.batch_processor import BatchProcessor
 from controller.informers.markers import Markers
-from controller.informers.pump import Pump
 from controller.informers.watches import Watches
-from controller.replicas.duties import LeadersClient
-from controller.replicas.exchange import PATH, Exchange
+from controller.limits import SHARED_RESOURCES
+from controller.replicas.leader_tasks import LeadersClient
 from controller.replicas.lease import Leadership
+from controller.replicas.replication import PATH, ReportReplicator
 from runtime import log, version
 from runtime.tasks import Supervisor
 
@@ -41,29 +43,35 @@ class Controller:
     def __init__(
         self, supervisor: Supervisor, settings: Settings, environment: Environment, endpoint: Endpoint
     ) -> None:
-        """Nobody is asked or served yet. ``endpoint``: of the Kubernetes API."""
+        """Build the components without any network I/O. ``endpoint`` is the Kubernetes API server."""
         value = settings.config
         self.supervisor = supervisor
         self.settings = settings
         self.environment = environment
-        self.features: list[Feature] = []  # as far as they are made
+        self.features: list[Feature] = []  # those created so far
 
         self.kube = RestClient(endpoint, user_agent=f"antrea-controller/{version.FULL}")
         supervisor.on_close("the connections to the Kubernetes API", self.kube.close)
-        self.leadership = Leadership(self.kube, environment.namespace, environment.pod)
-        # The same API, for what one replica writes for all of them.
+        # The Lease has its own connections, so that a renewal needs no handshake when reviews use all others.
+        lease_client = RestClient(endpoint, self.kube.user_agent)
+        supervisor.on_close("the Lease's API connections", lease_client.close)
+        self.leadership = Leadership(lease_client, environment.namespace, environment.pod)
+        # Another client, for leader-only writes.
         self.leader = LeadersClient(endpoint, self.kube.user_agent, self.leadership)
-        supervisor.on_close("the connections for what the leader writes", self.leader.close)
-        self.exchange = Exchange()  # what agents have told one replica, told to all
+        supervisor.on_close("the leader's API connections", self.leader.close)
+        self.exchange = ReportReplicator()  # shares agent reports between replicas
 
-        self.graph = Graph(warn=lambda sentence: logger.warning("%s", sentence))
+        self.graph = Graph(warn=lambda sentence: logger.warning("%s", sentence), fail_closed=True)
+        sync_metrics.export_queue_lengths(self.graph.pending_count)
         self.watches = Watches()
+        SHARED_RESOURCES.track("input_queue", self.watches.queue.usage)
         sources.follow(self.watches, self.graph)
+        self.watches.also(NODES, self.leadership.node_changed)
         self.stores = Stores()
-        # Who hears of each change that the computation yields, the stores first.
+        # Subscribers to computed changes. The stores come first.
         self.published: list[Callable[[list[Change]], object]] = [self.stores.publish]
         self.markers = Markers(self.stores.mark, self.watches.inputs["pods"].knows)
-        self.pump = Pump(
+        self.pump = BatchProcessor(
             self.graph,
             self.watches.queue,
             self.watches.inputs,
@@ -73,7 +81,9 @@ class Controller:
             self.stores.batch,
         )
 
-        self.certificates = Certificates(self.kube, environment.namespace, value.run_dir, value.self_signed)
+        self.certificates = Certificates(
+            self.kube, environment.namespace, value.run_dir, value.self_signed, settings.tls_key_type
+        )
         self.publisher = Publisher(self.kube, environment.namespace)
         self.server = ApiServer(
             title="Antrea", version=version.document(), stores=self.stores, always_allow=ALWAYS_ALLOWED
@@ -86,8 +96,8 @@ class Controller:
             live=False,
         )
 
-    def equip(self, kinds: Iterable[type[Feature]]) -> None:
-        """With the features that the configuration wants, and a refusal for what the others would admit."""
+    def register_features(self, kinds: Iterable[type[Feature]]) -> None:
+        """Create the enabled features, and register rejecting webhooks for the disabled ones."""
         kinds = tuple(kinds)
         for kind in kinds:
             if kind.wanted(self.settings):
@@ -102,5 +112,5 @@ class Controller:
             hear(changes)
 
     def find(self, kind: type[AnyFeature]) -> AnyFeature | None:
-        """An earlier feature of the list; None where it is off."""
+        """Return an already created feature, or None if it is disabled."""
         return next((feature for feature in self.features if isinstance(feature, kind)), None)

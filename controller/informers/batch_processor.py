@@ -1,16 +1,13 @@
-"""From the inputs' queue through the computation into the stores, never longer than a slice at a time.
+"""Apply queued inputs to the graph in batches, and publish the resulting changes to the stores.
 
-Idle, a change is on its way to the watchers in the next turn of the event loop. Busy, the queue grows while
-one batch is being computed, the next batch is larger, and events of one object coalesce. No turn of the loop
-is held longer than ``SLICE``: loading, computing and publishing are cut into slices, because between them
-the process must answer probes and feed watches. A batch is computed whole before any of it is published; if
-publishing takes more than a slice, who comes meanwhile waits for the end of the batch.
+When idle, a change reaches watchers in the next event-loop iteration. Under load, batches grow and events for
+one object coalesce. All phases run in time slices, so probes and watches are still served. A batch is fully
+computed before it is published, and requests that arrive during publication wait until it ends.
 """
 
 from __future__ import annotations
 
 import asyncio
-import gc
 import time
 from collections import defaultdict
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
@@ -18,17 +15,17 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Protocol, TypeVar
 
 from apis.record import Change
-from apiserver.pace import Pace
 from computation.errors import MalformedObject
+from controller.informers import sync_metrics
 from controller.informers.inputs import Input, Key, Operation, Queue
-from runtime import log, metrics
+from runtime import garbage, log, metrics
+from runtime.pace import Pace
 
 logger = log.get("controller.pump")
 
-SLICE = 0.005  # seconds; the promise is 20 ms for everything that one turn of the loop does
-# What is published in one call: each change weighs 4 and the nodes that it concerns.
+# The weight published in one call. A change weighs 4 plus the number of Nodes that it affects.
 WEIGHT = 512
-SETTLED = 256  # states of Pods reported in one call
+SETTLED = 256  # Pod updates reported in one call
 
 FLUSHES = metrics.Counter(
     "antrea_controller_flushes_total", "Batches of inputs computed and published.", registry=metrics.REGISTRY
@@ -48,7 +45,7 @@ FLUSH_SECONDS = metrics.Histogram(
 
 
 class Graph(Protocol):
-    """What the pump needs of computation.graph.Graph."""
+    """The part of computation.graph.Graph that the batch processor uses."""
 
     def steps(self) -> Iterator[Change | None]: ...
 
@@ -58,7 +55,7 @@ T = TypeVar("T")
 
 
 async def in_slices(steps: Generator[None, None, T]) -> T:
-    """The result of long work; others run between its steps."""
+    """Run a generator to completion, yielding to the event loop periodically, and return its result."""
     pace = Pace()
     while True:
         try:
@@ -67,15 +64,15 @@ async def in_slices(steps: Generator[None, None, T]) -> T:
             result: T = end.value
             return result
         if pace.due():
-            await pace.rest()
+            await pace.yield_to_loop()
 
 
-class Pump:
-    """Owns the graph: nobody else calls it, and questions to it go through `ask`.
+class BatchProcessor:
+    """Applies watch events to the policy graph in batches, and publishes the results.
 
-    ``apply`` has a function (key, value or None) per kind of operation. ``settled`` is called after each
-    batch with the states of Pods that were in it: everything that follows from them has been published.
-    ``together`` is entered while a batch is published in several parts.
+    It is the graph's only writer, so queries must go through `ask`. ``apply`` maps each operation kind to a
+    function (key, value or None). ``settled`` receives a batch's Pod updates once their effects are
+    published. ``together`` is entered while a batch is being published.
     """
 
     def __init__(
@@ -96,40 +93,40 @@ class Pump:
         self._settled = settled
         self._together = together
         self._uncounted: defaultdict[str, int] = defaultdict(int)  # published changes, by resource
-        self._until = 0.0  # when the present slice is over, whichever part of the work it began with
-        self._whole = asyncio.Lock()  # held by a batch, and by a question between two of them
-        self.synced = asyncio.Event()  # everything of the first lists is in the stores
+        self._pace = Pace()  # shared by all phases of a batch
+        self._whole = asyncio.Lock()  # held during a batch or a query
+        self.synced = asyncio.Event()  # set once the initial state is published
 
     async def run(self) -> None:
-        """Never returns; cancel it."""
-        await self._load()
+        """Load the initial state, then process batches until cancelled."""
+        with garbage.loading():
+            await self._load()
         while True:
             await self._queue.wake.wait()
             self._queue.wake.clear()
             if self._queue.operations:
                 async with self._whole:
                     seconds = await self._batch()
-                # Watches send now, and requests that waited for the end of the batch look: metrics can wait.
+                # Let watches and waiting requests run before updating the metrics.
                 await asyncio.sleep(0)
                 FLUSHES.inc()
                 FLUSH_SECONDS.observe(seconds)
-                self._count_changes()
+                self._count_changes(seconds)
 
     async def ask(self, question: Generator[None, None, T]) -> T:
-        """The answer to a question that reads the graph, as of one moment between two batches. The next batch
-        waits for it, so it has to be short. Not before `synced`."""
+        """Run a query on the policy graph between two batches, and return its result.
+
+        The query delays the next batch, so keep it short. Wait for `synced` first.
+        """
         async with self._whole:
             return await in_slices(question)
 
     async def _load(self) -> None:
-        """Take inputs until every first list is complete, and only then compute: once, not per page."""
+        """Consume inputs until all initial lists are complete, then compute once rather than per page."""
         started = time.perf_counter()
-        # Nearly everything that is made now lives as long as the process: the collector would only walk
-        # through it again and again, 100 ms at a time, and find nothing.
-        gc.disable()
         pods: list[Operation] = []
         while True:
-            self._until = time.perf_counter() + SLICE
+            self._pace = Pace()
             await self._take(pods)
             await self._report(pods)
             pods.clear()
@@ -137,19 +134,17 @@ class Pump:
                 break
             await self._queue.wake.wait()
             self._queue.wake.clear()
-        # Nobody is served yet, and the first state is large: what is computed is published at once.
+        # No clients are served yet, so the large initial state can be published as it is computed.
         await self._publish_all(self._graph.steps())
-        gc.freeze()
-        self._count_changes()
-        gc.enable()
+        self._count_changes(time.perf_counter() - started)
         self.synced.set()
         counts = ", ".join(f"{source.received} {kind}" for kind, source in self._inputs.items())
         logger.info("Computed the first state from %s in %.2f s", counts, time.perf_counter() - started)
 
     async def _batch(self) -> float:
-        """Returns the seconds that it took."""
+        """Process one batch and return its duration in seconds."""
         started = time.perf_counter()
-        self._until = started + SLICE
+        self._pace = Pace()
         taken: list[Operation] = []
         await self._take(taken)
         changes = await self._compute()
@@ -168,15 +163,15 @@ class Pump:
             except MalformedObject as error:
                 self._inputs[operation.kind].refused(operation.key, f"{error.field}: {error.problem}")
             except Exception as error:
-                # Whatever one object does to the computation, the others go on.
+                # One failing object must not block the others.
                 logger.exception("Computing %s %s failed", operation.kind, "/".join(operation.key))
                 self._inputs[operation.kind].refused(operation.key, str(error) or type(error).__name__)
             else:
                 if operation.kind == "pods" and operation.value is not None:
                     taken.append(operation)
-            if time.perf_counter() > self._until:
+            if self._pace.due():
                 self._queue.taken()
-                await self._pause()
+                await self._pace.yield_to_loop()
         self._queue.taken()
 
     async def _compute(self) -> list[Change]:
@@ -184,8 +179,8 @@ class Pump:
         for step in self._graph.steps():
             if step is not None:
                 changes.append(step)
-            if time.perf_counter() > self._until:
-                await self._pause()
+            if self._pace.due():
+                await self._pace.yield_to_loop()
         return changes
 
     async def _publish_all(self, steps: Iterable[Change | None]) -> None:
@@ -198,10 +193,10 @@ class Pump:
                 if weight >= WEIGHT:
                     self._send(part)
                     part, weight = [], 0
-            if time.perf_counter() > self._until:
+            if self._pace.due():
                 self._send(part)
                 part, weight = [], 0
-                await self._pause()
+                await self._pace.yield_to_loop()
         self._send(part)
 
     def _send(self, changes: list[Change]) -> None:
@@ -211,32 +206,22 @@ class Pump:
         for change in changes:
             self._uncounted[change.resource] += 1
 
-    def _count_changes(self) -> None:
+    def _count_changes(self, seconds: float) -> None:
+        sync_metrics.record_batch(self._uncounted, seconds)
         for resource, count in self._uncounted.items():
             CHANGES.labels(resource).inc(count)
         self._uncounted.clear()
 
-    async def _pause(self) -> None:
-        """After a slice that was filled: let others run.
-
-        Such work makes objects by the ten thousand, and nearly all of them stay. Python's collector would
-        walk through all that were made since it was last told to leave them alone, for 100 ms and more at a
-        time, and find nothing: what goes here goes by its reference count. In quiet times it works as always.
-        """
-        gc.freeze()
-        await asyncio.sleep(0)
-        self._until = time.perf_counter() + SLICE
-
     async def _report(self, pods: list[Operation]) -> None:
-        """What follows from these Pods is in the stores."""
+        """Report that the effects of these Pod updates are published."""
         for start in range(0, len(pods), SETTLED):
-            if time.perf_counter() > self._until:
-                await self._pause()
+            if self._pace.due():
+                await self._pace.yield_to_loop()
             self._settled(pods[start : start + SETTLED])
 
 
 def _weight(change: Change) -> int:
-    """Nodes that lose an object are work as well."""
+    """Estimate the cost of publishing a change, including to Nodes that lose the object."""
     before = change.old.span if change.old is not None else None
     after = change.new.span if change.new is not None else None
     return 4 + max(len(before or ()), len(after or ()))

@@ -1,4 +1,4 @@
-"""What only the replica that leads does: write to the Kubernetes API for all of them."""
+"""Run the leader-only tasks, which write to the Kubernetes API."""
 
 from __future__ import annotations
 
@@ -12,16 +12,17 @@ from client.rest import Response, RestClient
 from controller.replicas.lease import Leadership
 from runtime.tasks import Supervisor
 
-GRACE: Final = 1.0  # seconds for writes that have begun, when the process ends
+GRACE: Final = 1.0  # seconds for in-flight writes at shutdown
 
 Work = Callable[[], Coroutine[Any, Any, object]]
 
 
 class LeadersClient(RestClient):
-    """A client that writes only while this replica leads for certain.
+    """A client that writes only while this replica's Lease is certain to be valid.
 
-    A process that was stopped for a while, or cut off, does not know yet that another one leads. What it
-    wants to write then fails, and so does a write that takes longer than this replica is sure to lead."""
+    A paused or partitioned process may not know that it was replaced. Its writes fail, as does any write that
+    outlasts the Lease.
+    """
 
     def __init__(self, endpoint: Endpoint, user_agent: str, leadership: Leadership) -> None:
         super().__init__(endpoint, user_agent)
@@ -33,7 +34,7 @@ class LeadersClient(RestClient):
             return await super().request(method, path, **options)
         task: asyncio.Task[Response] | None = None
         while task is None or not task.done():
-            left = self._leadership.left()  # more after each renewal
+            left = self._leadership.left()  # extended by each renewal
             if not left:
                 if task is not None:
                     task.cancel()
@@ -48,19 +49,21 @@ class LeadersClient(RestClient):
     def _written(self, task: asyncio.Task[Response]) -> None:
         self._writing.discard(task)
         if not task.cancelled():
-            task.exception()  # it may be that nobody waits for it any more
+            task.exception()  # mark it as retrieved; the caller may be gone
 
     async def settle(self) -> None:
-        """Once nobody begins anything more: lets come to its end what has begun, so that whoever leads next
-        finds it. Not where another one leads already."""
+        """Wait for in-flight writes while the Lease is still valid, then cancel the rest.
+
+        The next leader can then see all of this leader's writes.
+        """
         if self._writing:
             await asyncio.wait(self._writing, timeout=min(GRACE, self._leadership.left()))
         for task in list(self._writing):
             task.cancel()
 
 
-class Duties:
-    """Runs ``work`` whenever this replica leads, each task by its name. ``client`` is what it writes with."""
+class LeaderTasks:
+    """Runs the named tasks in ``work`` while this replica leads. They write through ``client``."""
 
     def __init__(self, leadership: Leadership, client: LeadersClient, work: Mapping[str, Work]) -> None:
         self._leadership = leadership
@@ -68,7 +71,7 @@ class Duties:
         self._work = work
 
     async def run(self) -> None:
-        """Never returns; cancel it, and nothing more is written."""
+        """Start and stop the tasks as leadership changes, until cancelled."""
         while True:
             await self._leadership.until(True)
             team = Supervisor("leader")

@@ -1,0 +1,1 @@
+"""Create the cluster identity ConfigMap, and delete the APIService of a removed flow aggregator."""

@@ -1,0 +1,113 @@
+"""Without a controller, an agent starts exactly the new Pods that no known policy selects."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import pytest
+from msgspec import structs
+
+from agent.core.cni.errors import CNIError
+from agent.core.cni.offline import OfflineGate
+from agent.core.policies.readiness import PolicyReadiness
+from apis import policy_subjects
+from apis.policy_subjects import Subject
+from client.resources import CONFIG_MAPS, NETWORK_POLICIES
+from tests.agent.policies.test_disk import policy as stored_policy
+from tests.computation.meanings import SERVICE_ACCOUNT
+from tests.computation.test_generated_sets import ADDRESSES, KEYS, Cluster
+from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.test_native_policies import node, pod
+from tests.e2e import policysets
+from tests.e2e.nativesets import NativeGenerator
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_the_subjects_select_the_pods_that_the_oracle_applies_policies_to(seed):
+    cluster = Cluster()
+    graph, oracle = cluster.world.graph, cluster.world.oracle
+    changed, known = set(), {}
+    graph.on_subjects = changed.add
+    for step in NativeGenerator(seed, policysets.World(ADDRESSES), dual=False).generate().steps:
+        for operation in step:
+            cluster.operate(operation)
+            known |= {namespace: set(graph.subjects(namespace)) for namespace in changed}
+            changed.clear()
+            assert {name for name in known if name and known[name]} <= set(graph.namespaces_with_policies())
+            subjects = policy_subjects.decode(policy_subjects.encode(set().union(*known.values())))
+            groups = cluster.world.all.members("appliedtogroups").values()
+            applied = {(member.namespace, member.pod) for group in groups for member in group}
+            for key in KEYS:
+                manifest, home = oracle.pods[key], oracle.namespaces[key[0]]["metadata"]["labels"]
+                account = manifest["spec"].get("serviceAccountName", "")
+                labels = {**manifest["metadata"]["labels"], SERVICE_ACCOUNT: account}
+                assert any(each.selects(key[0], home, labels) for each in subjects) == (key in applied)
+
+
+def test_a_namespace_with_too_many_selectors_widens_only_its_own():
+    generator = random.Random(1)
+    many = {Subject("big", "", f"id={generator.randbytes(30).hex()}") for _ in range(35_000)}
+    small = Subject("small", "", "app=web")
+    assert policy_subjects.decode(policy_subjects.encode({*many, small})) == [Subject("big"), small]
+
+
+async def test_the_gate_follows_what_the_controller_published(tmp_path):
+    plane = ControlPlane(tmp_path)
+    try:
+        await plane.start_api()
+        await plane.bootstrap()
+        readiness = PolicyReadiness(lambda: False, lambda: True)
+        on_node = []
+        gate = OfflineGate(plane.kube, "kube-system", readiness, lambda: on_node)
+
+        async def waits(name):
+            try:
+                await gate.check("default", name, f"uid-{name}")
+            except CNIError as error:
+                return str(error)
+            return ""
+
+        async def starts(name):
+            return not await waits(name)
+
+        await plane.create(node("n1"))  # the Pods of an unknown Node are deleted after 40 s
+        for name in ("web", "other"):
+            manifest = pod(name, "n1")
+            manifest["metadata"] |= {"namespace": "default", "labels": {"app": name}}
+            await plane.create(manifest)
+        assert await starts("web"), "a cluster starts from nothing"
+
+        await plane.start_controller()
+        policy = {
+            "apiVersion": "networking.k8s.io/v1",
+            "kind": "NetworkPolicy",
+            "metadata": {"name": "web", "namespace": "default"},
+            "spec": {"podSelector": {"matchLabels": {"app": "web"}}},
+        }
+        await plane.create(policy)
+        await eventually(lambda: waits("web"), "the policy is published")
+        await plane.kube.delete(NETWORK_POLICIES.path("web", "default"))
+        await eventually(lambda: starts("web"), "its deletion is published")
+        await plane.create(policy)
+        await eventually(lambda: waits("web"), "the policy is published again")
+
+        await plane.kill("controller")
+        assert "a network policy selects it" in await waits("web")
+        assert "has no Pod unknown" in await waits("unknown")
+        assert await starts("other")
+        readiness.note_marker("uid-web")
+        readiness.note_realized(readiness.received)
+        assert await starts("web"), "its policies arrived before the controller stopped"
+
+        path = CONFIG_MAPS.path(policy_subjects.NAME, "kube-system")
+        await plane.kube.patch(path, {"binaryData": {policy_subjects.KEY: "AAAA"}})
+        assert "is damaged" in await waits("other")
+
+        await plane.kube.delete(path)
+        known = stored_policy("p").value
+        for namespace, expected in (("another", True), ("default", False), ("", False)):
+            on_node[:] = [structs.replace(known, reference=replace(known.reference, namespace=namespace))]
+            assert await starts("other") == expected, "without the ConfigMap, the node's policies decide"
+    finally:
+        await plane.end()
