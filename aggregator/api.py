@@ -1,8 +1,7 @@
-"""What the aggregator says of itself: /flowrecords, /recordmetrics, and its metrics."""
+"""The aggregator's diagnostic API: /flowrecords, /recordmetrics and its metrics."""
 
 from __future__ import annotations
 
-import asyncio
 import ipaddress
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -18,6 +17,7 @@ from apis.flow.ipfix.templates import Templates
 from apis.flow.words import PROTOCOLS
 from apiserver.request import JSON, Context
 from apiserver.server import ApiServer
+from runtime.pace import paced
 
 _PREFIX = "antrea_flow_aggregator_"
 _PROTOCOLS = {name.lower(): number for number, name in PROTOCOLS.items()}
@@ -50,7 +50,7 @@ class Reports(Collector):
         await response.prepare(ctx.http)
         await response.write(b"[")
         separator = b""
-        for start in range(0, len(connections), STEP):
+        async for start in paced(range(0, len(connections), STEP)):
             if found := [
                 named(each.current(), Templates("Aggregate"))
                 for each in connections[start : start + STEP]
@@ -58,7 +58,6 @@ class Reports(Collector):
             ]:
                 await response.write(separator + msgspec.json.encode(found)[1:-1])
                 separator = b","
-            await asyncio.sleep(0)
         await response.write(b"]\n")
         return response
 
@@ -95,7 +94,7 @@ class Reports(Collector):
 
 
 def _wanted(query: Mapping[str, str]) -> dict[str, Any]:
-    """By field of a record. Raises ValueError."""
+    """Return the query's filter values by record field. Raises ValueError."""
     wanted: dict[str, Any] = {}
     for flag, field in _FILTERS.items():
         if (text := query.get(flag, "")) in ("", "0"):

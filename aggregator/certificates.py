@@ -1,15 +1,16 @@
-"""The aggregator's CA, and what follows from it, under upstream's names.
+"""Maintain the aggregator's CA and the objects derived from it, under upstream's names.
 
-    Secret flow-aggregator-ca-tls ─┬▶ Secret flow-aggregator-client-tls   what agents show
-                                   ├▶ ConfigMap flow-aggregator-ca        whom agents trust
-                                   ├▶ the APIService's caBundle           whom kube-apiserver trusts
+    Secret flow-aggregator-ca-tls ─┬▶ Secret flow-aggregator-client-tls   the agents' client certificate
+                                   ├▶ ConfigMap flow-aggregator-ca        the CA for agents
+                                   ├▶ the APIService's caBundle           the CA for kube-apiserver
                                    └▶ a serving certificate, in memory
 
-Every write names the version that was read, so replicas agree on one CA.
+Every write includes the resourceVersion that was read, so replicas agree on one CA.
 """
 
 from __future__ import annotations
 
+import asyncio
 from base64 import b64decode, b64encode
 from collections.abc import Callable
 from typing import Any
@@ -25,6 +26,7 @@ from client.errors import ApiError
 from client.resources import API_SERVICES, CONFIG_MAPS, SECRETS, Resource
 from client.rest import RestClient
 from runtime import log
+from runtime.tls import KeyType
 
 logger = log.get(__name__)
 
@@ -34,15 +36,23 @@ _KEYS = ("tls.crt", "tls.key")
 
 
 class Certificates:
-    def __init__(self, kube: RestClient, namespace: str, address: str) -> None:
-        """``address``: one more name of the serving certificate."""
+    def __init__(
+        self, kube: RestClient, namespace: str, address: str, key_type: KeyType | None = None
+    ) -> None:
+        """Create the certificate manager. ``address`` is an additional name for the serving certificate.
+
+        ``key_type`` is the type of that certificate's key.
+        """
+        self._key_type = key_type
         self._kube = kube
         self._namespace = namespace
         self._names = [name for name in (f"{NAME}.{namespace}.svc", address) if name]
         self._identity: Identity | None = None
 
     async def sync(self) -> Identity:
-        """Make what is missing, damaged or near its end. Raises ApiError, ConnectionFailed."""
+        """Reissue certificates that are missing, damaged or expiring. Raises ApiError and
+        ConnectionFailed.
+        """
         authority = await self._secret(CA_SECRET, None, lambda: create_authority(f"{NAME}-ca"))
         await self._secret(CLIENT_SECRET, authority, lambda: issue(authority, "flow-exporter", client=True))
         published = await self._read(CONFIG_MAPS.path(CA_CONFIG_MAP, self._namespace))
@@ -51,9 +61,8 @@ class Certificates:
         await self._publish_bundle(b64encode(authority.certificate).decode())
         known = self._identity
         if known is None or known.authority != authority.certificate or known.pair.needs_renewal():
-            known = self._identity = Identity(
-                authority.certificate, issue(authority, NAME, names=self._names)
-            )
+            pair = await asyncio.to_thread(issue, authority, NAME, names=self._names, key_type=self._key_type)
+            known = self._identity = Identity(authority.certificate, pair)
         return known
 
     async def _secret(self, name: str, issuer: KeyPair | None, make: Callable[[], KeyPair]) -> KeyPair:
@@ -68,7 +77,7 @@ class Certificates:
         return pair
 
     async def _publish_bundle(self, bundle: str) -> None:
-        """Only where the APIService leads to this aggregator: a cluster may have several."""
+        """Set the APIService's caBundle, if it points to this aggregator; a cluster may have several."""
         path = API_SERVICES.path(f"{VERSION}.{GROUP}")
         spec = (await self._read(path)).get("spec", {})
         if (spec.get("service") or {}).get("namespace") == self._namespace and spec.get("caBundle") != bundle:

@@ -9,11 +9,13 @@ import msgspec
 from msgspec import Meta, field
 
 from client.flowsenders.address import parse_address
-from runtime import config, tls
+from runtime import config, log, tls
 from runtime.config import Section
 from runtime.durations import duration
 from runtime.errors import ConfigurationError
 from runtime.settings import check_address
+
+logger = log.get("aggregator")
 
 DEFAULT_PATH = "/etc/flow-aggregator/flow-aggregator.conf"
 CLICKHOUSE_PORTS = {"tcp": 9000, "tls": 9440, "http": 8123, "https": 8443}
@@ -77,7 +79,7 @@ class ClickHouse(Section):
     tls: ClickHouseTLS = field(default_factory=ClickHouseTLS)
 
     def server(self) -> tuple[str, str, int]:
-        """Raises ConfigurationError, which does not quote the URL: a password may be in it."""
+        """Parse the server URL. Raises ConfigurationError without the URL, which may hold a password."""
         try:
             url = urlsplit(self.database_url)
             host = (url.hostname or "").encode("idna").decode()
@@ -123,6 +125,7 @@ class FlowLogger(Section):
 
 class FlowStreamService(Section):
     enable: bool = False
+    require_authentication: bool = False  # true in the shipped file; older files keep their open port
 
 
 class FlowStore(Section):
@@ -144,7 +147,7 @@ class ClientConnection(Section):
 
 
 class AggregatorConfig(Section):
-    """The file's contents. The last block is antrea-py's own."""
+    """The contents of flow-aggregator.conf. The last block of keys is specific to antrea-py."""
 
     mode: str = "Aggregate"
     active_flow_record_timeout: str = "60s"
@@ -171,17 +174,24 @@ class AggregatorConfig(Section):
 
 
 def seconds(text: str) -> float:
-    """Of a duration in a configuration that has been checked."""
+    """Convert an already validated duration to seconds."""
     return duration(text)
 
 
 def load(path: str) -> AggregatorConfig:
     """Read and check the file; an empty path means the defaults. Raises ConfigurationError."""
-    return checked(config.load(path, AggregatorConfig).value, path) if path else AggregatorConfig()
+    return validate(config.load(path, AggregatorConfig, strict=False), path) if path else AggregatorConfig()
+
+
+def validate(loaded: config.Loaded[AggregatorConfig], path: str) -> AggregatorConfig:
+    """Log the file's warnings and return its checked configuration. Raises ConfigurationError."""
+    for warning in loaded.warnings:
+        logger.warning("%s", warning)
+    return checked(loaded.value, path)
 
 
 def checked(value: AggregatorConfig, path: str) -> AggregatorConfig:
-    """Raises ConfigurationError."""
+    """Validate the configuration and return it. Raises ConfigurationError."""
     _fill_defaults(value)
     value.aggregator_transport_protocol = value.aggregator_transport_protocol.lower()
     _check(value, path)
@@ -190,13 +200,13 @@ def checked(value: AggregatorConfig, path: str) -> AggregatorConfig:
 
 
 def needing_restart(old: AggregatorConfig, new: AggregatorConfig) -> list[str]:
-    """The keys that differ and are read only at the start."""
+    """Return the changed configuration keys that take effect only after a restart."""
     before, now = msgspec.to_builtins(old), msgspec.to_builtins(new)
     return [key for key in READ_ONCE if before[key] != now[key]]
 
 
 def _fill_defaults(section: Section) -> None:
-    """As in upstream's files, "" and 0 stand for the default."""
+    """Replace "" and 0 with each key's default, as upstream does."""
     for key in msgspec.structs.fields(section):
         value = getattr(section, key.name)
         if isinstance(value, Section):

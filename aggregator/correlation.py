@@ -1,8 +1,8 @@
-"""The table of connections: joins what two nodes say of one, and decides when a record goes out.
+"""Join the two nodes' records of each connection, and decide when to export the result.
 
-A record goes out at once when a connection is new and complete, has ended, or has HTTP requests; other news
-waits for the active timeout. Every deadline goes by the caller's clock, and times of one node are compared
-only with times of the same node.
+A record is exported at once when a connection is new and complete, has ended, or has HTTP requests. Other
+updates wait for the active timeout. Deadlines use the caller's clock, and a node's timestamps are compared
+only with its own.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from aggregator import halves
+from aggregator import record_merge
 from aggregator.incidents import Incidents
 from apis.flow.record import EndReason, Flow, FlowType, RuleAction
 from apis.structs import plain_stores
@@ -27,24 +27,27 @@ _ENDED, _ALLOW = EndReason.END_OF_FLOW.value, RuleAction.ALLOW.value
 @plain_stores
 class Connection(msgspec.Struct, gc=False):
     flow: Flow
-    sides: int  # who has reported it
+    sides: int  # which of its nodes have reported it
     heard: float
     source_start: int
     destination_start: int
     requests_side: int  # both nodes may see the HTTP requests; the first to report some counts
-    offset: int = 0  # what turns a time of the destination's node into one of the source's
+    offset: int = 0  # the clock offset that converts the destination Node's times to the source Node's
     told: bool = False  # the sinks have ``flow``, which must not change any more
 
     def current(self) -> Flow:
-        """The record of what has not been told. Many connections never need another than their first."""
+        """Return the record that accumulates this connection's traffic since its last export.
+
+        It is created on demand, because many connections are exported only once.
+        """
         if self.told:
             self.flow, self.told = self.flow.__copy__(), False  # type: ignore[attr-defined]
-            halves.begin_interval(self.flow)
+            record_merge.begin_interval(self.flow)
         return self.flow
 
 
 class Correlator:
-    """``enrich`` adds to a record what the cluster's objects say; ``emit`` gets those that go out."""
+    """The connection table. ``enrich`` adds Kubernetes metadata to a record, and ``emit`` exports records."""
 
     def __init__(
         self, enrich: Callable[[Flow], None], emit: Callable[[Flow], None], incidents: Incidents
@@ -52,13 +55,13 @@ class Correlator:
         self.active, self.inactive, self.patience, self.capacity = 60.0, 90.0, 10.0, 500_000
         self.connections: OrderedDict[Key, Connection] = OrderedDict()  # the longest silent first
         self._unpaired: OrderedDict[Key, float] = OrderedDict()  # since when they wait for the other half
-        self._untold: OrderedDict[Key, float] = OrderedDict()  # since when they have news
+        self._unexported: OrderedDict[Key, float] = OrderedDict()  # time of the oldest pending update
         self._enrich = enrich
         self._emit = emit
         self._incidents = incidents
 
     def take(self, records: Iterable[Flow], now: float) -> None:
-        """The records are the table's from now on."""
+        """Add records to the table, which takes ownership of them."""
         for half in records:
             side, address, port = BOTH, half.source_ip, half.source_transport_port
             if half.flow_type == _INTER_NODE:
@@ -96,11 +99,11 @@ class Correlator:
             half, side, now, start, start, side if half.http_vals else 0
         )
         if side & SOURCE:
-            halves.count_at_source(half, half)
+            record_merge.count_at_source(half, half)
         if side & DESTINATION:
-            halves.count_at_destination(half, half)
+            record_merge.count_at_destination(half, half)
         if side == BOTH:
-            self._tell(key, known)
+            self._export_connection(key, known)
         else:
             self._unpaired[key] = now
 
@@ -112,42 +115,42 @@ class Correlator:
             self._join(key, known, half, side)
         if half.http_vals and known.requests_side in (0, side):
             if flow.http_vals:
-                self._tell(key, known)
+                self._export_connection(key, known)
                 flow = known.current()
             flow.app_protocol_name, flow.http_vals = half.app_protocol_name, half.http_vals
             known.requests_side, urgent = side, True
         if flow.flow_end_reason != _ENDED:
             flow.flow_end_reason, flow.tcp_state = half.flow_end_reason, half.tcp_state
             urgent = urgent or half.flow_end_reason == _ENDED
-        halves.count(flow, half)
+        record_merge.count(flow, half)
         if side & DESTINATION:
-            halves.count_at_destination(flow, half)
+            record_merge.count_at_destination(flow, half)
         if side & SOURCE:
-            halves.count_at_source(flow, half)
+            record_merge.count_at_source(flow, half)
         end = half.flow_end_seconds if side & SOURCE else half.flow_end_seconds + known.offset
         if flow.flow_end_seconds < end < 1 << 32:
             flow.flow_end_seconds = end
         if known.sides != BOTH and key in self._unpaired:
             return
         if urgent:
-            self._tell(key, known)
+            self._export_connection(key, known)
         elif flow.packet_delta_count or flow.reverse_packet_delta_count or flow.flow_end_reason != _ENDED:
-            self._untold.setdefault(key, now)
+            self._unexported.setdefault(key, now)
 
     def _join(self, key: Key, known: Connection, half: Flow, side: int) -> None:
         flow = known.flow
         known.sides = BOTH
         if side == SOURCE:
-            halves.describe_source(flow, half)
+            record_merge.describe_source(flow, half)
             known.source_start = flow.flow_start_seconds = half.flow_start_seconds
             known.offset = half.flow_end_seconds - flow.flow_end_seconds
             flow.flow_end_seconds = half.flow_end_seconds
         else:
-            halves.describe_destination(flow, half)
+            record_merge.describe_destination(flow, half)
             known.destination_start = half.flow_start_seconds
             known.offset = flow.flow_end_seconds - half.flow_end_seconds
         if half.destination_service_port:
-            halves.describe_service(flow, half)
+            record_merge.describe_service(flow, half)
         if abs(known.offset) > CLOCKS_APART and key in self._unpaired:
             text = "The clocks of %.80r and %.80r are %d s apart; records carry the times of the first"
             self._incidents.note(
@@ -155,16 +158,16 @@ class Correlator:
             )
 
     def expire(self, now: float, most: int) -> bool:
-        """Do what is due, for at most so many connections. Whether there may be more."""
+        """Handle the timeouts of at most ``most`` connections. Return whether more may be due."""
         for _ in range(most):
             if key := _oldest(self._unpaired, now - self.patience):
-                self._tell(key, self.connections[key])
+                self._export_connection(key, self.connections[key])
                 flow = self.connections[key].flow
                 if flow.source_pod_name and flow.destination_pod_name:  # kubelet's probes have one half only
                     text = "Only one node has reported the flow from %s to %s, which goes out as it is"
                     self._incidents.note("unpaired", text, flow.source_ip, flow.destination_ip)
-            elif key := _oldest(self._untold, now - self.active):
-                self._tell(key, self.connections[key])
+            elif key := _oldest(self._unexported, now - self.active):
+                self._export_connection(key, self.connections[key])
             elif (key := next(iter(self.connections), None)) and self.connections[
                 key
             ].heard <= now - self.inactive:
@@ -173,18 +176,18 @@ class Correlator:
                 return False
         return True
 
-    def tell_all(self, most: int) -> bool:
-        """As ``expire``, for all news, due or not."""
+    def export_pending(self, most: int) -> bool:
+        """Export up to ``most`` connections' pending updates, due or not. Return whether more may remain."""
         for _ in range(most):
-            key = next(iter(self._unpaired or self._untold), None)
+            key = next(iter(self._unpaired or self._unexported), None)
             if key is None:
                 return False
             self._forget(key)
         return True
 
-    def _tell(self, key: Key, known: Connection) -> None:
+    def _export_connection(self, key: Key, known: Connection) -> None:
         if self._unpaired.pop(key, None) is None:
-            self._untold.pop(key, None)
+            self._unexported.pop(key, None)
         flow, known.told = known.flow, True
         self._enrich(flow)
         self._emit(flow)
@@ -193,8 +196,8 @@ class Correlator:
 
     def _forget(self, key: Key) -> None:
         known = self.connections.pop(key)
-        if key in self._unpaired or key in self._untold:
-            self._tell(key, known)
+        if key in self._unpaired or key in self._unexported:
+            self._export_connection(key, known)
 
 
 def _oldest(waiting: OrderedDict[Key, float], before: float) -> Key | None:
@@ -203,7 +206,7 @@ def _oldest(waiting: OrderedDict[Key, float], before: float) -> Key | None:
 
 
 def _is_another(known: Connection, half: Flow, side: int) -> bool:
-    """The ports are used again, or a policy has changed its mind."""
+    """Return whether the record starts a new connection, because of port reuse or a changed verdict."""
     flow = known.flow
     return (
         half.flow_start_seconds != (known.source_start if side & SOURCE else known.destination_start)

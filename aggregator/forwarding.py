@@ -1,4 +1,4 @@
-"""The sink flowCollector: IPFIX or JSON to somebody's collector."""
+"""The flowCollector sink, which sends IPFIX or JSON to an external collector."""
 
 from __future__ import annotations
 
@@ -28,8 +28,9 @@ TIMEOUT = 30.0
 
 
 class CollectorSink(Sink):
-    """IPFIX has no acknowledgements. A batch that fails half written counts as dropped: sent again, some of
-    its bytes would be counted twice."""
+    """Sends records to a collector. IPFIX has no acknowledgements, so a partly written batch is dropped;
+    resending it would count some bytes twice.
+    """
 
     name = "flowCollector"
 
@@ -58,7 +59,7 @@ class CollectorSink(Sink):
             await self._keep_connected()
         finally:
             if self._queue:
-                logger.warning("flowCollector ends with %d records unsent", len(self._queue))
+                logger.warning("flowCollector stopped with %d records unsent", len(self._queue))
                 self.dropped += len(self._queue)
                 self._queue.clear()
 

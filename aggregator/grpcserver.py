@@ -1,4 +1,4 @@
-"""A gRPC server for one method that answers with a stream, whose messages stay bytes."""
+"""A gRPC server for a single server-streaming method, which handles messages as raw bytes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _OPTIONS = (
     ("grpc.so_reuseport", 0),
     ("grpc.keepalive_time_ms", 60_000),  # finds peers that have vanished
     ("grpc.server_handshake_timeout_ms", 30_000),
-    ("grpc.http2.bdp_probe", 0),  # with it, megabytes of each peer would wait here instead of there
+    ("grpc.http2.bdp_probe", 0),  # probing would let each peer queue megabytes in this process
 )
 
 
@@ -23,7 +23,7 @@ _OPTIONS = (
 async def serving(
     handler: grpc.GenericRpcHandler, host: str, port: int, identity: Identity, *, calls: int
 ) -> AsyncIterator[None]:
-    """``calls``: how many there may be at once. Raises ConfigurationError where the port cannot be had."""
+    """Serve at most ``calls`` concurrent calls. Raises ConfigurationError if the port is unavailable."""
     options = (*_OPTIONS, ("grpc.max_allowed_incoming_connections", 2 * calls))
     server = grpc.aio.server(handlers=[handler], options=options, maximum_concurrent_rpcs=calls)
     credentials = grpc.ssl_server_credentials([(identity.pair.key, identity.pair.certificate)])

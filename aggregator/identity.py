@@ -1,4 +1,4 @@
-"""What the aggregator shows its exporters, and whom it trusts."""
+"""The aggregator's TLS certificate, and the CA that it trusts."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class Identity:
     pair: KeyPair
 
     def mutual_tls(self) -> ssl.SSLContext:
-        """Trusts this CA alone."""
+        """Return a server context that requires a client certificate from this CA."""
         context = ServingTLS(self.pair).context
         context.load_verify_locations(cadata=self.authority.decode())
         context.verify_mode = ssl.CERT_REQUIRED

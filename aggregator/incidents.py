@@ -1,4 +1,4 @@
-"""What goes wrong with incoming records: each time counted, and logged once a minute for each kind."""
+"""Count errors in incoming records, and log each kind at most once a minute."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ class Incidents:
 
     @property
     def dropped(self) -> int:
-        """A message that cannot be read counts as one record."""
+        """The number of dropped records. An unreadable message counts as one."""
         return self.counts["malformed"] + self.counts["template"] + self.counts["lost"]
 
     def note(self, kind: str, text: str, *values: object, count: int = 1, topic: str = "") -> None:
-        """``topic``: one of a few, each of which is logged by itself."""
+        """Count and log an incident. Each ``topic``, from a small fixed set, is rate-limited separately."""
         self.counts[kind] += count
         if (now := time.monotonic()) >= self._quiet_until.get((kind, topic), 0):
             self._quiet_until[kind, topic] = now + QUIET_SECONDS

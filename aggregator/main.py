@@ -1,4 +1,4 @@
-"""flow-aggregator: the process."""
+"""The entry point of the flow-aggregator process."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from aggregator.metadata import Metadata, cluster_uuid
 from aggregator.parts import Parts
 from aggregator.pipeline import Pipeline
 from aggregator.reloading import ConfigFile
+from aggregator.streamaccess import StreamAccess
 from apiserver.certificates import ServingTLS
 from apiserver.delegation import Access
 from apiserver.diagnostics.paths import register_diagnostics
@@ -34,6 +35,12 @@ from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
 
 logger = log.get("aggregator")
+
+_EXPIRATION = metrics.Gauge(
+    "antrea_flow_aggregator_certificate_expiration_seconds",
+    "When the serving certificate expires, in seconds since 1970.",
+    registry=metrics.REGISTRY,
+)
 
 FILE_SECONDS = 1.0  # between two looks at the configuration
 CERTIFICATE_SECONDS = 30.0
@@ -58,7 +65,9 @@ class Aggregator:
         self._tls = ServingTLS(identity.pair, ask_clients=True)
         self._server = ApiServer(title="Antrea flow aggregator", version=version.document())
         self._pipeline = Pipeline(Metadata(cluster))
-        self._parts = Parts(self._pipeline, kube, outputs.store(self._config, self._server))
+        self._access = Access(kube, self._config.run_dir, "", self._tls.trust_clients)
+        readers = StreamAccess(self._access.tokens, self._access.authorizer)
+        self._parts = Parts(self._pipeline, kube, outputs.store(self._config, self._server), readers)
         self._collecting = False
 
     async def start(self, supervisor: Supervisor, certificates: Certificates) -> None:
@@ -77,7 +86,7 @@ class Aggregator:
 
     def _name_sinks(self) -> None:
         logger.info(
-            "Collecting in mode %s for: %s", self._config.mode, ", ".join(self._pipeline.sinks) or "nobody"
+            "Collecting in mode %s for: %s", self._config.mode, ", ".join(self._pipeline.sinks) or "no sink"
         )
 
     async def _listen(self, supervisor: Supervisor) -> None:
@@ -87,7 +96,7 @@ class Aggregator:
             tls.minimum_version(own.tls_min_version, source),
             tls.cipher_suites(own.tls_cipher_suites, source),
         )
-        access = Access(self._kube, self._config.run_dir, "", self._tls.trust_clients)
+        access = self._access
         server.authenticators, server.authorizer = access.authenticators, access.authorizer
         server.holding.known = access.is_proxy
         server.health.add("collectors", lambda: None if self._collecting else "not listening yet", live=False)
@@ -95,6 +104,7 @@ class Aggregator:
         reports = Reports(self._pipeline)
         reports.serve(server)
         metrics.REGISTRY.register(reports)
+        _EXPIRATION.set_function(lambda: self._tls.pair.leaf.not_valid_after_utc.timestamp())
         supervisor.start("front-proxies", access.run)
         listener = Listener(server, LIMITS)
         supervisor.on_close("the API server", lambda: listener.close(grace=0.2))
@@ -114,7 +124,7 @@ class Aggregator:
                 self._tls.reload(self._identity.pair)
 
     async def _follow(self) -> None:
-        """Keep the parts as the file and the certificates want them."""
+        """Apply changes of the configuration file and the certificates to the running components."""
         file, complaint = ConfigFile(self._settings.path, self._config), ""
         while True:
             await asyncio.sleep(FILE_SECONDS)
@@ -124,7 +134,7 @@ class Aggregator:
                 complaint = ""
             except (ConfigurationError, OSError) as error:
                 if str(error) != complaint:
-                    logger.error("A change is not in force: %s", error)
+                    logger.error("Failed to apply a configuration change: %s", error)
                 complaint = str(error)
             if sinks != set(self._pipeline.sinks):
                 self._name_sinks()
@@ -136,7 +146,7 @@ async def _insist(ask: Callable[[], Awaitable[T]]) -> T:
         try:
             return await ask()
         except (ApiError, ConnectionFailed) as error:
-            logger.warning("The Kubernetes API will be asked again: %s", error)
+            logger.warning("A Kubernetes API request failed, retrying: %s", error)
         await backoff.wait()
 
 
@@ -145,7 +155,10 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
     kube = RestClient(endpoint, user_agent=f"{NAME}/{version.FULL}")
     supervisor.on_close("the connections to the Kubernetes API", kube.close)
     namespace = os.environ.get("POD_NAMESPACE") or NAME
-    certificates = Certificates(kube, namespace, settings.config.flow_aggregator_address)
+    suites = tls.cipher_suites(settings.config.api_server.tls_cipher_suites, settings.source)
+    certificates = Certificates(
+        kube, namespace, settings.config.flow_aggregator_address, tls.required_key_type(suites)
+    )
     identity, cluster = await _insist(certificates.sync), await _insist(lambda: cluster_uuid(kube))
     await Aggregator(settings, kube, identity, cluster).start(supervisor, certificates)
 

@@ -1,4 +1,4 @@
-"""What the cluster's objects add to a record: the pod at the far end, labels, UIDs."""
+"""Add Kubernetes metadata to records: the remote Pod, labels and UIDs."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def _uid(raw: bytes | msgspec.Raw) -> str:
 
 
 async def cluster_uuid(kube: RestClient) -> str:
-    """The one that Antrea has given the cluster, if it has; else the UID of kube-system."""
+    """Return the UUID in antrea-cluster-identity, or else the UID of kube-system."""
     try:
         identity = await kube.request("GET", CONFIG_MAPS.path("antrea-cluster-identity", "kube-system"))
         return str(uuid.UUID(identity.json()["data"]["uuid"]))
@@ -114,7 +114,9 @@ class Metadata:
                 del self._holders[address]
 
     def _find(self, address: str, namespace: str, name: str, start: int) -> Pod | None:
-        """The time decides only between several who have had the address: the node's clock may be wrong."""
+        """Find a record's Pod. The time only chooses among Pods that had the same IP, as clocks may
+        be wrong.
+        """
         found = None
         for pod in self._holders.get(address, ()):
             if not name or (pod.name == name and pod.namespace == namespace):

@@ -1,8 +1,9 @@
-"""Which sinks a configuration asks for. One that is off imports no library."""
+"""Create the sinks that the configuration enables. The libraries of disabled sinks are not imported."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from importlib.util import find_spec
 
 from aiohttp import web
 
@@ -18,11 +19,14 @@ from apiserver.endpoints import Endpoint
 from apiserver.request import Context
 from apiserver.resources import ResourceInfo
 from apiserver.server import ApiServer
+from runtime.errors import ConfigurationError
 
 
 def wanted(config: AggregatorConfig, cluster: str) -> Iterator[tuple[str, object, Callable[[], Sink]]]:
-    """Of each: its section's name, the settings whose change makes it anew, and what makes it (in a thread;
-    it may raise ConfigurationError)."""
+    """Yield each enabled sink's name, the settings whose change restarts it, and its factory.
+
+    The factory runs in a thread and may raise ConfigurationError.
+    """
     if config.flow_collector.enable:
         settings = (config.flow_collector, config.cluster_id, config.record_buffer_size)
         yield "flowCollector", settings, lambda: CollectorSink(config, cluster)
@@ -33,16 +37,17 @@ def wanted(config: AggregatorConfig, cluster: str) -> Iterator[tuple[str, object
             lambda: ClickHouseSink(config.click_house, config.certificate_dir),
         )
     if config.s3_uploader.enable:
-        yield "s3Uploader", config.s3_uploader, lambda: S3Sink(config.s3_uploader)
+        yield "s3Uploader", config.s3_uploader, lambda: _s3_sink(config)
     if config.flow_logger.enable:
         yield "flowLogger", config.flow_logger, lambda: LogSink(config.flow_logger)
 
 
 def store(config: AggregatorConfig, server: ApiServer) -> Sink | None:
-    """The embedded store, served as flows.flow.antrea.io."""
+    """Set up the embedded flow store and serve it as flows.flow.antrea.io."""
     if not config.flow_store.enable or config.mode != "Aggregate":
         server.register(_NoStore())
         return None
+    _require_duckdb("flowStore.enable")
     from aggregator.store.endpoint import FlowEndpoint
     from aggregator.store.sink import FlowStore
 
@@ -51,8 +56,22 @@ def store(config: AggregatorConfig, server: ApiServer) -> Sink | None:
     return made
 
 
+def _s3_sink(config: AggregatorConfig) -> Sink:
+    if config.s3_uploader.record_format == "Parquet":
+        _require_duckdb("s3Uploader.recordFormat: Parquet")
+    return S3Sink(config.s3_uploader)
+
+
+def _require_duckdb(setting: str) -> None:
+    if find_spec("duckdb") is None:
+        raise ConfigurationError(
+            f'{setting} needs DuckDB, which is in the extra "store": '
+            "run `pip install '.[store]'` in a checkout, or change the setting."
+        )
+
+
 class _NoStore(Endpoint):
-    """Keeps the APIService available: one that is not holds up the deletion of every Namespace."""
+    """Serves the API while the store is off: an unavailable APIService blocks every Namespace deletion."""
 
     def __init__(self) -> None:
         super().__init__(

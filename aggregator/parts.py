@@ -1,4 +1,4 @@
-"""The parts that come and go with configuration and certificates: sinks, collectors, watches."""
+"""Start, stop and restart sinks, collectors and watches when the configuration or certificates change."""
 
 from __future__ import annotations
 
@@ -14,33 +14,41 @@ from aggregator.config import AggregatorConfig
 from aggregator.identity import Identity
 from aggregator.pipeline import Pipeline
 from aggregator.sink import Sink
+from aggregator.streamaccess import StreamAccess
 from aggregator.streamservice import FlowStream
 from client.reflector import Reflector
 from client.resources import NODES, SERVICES
 from client.rest import RestClient
+from runtime import log
 from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
 
+logger = log.get("aggregator")
+
 CLOSING_SECONDS = 20.0  # for a sink that is replaced to deliver what it holds
-COLLECTORS = ("ipfix", "grpc")  # at their end they hand the pipeline what they have read
+COLLECTORS = ("ipfix", "grpc")  # when stopped, they pass their remaining records to the pipeline
 
 
 class Part(NamedTuple):
     name: str
-    depends_on: object  # when this changes, the part is made anew
+    depends_on: object  # the component restarts when this changes
     running: Callable[[], AbstractAsyncContextManager[None]]
 
 
 class Parts:
-    def __init__(self, pipeline: Pipeline, kube: RestClient, store: Sink | None) -> None:
+    def __init__(
+        self, pipeline: Pipeline, kube: RestClient, store: Sink | None, readers: StreamAccess | None = None
+    ) -> None:
+        self._readers = readers
         self._pipeline = pipeline
         self._kube = kube
         self._store = store
         self._running: dict[str, tuple[object, AsyncExitStack]] = {}
 
     async def apply(self, config: AggregatorConfig, identity: Identity) -> None:
-        """What has not changed goes on undisturbed. Raises ConfigurationError for a part that cannot start,
-        once all others have."""
+        """Restart the components whose settings changed. If one fails to start, raise ConfigurationError
+        after starting the others.
+        """
         self._pipeline.configure(config)
         wanted = {part.name: part for part in self._wanted(config, identity)}
         await self._stop(*self._running.keys() - wanted.keys())
@@ -78,9 +86,8 @@ class Parts:
         for name, depends_on, make in outputs.wanted(config, metadata.cluster):
             yield Part(name, depends_on, partial(self._sink, name, make))
         if config.flow_stream_service.enable:
-            yield Part(
-                "stream", (identity, config.record_buffer_size), partial(self._stream, config, identity)
-            )
+            settings = (identity, config.record_buffer_size, config.flow_stream_service)
+            yield Part("stream", settings, partial(self._stream, config, identity))
         if metadata.with_uids:
             for resource, table in ((NODES, metadata.nodes), (SERVICES, metadata.services)):
                 follow = Reflector(self._kube, resource.path(), table).run
@@ -106,7 +113,16 @@ class Parts:
 
     @asynccontextmanager
     async def _stream(self, config: AggregatorConfig, identity: Identity) -> AsyncIterator[None]:
-        stream = FlowStream(config.record_buffer_size)
+        required = config.flow_stream_service.require_authentication
+        if not required:
+            logger.warning(
+                "Any client can read all flows on port %d: give the readers tokens, and set "
+                "flowStreamService.requireAuthentication to true",
+                config.listen.stream_port,
+            )
+        elif self._readers is None:
+            raise ConfigurationError("flowStreamService.requireAuthentication needs a StreamAccess.")
+        stream = FlowStream(config.record_buffer_size, self._readers if required else None)
         async with (
             stream.serving(config.listen.address, config.listen.stream_port, identity),
             self._sink(stream.name, lambda: stream),

@@ -1,4 +1,4 @@
-"""The way of a record: collectors ─▶ correlation (in mode Aggregate) ─▶ metadata ─▶ sinks."""
+"""The record pipeline: collectors ─▶ correlation (in Aggregate mode) ─▶ metadata ─▶ sinks."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from aggregator.metadata import Metadata
 from aggregator.sink import Sink
 from apis.flow.batch import Batch
 from apis.flow.record import Flow
+from runtime.pace import Pace
 
 STEP = 256  # records in one step of the event loop
 TICK = 0.2  # seconds that a record waits for others at most
@@ -42,11 +43,15 @@ class Pipeline:
         self.metadata.with_uids = config.flow_collector.enable and config.flow_collector.include_k8s_uids
 
     async def feed(self, batch: Batch) -> None:
-        """``take``, in steps. Meanwhile the collector is not read from."""
+        """Process a batch of flow records, yielding to the sinks between chunks.
+
+        The collector is not read until this returns.
+        """
         async with self._turn:
             flows = batch.flows()
             for start in range(0, len(flows), STEP):
                 self.take(flows[start : start + STEP])
+                # Flow control, not time slicing: each sink gets a turn for every step of records.
                 await asyncio.sleep(YIELDED if any(sink.lags() for sink in self.sinks.values()) else 0)
 
     def take(self, flows: list[Flow]) -> None:
@@ -75,7 +80,7 @@ class Pipeline:
 
     @asynccontextmanager
     async def paused(self) -> AsyncIterator[None]:
-        """Exporters wait, so that a sink can be replaced without a gap."""
+        """Pause input from exporters, so that a sink can be replaced without losing records."""
         async with self._turn:
             yield
 
@@ -91,16 +96,17 @@ class Pipeline:
             await self._work_off(lambda: self.correlator.expire(time.monotonic(), STEP))
 
     async def flush(self) -> None:
-        """Hand the sinks all that they have not heard yet."""
-        await self._work_off(lambda: self.correlator.tell_all(STEP))
+        """Send all unexported updates to the sinks."""
+        await self._work_off(lambda: self.correlator.export_pending(STEP))
 
     async def _work_off(self, step: Callable[[], bool]) -> None:
         async with self._turn:
-            more = True
+            more, pace = True, Pace()
             while more:
                 more = step()
                 self._deliver()
-                await asyncio.sleep(0)
+                if pace.due():
+                    await pace.yield_to_loop()
 
     def _deliver(self) -> None:
         if flows := self._ready[:]:

@@ -1,4 +1,4 @@
-"""Changes of flow-aggregator.conf while the process runs."""
+"""Reload flow-aggregator.conf when it changes."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ logger = log.get("aggregator")
 
 
 class ConfigFile:
-    """A text counts once two looks in a row have found it. Half a file is often valid, and would end the
-    sinks of its other half, with the records that wait in them."""
+    """Polls the configuration file, and accepts a change once two reads in a row agree.
+
+    A half-written file is often valid, and would stop the missing sinks and lose their queued records.
+    """
 
     def __init__(self, path: str, running: config.AggregatorConfig) -> None:
         self._path, self._running = path, running
@@ -22,7 +24,7 @@ class ConfigFile:
         self._complaint = ""
 
     def look(self) -> config.AggregatorConfig:
-        """What is to be in force. It blocks, and logs why a change is not."""
+        """Read the file and return the configuration to use. It blocks, and logs why a change is rejected."""
         try:
             before, self._seen = self._seen, Path(self._path).read_bytes() if self._path else b""
             if self._seen == before and before not in (b"", self._judged):
@@ -31,12 +33,12 @@ class ConfigFile:
             self._complaint = ""
         except (ConfigurationError, userfiles.UserFileError, OSError) as error:
             if str(error) != self._complaint:
-                logger.error("A change is not in force: %s", error)
+                logger.error("Failed to apply a configuration change: %s", error)
             self._complaint = str(error)
         return self._running
 
     def _adopt(self, text: str) -> None:
-        new = config.checked(parse(text, config.AggregatorConfig, self._path).value, self._path)
+        new = config.validate(parse(text, config.AggregatorConfig, self._path, strict=False), self._path)
         if fixed := ", ".join(config.needing_restart(self._running, new)):
             raise ConfigurationError(f"{fixed} cannot change while it runs: restart flow-aggregator.")
         if new != self._running:

@@ -1,4 +1,4 @@
-"""Where flow records go."""
+"""The interface of destinations for flow records."""
 
 from __future__ import annotations
 
@@ -15,12 +15,13 @@ class Sink(Protocol):
     problem: str  # why records do not arrive at present; empty while they do
 
     def take(self, flows: Sequence[Flow]) -> None:
-        """Never blocks; what a bounded queue cannot hold counts as dropped. Sinks share the records, and
-        nobody changes them any more."""
+        """Queue records without blocking, and count any overflow as dropped. Sinks must not modify
+        records.
+        """
 
     def lags(self) -> bool:
-        """Whether it works, but needs more of the processors lest it drop records."""
+        """Whether the sink works, but will drop records unless it gets more CPU time."""
         return False
 
     async def run(self) -> None:
-        """Deliver until cancelled, through failures too."""
+        """Deliver the queued records until cancelled, continuing after failures."""

@@ -1,4 +1,4 @@
-"""Where agents' records arrive. Each port is read by a process of its own, beside the one that joins flows.
+"""Receive the agents' records. Each port has its own collector process.
 
-``process`` is the aggregator's end, and ``relay`` the collector's. All else runs in the collector.
+``process`` runs in the aggregator, and talks to ``relay`` in the collector. The rest runs in the collector.
 """

@@ -1,6 +1,7 @@
-"""A collector's process. Its arguments are a protocol and the number of a bound socket.
+"""The entry point of a collector process. Its arguments are a protocol and a bound socket's descriptor.
 
-Its standard input is the socket pair to the aggregator, which sends the identity. Both end together.
+Its standard input is a socket pair to the aggregator, which sends the TLS certificates over it. The collector
+exits together with the aggregator.
 """
 
 from __future__ import annotations
@@ -12,19 +13,18 @@ from functools import partial
 
 import uvloop
 
-from aggregator import children
 from aggregator.collectors import exportservice, ipfix, relay
 from aggregator.collectors.listener import accept
 from aggregator.identity import Identity
-from runtime import garbage
+from runtime import garbage, worker
 
 LINGER_SECONDS = 0.6  # at the end, for reading what has arrived
-DATAGRAMS_AHEAD = 4 << 20  # bytes of their records that wait for a busy aggregator: they cannot be held back
+DATAGRAMS_AHEAD = 4 << 20  # bytes of UDP records to buffer for a busy aggregator; UDP has no flow control
 
 
 async def collect(protocol: str, sock: socket.socket) -> None:
     reader, writer = await asyncio.open_unix_connection(sock=socket.socket(fileno=sys.stdin.fileno()))
-    identity, out = await relay.read(reader, Identity), relay.Relay(writer)
+    identity, out = await worker.read(reader, Identity), relay.Relay(writer)
     tls = identity.mutual_tls() if protocol in ("tls", "grpc") else None
     sock.setblocking(False)
     if protocol == "udp":
@@ -53,8 +53,8 @@ async def collect(protocol: str, sock: socket.socket) -> None:
 
 
 def main() -> None:
-    children.end_with_parent()
-    garbage.keep_collections_short()
+    worker.end_with_parent()
+    garbage.configure_gc()
     try:
         uvloop.run(collect(sys.argv[1], socket.socket(fileno=int(sys.argv[2]))))
     except* (EOFError, ConnectionError):

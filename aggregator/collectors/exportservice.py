@@ -1,4 +1,4 @@
-"""FlowExportService: records over gRPC, from exporters with a certificate of the aggregator's CA."""
+"""Receive flow records over gRPC (FlowExportService) from exporters that the aggregator's CA certified."""
 
 from __future__ import annotations
 

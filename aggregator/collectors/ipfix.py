@@ -1,4 +1,4 @@
-"""IPFIX over TCP, TLS and UDP."""
+"""Receive IPFIX flow records over TCP, TLS and UDP."""
 
 from __future__ import annotations
 

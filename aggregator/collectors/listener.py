@@ -1,4 +1,4 @@
-"""The sockets on which exporters arrive."""
+"""Listening sockets for exporters."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Session = Callable[[asyncio.StreamReader, asyncio.StreamWriter, str], Awaitable[
 
 
 def bind(host: str, port: int, setting: str, kind: int) -> socket.socket:
-    """Raises ConfigurationError, which names ``setting``, where the port cannot be had."""
+    """Bind a socket. Raises ConfigurationError, naming ``setting``, if the port is unavailable."""
     ipv6 = ":" in host if host else socket.has_dualstack_ipv6()
     sock = socket.socket(socket.AF_INET6 if ipv6 else socket.AF_INET, kind)
     if ipv6:
@@ -55,7 +55,7 @@ async def readable(sock: socket.socket) -> None:
 async def accept(
     relay: Relay, listening: socket.socket, tls: ssl.SSLContext | None, session: Session
 ) -> None:
-    """By hand, because asyncio's servers neither bound handshakes nor tell of those that fail."""
+    """Accept connections. asyncio's servers neither limit TLS handshakes nor report failed ones."""
     sessions: set[asyncio.Task[None]] = set()
     try:
         while True:

@@ -1,7 +1,6 @@
-"""A collector as the aggregator sees it: a port, and a process that is started when somebody comes there.
+"""Own a collector's port, and start its process when the first exporter connects.
 
-The port stays the aggregator's. So a way that nobody uses costs no memory, and exporters that come while a
-process is replaced wait instead of being refused.
+An unused protocol therefore costs no memory, and exporters wait instead of failing while a process restarts.
 """
 
 from __future__ import annotations
@@ -11,17 +10,16 @@ import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 
-from aggregator import children
 from aggregator.collectors import relay
 from aggregator.collectors.listener import bind, readable
 from aggregator.identity import Identity
 from aggregator.pipeline import Pipeline
-from runtime import interpreter, log
+from runtime import interpreter, log, worker
 from runtime.tasks import Supervisor
 
 logger = log.get(__name__)
 
-COMMAND = children.command("aggregator.collectors")
+COMMAND = worker.command("aggregator.collectors")
 CLOSING_SECONDS = 1.0  # for reading what has arrived, and handing it over
 AGAIN_SECONDS = 1.0  # after a process has ended by itself
 
@@ -30,7 +28,7 @@ AGAIN_SECONDS = 1.0  # after a process has ended by itself
 async def collecting(
     pipeline: Pipeline, host: str, port: int, protocol: str, identity: Identity
 ) -> AsyncIterator[None]:
-    """``protocol``: grpc, tcp, tls or udp. Raises ConfigurationError where the port cannot be had."""
+    """Run a collector for grpc, tcp, tls or udp. Raises ConfigurationError if the port is unavailable."""
     setting = "grpcPort" if protocol == "grpc" else "ipfixPort"
     with bind(host, port, setting, socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM) as sock:
         collector, supervisor = _Collector(pipeline, sock, protocol, identity), Supervisor()
@@ -77,15 +75,15 @@ class _Collector:
                 async with asyncio.timeout(CLOSING_SECONDS):
                     await self._ended.wait()
             except TimeoutError:
-                logger.warning("The process that reads %s is ended with what it holds", self._protocol)
+                logger.warning("Killing the %s collector; its buffered records are lost", self._protocol)
 
     async def _serve(self) -> int:
-        """Returns the process's status."""
+        """Run the collector process once and return its exit status."""
         ours, theirs = socket.socketpair()
         with theirs:
             reader, writer = await asyncio.open_unix_connection(sock=ours, limit=1 << 18)
             with closing(writer):
-                relay.write(writer, self._identity)
+                worker.write(writer, self._identity)
                 self._writer = writer
                 self._ended.clear()
                 process = await asyncio.create_subprocess_exec(
@@ -109,7 +107,7 @@ class _Collector:
         try:
             while True:
                 try:
-                    delivery = await relay.read(reader, relay.Delivery)
+                    delivery = await worker.read(reader, relay.Delivery)
                 except (EOFError, OSError):
                     return
                 pipeline.exporters += delivery.exporters - exporters

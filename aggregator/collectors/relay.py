@@ -1,36 +1,22 @@
-"""What a collector tells the aggregator, over a socket pair."""
+"""Send a collector's records and events to the aggregator over a socket pair."""
 
 from __future__ import annotations
 
 import asyncio
-import struct
 from collections.abc import Callable
-from typing import TypeVar
 
 import msgspec
 
 from apis.flow.batch import Batch
+from runtime import worker
 
 QUIET_SECONDS = 0.05
-_LENGTH = struct.Struct("!I")
-T = TypeVar("T")
 
 
 class Delivery(msgspec.Struct, array_like=True):
     batches: list[Batch]
-    incidents: dict[str, tuple[str, int]]  # by kind: the first one's sentence, and how many there were
+    incidents: dict[str, tuple[str, int]]  # by kind: the first error message and the count
     exporters: int  # that are connected
-
-
-def write(writer: asyncio.StreamWriter, message: object) -> None:
-    data = msgspec.msgpack.encode(message)
-    writer.write(_LENGTH.pack(len(data)) + data)
-
-
-async def read(reader: asyncio.StreamReader, kind: type[T]) -> T:
-    """Raises EOFError and OSError."""
-    (length,) = _LENGTH.unpack(await reader.readexactly(_LENGTH.size))
-    return msgspec.msgpack.decode(await reader.readexactly(length), type=kind)
 
 
 class Relay:
@@ -51,27 +37,27 @@ class Relay:
         self._news.set()
 
     async def feed(self, decode: Callable[[], list[Batch]]) -> None:
-        """Waits while the aggregator is behind. Meanwhile the exporter is not read from."""
+        """Decode and forward records. Waits while the aggregator is behind, which slows the exporter down."""
         async with self._turn:
             await self._writer.drain()
             self.send(decode())
             await asyncio.sleep(0)
 
     def send(self, batches: list[Batch]) -> None:
-        write(self._writer, Delivery(batches, self._incidents, self._exporters))
+        worker.write(self._writer, Delivery(batches, self._incidents, self._exporters))
         self._deliveries += 1
         self._incidents = {}
         self._news.clear()
 
     async def quiet(self) -> None:
-        """Until nothing comes any more."""
+        """Wait until no more records arrive."""
         before = -1
         while before != self._deliveries or self._turn.locked():
             before = self._deliveries
             await asyncio.sleep(QUIET_SECONDS)
 
     async def run(self) -> None:
-        """Tells the news that no records take along."""
+        """Send pending events when there are no records to carry them."""
         while True:
             await self._news.wait()
             await self.feed(list)

@@ -1,1 +1,1 @@
-"""Where flow records are written: ClickHouse, S3 and a log, and what the store has in common with them."""
+"""Sinks that write flow records to ClickHouse, S3 or a log file, and code shared with the embedded store."""

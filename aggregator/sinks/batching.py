@@ -1,7 +1,7 @@
-"""What sinks have in common whose libraries block: a bounded queue, and a thread that empties it in batches.
+"""The base of sinks with blocking libraries: a bounded queue, and a thread that writes it in batches.
 
-Records wait as bytes, so the queue has a bound however long their texts are. Unless a sink packs them in its
-own way these are lines of JSON, which DuckDB and ClickHouse read without the interpreter.
+Records are queued as bytes, so the bound holds however long they are. The default format is JSON lines, which
+DuckDB and ClickHouse parse outside the interpreter.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ T = TypeVar("T")
 
 
 class Unavailable(Exception):
-    """Nothing can be written now; the batch is tried again."""
+    """The destination is temporarily unavailable. The batch is retried."""
 
 
 class Refused(Exception):
-    """This batch will never be taken; it is dropped."""
+    """The destination rejected the batch permanently. The batch is dropped."""
 
 
 def library(module: str) -> Any:
-    """One of the extra "sinks", which the image has. Raises Unavailable."""
+    """Import a module of the "sinks" extra. Raises Unavailable if it is not installed."""
     try:
         return import_module(module)
     except ImportError as error:
@@ -51,10 +51,13 @@ def library(module: str) -> Any:
 
 
 class BatchingSink(Sink):
-    """Subclasses implement ``write`` and, if they need them, ``tend`` and ``close``, all for one thread."""
+    """A sink that queues records and writes them in batches from one thread.
+
+    Subclasses implement ``write``, and optionally ``tend`` and ``close``. All three run in that thread.
+    """
 
     queue_bytes = 64 << 20  # beyond it the oldest records are dropped
-    batch_bytes = 16 << 20  # with so much waiting the interval is not waited for
+    batch_bytes = 16 << 20  # a backlog of this size is written without waiting for the interval
     batch_records = 1 << 20
 
     def __init__(self, name: str, interval: float) -> None:
@@ -70,15 +73,15 @@ class BatchingSink(Sink):
         self._thread = ThreadPoolExecutor(1, name)
 
     def pack(self, flows: Sequence[Flow]) -> bytes:
-        """A chunk for ``write``, of at least one record. This runs in the event loop."""
+        """Encode one or more records as a chunk for ``write``. This runs in the event loop."""
         return json_lines([_slim(flow) for flow in flows])
 
     def write(self, chunks: Sequence[bytes]) -> None:
-        """Raises Unavailable, OSError or Refused."""
+        """Write one batch. Raises Unavailable, OSError or Refused."""
         raise NotImplementedError
 
     def tend(self) -> None:
-        """Called at the start, and in each interval without records. Raises as ``write`` does."""
+        """Do optional maintenance at startup and in each interval without records. Raises like ``write``."""
 
     def close(self) -> None:
         pass
@@ -124,7 +127,7 @@ class BatchingSink(Sink):
             while self._queue and not self.problem:
                 await self.flush()
             if self._records:
-                logger.warning("%s ends with %d records unwritten", self.name, self._records)
+                logger.warning("%s stopped with %d records unwritten", self.name, self._records)
             while self._queue:
                 self.dropped += self._pop()[1]
             raise
@@ -185,7 +188,7 @@ class BatchingSink(Sink):
 
     def _report(self, problem: str) -> None:
         if problem and not self.problem:
-            logger.error("%s takes no records: %s", self.name, problem)
+            logger.error("Failed to write records to %s: %s", self.name, problem)
         elif self.problem and not problem:
             logger.info("%s works again; %d records were dropped so far", self.name, self.dropped)
         self.problem = problem

@@ -1,4 +1,4 @@
-"""Records into ClickHouse's table ``flows``, whichever of their columns it has."""
+"""Write records to ClickHouse's ``flows`` table, using whichever columns it has."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _UNUSED = {*range(len(Flow.__struct_fields__))} - {*PLACES.values()}
 
 
 class ClickHouseSink(BatchingSink):
-    """Raises ConfigurationError."""
+    """The ClickHouse sink. Its constructor raises ConfigurationError for invalid settings."""
 
     queue_bytes = 256 << 20
     batch_records = 20_000  # however well they pack: the driver wants them all as objects

@@ -1,4 +1,4 @@
-"""ClickHouse's two protocols: the native one of tcp:// and tls://, and HTTP. Everything here blocks."""
+"""Blocking clients for ClickHouse's native protocol (tcp:// and tls://) and its HTTP interface."""
 
 from __future__ import annotations
 
@@ -33,15 +33,18 @@ _unpack = msgspec.msgpack.Decoder(Batch).decode
 
 
 def connection_to(settings: config.ClickHouse, ca_file: Path) -> Native | Http:
-    """Raises ConfigurationError."""
+    """Return a connection for the URL's protocol. Raises ConfigurationError."""
     scheme, host, port = settings.server()
     arguments = settings, host, port, scheme in ("tls", "https"), ca_file
     return Http(*arguments) if scheme.startswith("http") else Native(_Driver(*arguments))
 
 
 class _Connection:
-    """``rows`` and ``insert`` raise Unavailable and Refused. ``insert`` takes the columns' types by
-    their names, and returns the number of records."""
+    """The base class of ClickHouse connections.
+
+    ``insert`` takes the column types by name, and returns the number of records. ``rows`` and ``insert``
+    raise Unavailable and Refused.
+    """
 
     def __init__(
         self, settings: config.ClickHouse, host: str, port: int, secure: bool, ca_file: Path
@@ -106,7 +109,7 @@ class Http(_Connection):
 
 
 class Native:
-    """The driver needs the interpreter for a third as long as all the rest of the aggregator."""
+    """A client for ClickHouse's native protocol. Its driver adds a third to the aggregator's CPU use."""
 
     def __init__(self, driver: _Driver) -> None:
         worker = Worker("ClickHouse's driver", driver)
@@ -118,10 +121,11 @@ class _Driver(_Connection):
     _client: Any = None
 
     def rows(self, sql: str) -> list[list[str]]:
-        return self._execute(sql)
+        rows: list[list[str]] = self._execute(sql)
+        return rows
 
     def insert(self, columns: Mapping[str, str], chunks: Sequence[bytes]) -> int:
-        """Each chunk is a Batch in MessagePack."""
+        """Insert the chunks, each a Batch in MessagePack, and return the number of records."""
         data: dict[str, list[Any]] = {name: [] for name in columns}
         for batch in map(_unpack, chunks):
             for name, values in data.items():
@@ -170,7 +174,7 @@ class _Driver(_Connection):
 
 
 def _fitted(values: list[Any], kind: str) -> list[Any]:
-    """A number that its column cannot hold becomes 0: one record must not cost the whole batch."""
+    """Replace numbers that overflow the column's type with 0, so that one record cannot fail the batch."""
     bits = _BITS.get(kind.partition("(")[0])
     if bits is None or type(values[0]) is str or not max(values) >> bits:
         return values

@@ -1,4 +1,4 @@
-"""Flow records as a table of DuckDB, for the store and for Parquet."""
+"""Load flow records into DuckDB, for the embedded store and for Parquet files."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ DEFAULTS = {field.encode_name: repr(field.default) for field in KEPT}
 
 
 def connect(path: str = ":memory:") -> duckdb.DuckDBPyConnection:
-    """By itself DuckDB would take most of the node's memory, all its processors, and download extensions."""
+    """Open DuckDB with limited memory and threads, and without extension downloads."""
     database = duckdb.connect(
         path,
         config={
@@ -32,7 +32,7 @@ def connect(path: str = ":memory:") -> duckdb.DuckDBPyConnection:
 
 @contextmanager
 def memory_file() -> Iterator[str]:
-    """The path of an empty file that needs no disk."""
+    """Yield the path of an empty, temporary in-memory file."""
     descriptor = os.memfd_create("flows")
     try:
         yield f"/proc/self/fd/{descriptor}"
@@ -42,7 +42,7 @@ def memory_file() -> Iterator[str]:
 
 @contextmanager
 def selection(chunks: Sequence[bytes]) -> Iterator[str]:
-    """A SELECT that yields these lines of JSON. A number that no column can hold becomes 0."""
+    """Yield a DuckDB SELECT that reads these JSON lines as flow records. Out-of-range numbers become 0."""
     values = ", ".join(f"coalesce({name}, {default}) AS {name}" for name, default in DEFAULTS.items())
     with memory_file() as path:
         with open(path, "wb") as file:

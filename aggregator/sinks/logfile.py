@@ -1,4 +1,4 @@
-"""Records as lines of CSV in a local file that is rotated."""
+"""Write flow records as CSV lines to a rotated local file."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class LogSink(BatchingSink):
 
     def tend(self) -> None:
         if self._untidy:
-            self._untidy = False  # old files that cannot be compressed hold no line up
+            self._untidy = False  # a failure to compress old files must not block new lines
             self._file.tidy_up()
 
     def write(self, chunks: Sequence[bytes]) -> None:

@@ -1,8 +1,11 @@
-"""Records as files in a bucket of S3, or of whatever AWS_ENDPOINT_URL names. Credentials are found as by
-every client of AWS."""
+"""Upload flow records as files to an S3 bucket, or to the compatible service at AWS_ENDPOINT_URL.
+
+Credentials come from the standard AWS credential chain.
+"""
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import time
 import zlib
@@ -50,7 +53,7 @@ class S3Sink(BatchingSink):
             suffix, body = "csv.gz", b"".join([*map(packer.compress, _csv(chunks)), packer.flush()])
         else:
             suffix, body = "csv", b"".join(_csv(chunks))
-        # A batch that is tried again begins with the same records: it replaces what did arrive after all.
+        # A retried batch starts with the same records, so it overwrites an upload that did succeed.
         stem = hashlib.sha256(b"%d %b" % (self.sent, chunks[0])).hexdigest()[:20]
         self._upload(f"{settings.bucket_prefix.rstrip('/')}/records-{stem}.{suffix}".lstrip("/"), body)
 
@@ -61,11 +64,13 @@ class S3Sink(BatchingSink):
 
     def _upload(self, key: str, body: bytes) -> None:
         errors, bucket = library("botocore.exceptions"), self._settings.bucket_name
+        # Buckets with Object Lock require a checksum. Content-MD5 is the one that all S3 servers know.
+        checksum = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
         try:
             self._client = self._client or self._connect()
-            self._client.put_object(Bucket=bucket, Key=key, Body=body)
+            self._client.put_object(Bucket=bucket, Key=key, Body=body, ContentMD5=checksum)
         except (errors.BotoCoreError, errors.ClientError, ValueError) as error:
-            self.close()  # the next one looks for credentials anew
+            self.close()  # a new client reloads the credentials
             raise Unavailable(f"the bucket {bucket}: {error}") from error
 
     def _connect(self) -> Any:
@@ -81,7 +86,7 @@ class S3Sink(BatchingSink):
 
 
 def _csv(chunks: Sequence[bytes]) -> Iterator[bytes]:
-    """Upstream's readers expect single quotes. Parts are long: after each, zlib waits for the interpreter."""
+    """Yield CSV with upstream's single quotes, in large parts, because zlib waits for the GIL after each."""
     for start in range(0, len(chunks), 32):
         yield b"".join([csvtext.of_json(chunk, "'") for chunk in chunks[start : start + 32]])
 

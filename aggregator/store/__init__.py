@@ -1,7 +1,7 @@
-"""The embedded store: the flows of the last hours in one file, and the API that asks them.
+"""The embedded store: recent flows in one file, and the API that queries them.
 
     store = FlowStore(configuration.flow_store)        # sink.py: a Sink like the others
     server.register(FlowEndpoint(store))               # endpoint.py: flows.flow.antrea.io
 
-``database.py`` keeps the file sound and within its bounds, ``questions.py`` turns a FlowQuery into SQL.
+``database.py`` maintains the file and its size limit, and ``sql.py`` turns a FlowQuery into SQL.
 """

@@ -1,7 +1,7 @@
-"""The store's file: opened when it is needed, kept within its bounds, put aside when it is damaged.
+"""Manage the flow store's DuckDB file: open it on demand, enforce its limits, and rename it if damaged.
 
-Every record has a sequence number, which only grows, and the second in which it was received. Age goes by
-that, so a node with a wrong clock neither hides its flows nor keeps them for ever. Everything here blocks.
+Every record has an increasing sequence number and the second in which it was received. Retention uses that
+time, so a Node with a wrong clock neither hides its flows nor keeps them forever. All calls block.
 """
 
 from __future__ import annotations
@@ -18,14 +18,15 @@ import duckdb
 
 from aggregator.sinks import columnar
 from aggregator.sinks.batching import Refused, Unavailable
-from aggregator.store.questions import Question
+from aggregator.store import schema
+from aggregator.store.sql import SQLQuery
 from apis.flow.query import FlowSum
 from runtime import log
 
 logger = log.get(__name__)
 
-FORMAT = 1  # a new column needs no new format
-SMALLEST = 64 << 20  # bytes; less leaves no room beside HEADROOM
+FORMAT = schema.FORMAT
+SMALLEST = 64 << 20  # bytes; must leave room in addition to HEADROOM
 HEADROOM = (
     40 << 20
 )  # for the write-ahead log with one batch, and for what a checkpoint writes before it frees
@@ -38,10 +39,6 @@ _DAMAGE = re.compile(
 _NO_MEMORY = re.compile(r"checkpoint.*(offload|allocate|pin block|out of memory)", re.I)
 
 
-class _OtherFormat(Exception):
-    pass
-
-
 @dataclass(slots=True)
 class Answer:
     rows: list[tuple[int, FlowSum]]  # with their sequence numbers
@@ -50,7 +47,7 @@ class Answer:
 
 
 class Database:
-    """All methods but ``interrupt`` are for one thread; they raise Unavailable."""
+    """The store's DuckDB file. All methods but ``interrupt`` are for one thread, and raise Unavailable."""
 
     def __init__(self, path: Path, max_bytes: int, retention: float) -> None:
         self.path = path
@@ -67,7 +64,7 @@ class Database:
     def append(self, chunks: Sequence[bytes], now: float) -> None:
         self.trim(now)
         with self._open() as database, columnar.selection(chunks) as records:
-            # From the clock, so that followers miss nothing when the file has been lost.
+            # Derive it from the clock, so that watchers miss nothing if the file was lost.
             base = max(self.newest, int(now * 1e6))
             added = f"{base} + row_number() OVER () AS sequence, {int(now)} AS received"
             try:
@@ -77,7 +74,7 @@ class Database:
             self.newest = base + count
 
     def trim(self, now: float) -> None:
-        """When it is due: removes what is too old, and the oldest of the rest while room is short."""
+        """If a trim is due, delete expired records, and then the oldest ones while space is short."""
         merged = self._merges
         try:
             self._trim(now)
@@ -105,7 +102,7 @@ class Database:
                 database.execute(f"DELETE FROM flows WHERE sequence <= {last}")
             self._trimmed = now
 
-    def ask(self, question: Question) -> Answer:
+    def ask(self, question: SQLQuery) -> Answer:
         rows: list[tuple[int, FlowSum]] = []
         size = 0
         with self._open() as database:
@@ -135,14 +132,17 @@ class Database:
             raise Unavailable(
                 "that takes the flow store too much time or memory: ask for less (--since, --namespace)"
             ) from error
-        except (duckdb.Error, OSError, UnicodeDecodeError, _OtherFormat) as error:
+        except (duckdb.Error, OSError, UnicodeDecodeError, schema.UnknownFormat) as error:
             self.close()  # after a failed write DuckDB answers nothing until it is opened again
             said = _brief(error).replace(str(self.path), self.path.name)
             if _NO_MEMORY.search(said) and isinstance(error, duckdb.FatalException):
                 self._merges = False
-            # Not for errors that can quote a question: nobody may talk the store into giving its file up.
+            # Skip errors that can quote a query, so that a user's text cannot make the store discard its
+            # file.
             of_file = not isinstance(error, duckdb.DataError | duckdb.ProgrammingError)
-            if isinstance(error, _OtherFormat | UnicodeDecodeError) or (of_file and _DAMAGE.search(said)):
+            if isinstance(error, schema.UnknownFormat | UnicodeDecodeError) or (
+                of_file and _DAMAGE.search(said)
+            ):
                 self._put_aside(said)
             raise Unavailable(f"the flow store {self.path} cannot be used: {said}") from error
 
@@ -150,31 +150,17 @@ class Database:
         self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         database = self._connection = columnar.connect(str(self.path))
         self.path.chmod(0o600)
-        # Checkpoints are trim's: one that fails inside an INSERT leaves open whether the rows are there.
+        # Only ``trim`` runs checkpoints: if one failed inside an INSERT, the outcome would be unknown.
         database.execute("SET checkpoint_threshold = '1TB'; SET max_temp_directory_size = '0B'")
         if not self._merges:
             database.execute("SET max_vacuum_tasks = 0")
-        tables = {name for (name,) in database.execute("SHOW TABLES").fetchall()}
-        if not tables:
-            columns = ", ".join(f"{name} {kind}" for name, kind in columnar.COLUMNS.items())
-            database.execute(
-                f"BEGIN; CREATE TABLE format AS SELECT {FORMAT} AS version;"
-                f"CREATE TABLE flows (sequence BIGINT, received BIGINT, {columns}); COMMIT"
-            )
-        elif not {"format", "flows"} <= tables:
-            raise _OtherFormat("it is a database of something else")
-        if (version := _one(database, "SELECT max(version) FROM format")) != FORMAT:
-            raise _OtherFormat(f"it has format {version}, and this aggregator reads format {FORMAT}")
-        present = {row[0] for row in database.execute("DESCRIBE flows").fetchall()}
-        for name, kind in columnar.COLUMNS.items():
-            if name not in present:
-                database.execute(f"ALTER TABLE flows ADD {name} {kind} DEFAULT {columnar.DEFAULTS[name]}")
+        schema.prepare(database)
         self.newest = max(self.newest, _one(database, "SELECT max(sequence) FROM flows") or 0)
         return database
 
     def _put_aside(self, reason: str) -> None:
         aside = f"{self.path}.unreadable"  # one name, so that they do not pile up
-        logger.error("The flow store begins anew, and its file is now %s: %s", aside, reason)
+        logger.error("Recreating the flow store; the old file was moved to %s: %s", aside, reason)
         with suppress(OSError):
             self.path.replace(aside)
             Path(f"{aside}.wal").unlink(missing_ok=True)

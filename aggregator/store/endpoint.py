@@ -1,7 +1,8 @@
-"""flows.flow.antrea.io: list and watch, with the fields of a FlowQuery as parameters.
+"""Serve list and watch requests for flows.flow.antrea.io, with the fields of a FlowQuery as parameters.
 
-A flow is in the Namespaces of both its ends. The Namespace is taken from the path alone, which is what the
-request was authorized for. A watch reads from the store, too: nothing queues up for a slow client.
+A flow belongs to the Namespaces of both its source and its destination. The Namespace comes only from the
+request path, because that is what was authorized. Watches also read from the store, so nothing is queued for
+a slow client.
 """
 
 from __future__ import annotations
@@ -14,11 +15,12 @@ from contextlib import contextmanager, suppress
 import msgspec
 from aiohttp import web
 
+from aggregator.redaction import may_see_peers
 from aggregator.sinks.batching import Unavailable
 from aggregator.store.database import Answer
 from aggregator.store.sink import FlowStore
 from apis.flow import words
-from apis.flow.query import GROUP, VERSION, FlowQuery
+from apis.flow.query import GROUP, QUERY_VERSION, VERSION, FlowQuery
 from apis.flow.record import Flow
 from apiserver import errors
 from apiserver.endpoints import Endpoint, aborter
@@ -67,7 +69,7 @@ class FlowEndpoint(Endpoint):
     async def list(self, ctx: Context) -> web.StreamResponse:
         query = _query(ctx)
         with self._place(ctx):
-            answer = await self._ask(query)
+            answer = await self._ask(query, await _is_redacted(ctx))
             if not query.top:
                 answer.rows.reverse()
             return await render.compressed(ctx, await asyncio.to_thread(self._listed, ctx, answer))
@@ -84,6 +86,7 @@ class FlowEndpoint(Endpoint):
             "metadata": {"resourceVersion": str(answer.newest)},
             "more": answer.more,
             "problem": problem,
+            "queryVersion": QUERY_VERSION,
             "items": [msgspec.Raw(msgspec.json.encode(document)) for document in documents],
         }
         return render.respond(ctx, msgspec.json.encode(whole), JSON)
@@ -96,18 +99,19 @@ class FlowEndpoint(Endpoint):
         # The number of an empty store is 0, and what follows it is everything.
         after = min(options.version or 0, _END) if ctx.query.get("resourceVersion") else _END
         with self._place(ctx):
-            answer = await self._ask(query, after)
+            redacted = await _is_redacted(ctx)
+            answer = await self._ask(query, redacted, after)
             response = web.StreamResponse(headers={**render.HEADERS, "Content-Type": JSON})
             try:
                 await response.prepare(ctx.http)
                 async with asyncio.timeout(options.timeout):
-                    await self._stream(ctx, response, query, answer)
+                    await self._stream(ctx, response, query, answer, redacted)
             except (TimeoutError, ConnectionError, Unavailable):
                 aborter(ctx.http)()
             return response
 
     async def _stream(
-        self, ctx: Context, response: web.StreamResponse, query: FlowQuery, answer: Answer
+        self, ctx: Context, response: web.StreamResponse, query: FlowQuery, answer: Answer, redacted: bool
     ) -> None:
         while ctx.http.transport is not None:
             after = answer.rows[-1][0] if answer.more else answer.newest
@@ -117,7 +121,7 @@ class FlowEndpoint(Endpoint):
             with suppress(TimeoutError):
                 async with asyncio.timeout(BOOKMARK_SECONDS):
                     await self._store.wait(after)
-            answer = await self._store.ask(query, after)
+            answer = await self._store.ask(query, after, redacted)
 
     def _events(self, ctx: Context, answer: Answer, after: int) -> bytes:
         documents = [_document(ctx, *row) for row in answer.rows]
@@ -131,9 +135,9 @@ class FlowEndpoint(Endpoint):
             events.append({"type": "BOOKMARK", "object": mark})
         return msgspec.json.Encoder().encode_lines(events)
 
-    async def _ask(self, query: FlowQuery, after: int | None = None) -> Answer:
+    async def _ask(self, query: FlowQuery, redacted: bool, after: int | None = None) -> Answer:
         try:
-            return await self._store.ask(query, after)
+            return await self._store.ask(query, after, redacted)
         except ValueError as error:
             raise errors.bad_request(str(error)) from error
         except Unavailable as error:
@@ -149,6 +153,13 @@ class FlowEndpoint(Endpoint):
             yield
         finally:
             users -= one
+
+
+async def _is_redacted(ctx: Context) -> bool:
+    namespace = ctx.info.namespace
+    return bool(namespace) and not await may_see_peers(
+        ctx.server.authorizer, ctx.user, namespace, ctx.info.verb
+    )
 
 
 def _query(ctx: Context) -> FlowQuery:

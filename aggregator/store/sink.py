@@ -1,4 +1,4 @@
-"""The store as the event loop sees it: records go in, questions take turns with the writes."""
+"""The store's asynchronous interface. Queries and writes alternate in one thread."""
 
 from __future__ import annotations
 
@@ -9,10 +9,12 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from aggregator import config
+from aggregator.redaction import redact
 from aggregator.sinks.batching import BatchingSink
 from aggregator.store.database import Answer, Database
-from aggregator.store.questions import Question
+from aggregator.store.sql import SQLQuery
 from apis.flow.query import FlowQuery
+from runtime.pace import paced
 
 INTERVAL = 1.0  # seconds between writes
 QUESTION_SECONDS = 20.0
@@ -43,17 +45,21 @@ class FlowStore(BatchingSink):
         return done
 
     async def wait(self, after: int) -> None:
-        """Until there are records behind that sequence number."""
+        """Wait until there is a record with a sequence number above ``after``."""
         async with self._written:
             await self._written.wait_for(lambda: self._database.newest > after)
 
-    async def ask(self, query: FlowQuery, after: int | None = None) -> Answer:
-        """See Question. Raises ValueError for a bad query, and Unavailable."""
-        question = Question(query, self._clock(), after)
+    async def ask(self, query: FlowQuery, after: int | None = None, redacted: bool = False) -> Answer:
+        """Run a query (see SQLQuery). Raises ValueError if it is invalid, and Unavailable."""
+        question = SQLQuery(query, self._clock(), after, redacted)
         async with self._turn:
-            return await self.in_thread(self._ask, question)
+            answer = await self.in_thread(self._ask, question)
+        if redacted:
+            own = (query.namespace,)
+            answer.rows[:] = [(number, redact(flow, own)) async for number, flow in paced(answer.rows)]
+        return answer
 
-    def _ask(self, question: Question) -> Answer:
+    def _ask(self, question: SQLQuery) -> Answer:
         timer = threading.Timer(QUESTION_SECONDS, self._database.interrupt)
         timer.start()
         try:

@@ -40,7 +40,6 @@ def test_the_manuals_examples_load_and_its_reference_has_the_defaults(tmp_path: 
         ("flowCollector: {enable: true, address: 'a:1:udp', tls: {enable: true}}", "needs tcp"),
         ("flowCollector: {enable: true, address: a, maxIPFIXMsgSize: 100}", "write 512 to 65535"),
         ("s3Uploader: {enable: true}", "name a bucket"),
-        ("clickhouse: {}", "did you mean clickHouse"),
     ],
 )
 def test_mistakes_are_named(text: str, told: str, tmp_path: Path) -> None:
@@ -59,3 +58,8 @@ def test_a_sink_outlasts_a_file_that_is_half_written_wrong_or_gone(tmp_path: Pat
     assert file.look() == running
     path.write_text(half, "utf-16")
     assert [file.look().click_house.enable for _ in range(2)] == [True, False]
+
+
+def test_an_unknown_key_is_ignored_with_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    assert load(tmp_path, "clickhouse: {enable: true}") == config.AggregatorConfig()
+    assert "did you mean clickHouse" in caplog.text

@@ -217,7 +217,7 @@ async def test_a_collector_that_hangs_does_not_hold_up_the_end(
         os.kill(*await until(collectors), signal.SIGSTOP)
         await asyncio.sleep(0.1)
     assert not collectors()
-    assert "is ended with what it holds" in caplog.text
+    assert "its buffered records are lost" in caplog.text
 
 
 async def test_a_collector_that_cannot_start_is_told_of(

@@ -32,6 +32,8 @@ from lab.supervisor import flows
 from tests.aggregator.collector import collecting, until
 from tests.aggregator.processes import children, command_line
 from tests.aggregator.records import from_destination, from_source, whole
+from tests.aggregator.streamreader import reader
+from tests.deploy import monitoring
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 
@@ -121,6 +123,27 @@ def test_strangers_get_no_records(monkeypatch: pytest.MonkeyPatch) -> None:
         assert Session(current()).request(path).status == 403
 
 
+async def test_an_open_stream_port_warns_until_authentication_is_required(lab: Lab) -> None:
+    async with lab.client() as kube:
+        authority = (await agents_tls(kube)).ca
+    token = yaml.safe_load(lab.directory.kubeconfig.read_text())["users"][0]["user"]["token"]
+    settings(lab, flowStreamService={"enable": True})
+    await until(lambda: "Any client can read all flows" in log(lab))
+    async with (
+        reader(settings(lab)["listen"]["streamPort"], authority) as get_flows,
+        asyncio.timeout(stretched(60)),
+    ):
+        assert (await get_flows("").code()).name == "OK"
+        settings(lab, flowStreamService={"enable": True, "requireAuthentication": True})
+        while (await get_flows("").code()).name != "UNAUTHENTICATED":
+            await asyncio.sleep(0.1)
+        assert (await get_flows(token).code()).name == "OK"
+    settings(lab, flowStreamService={})
+    await until(
+        lambda: "flowStreamService" not in log(lab).rpartition("Collecting in mode")[2].splitlines()[0]
+    )
+
+
 async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_restart(
     lab: Lab, in_pod: Session
 ) -> None:
@@ -135,6 +158,7 @@ async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_re
         assert (first["packetDeltaCount"], first["clusterId"]) == (10, "east")
         assert json.loads(in_pod.get("/recordmetrics"))["withIPFIXExporter"]
         assert re.search(rb'sink_up{sink="[^"]*ollector"} 1.0', in_pod.get("/metrics"))
+        assert monitoring.missing_metrics("aggregator", in_pod.get("/metrics").decode()) == set()
 
         authority = await kube.get(SECRETS.path(CA_SECRET, NAME))
         await asyncio.to_thread(lab.stop_process, NAME)

@@ -16,7 +16,7 @@ import msgspec
 import pytest
 
 from aggregator import config
-from aggregator.sinks import batching, clickhouse, clickhouse_protocols, workerprocess
+from aggregator.sinks import batching, clickhouse, clickhouse_protocols
 from aggregator.sinks.clickhouse import ClickHouseSink
 from apis.flow.record import Flow
 from runtime.errors import ConfigurationError
@@ -122,7 +122,7 @@ async def test_no_record_is_lost_with_the_drivers_process(
     assert pid in drivers(), "that signal is for the aggregator"
     sink.take([flow()])
     if writing:
-        monkeypatch.setattr(workerprocess, "_has_ended", lambda _: False)  # it does so a moment later
+        monkeypatch.setattr("runtime.worker._has_ended", lambda _: False)  # it does so a moment later
     os.kill(pid, signal.SIGKILL)
     await asyncio.to_thread(os.waitid, os.P_PID, pid, os.WEXITED | os.WNOWAIT)
     if writing:

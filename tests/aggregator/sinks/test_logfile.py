@@ -76,7 +76,7 @@ async def test_the_newest_wait_and_the_rest_is_counted(tmp_path: Path, caplog: A
     await asyncio.wait([task])
     assert 50 < sink.dropped == 100 - sink.sent < 100
     assert ports(path) == list(range(sink.dropped, 100))
-    assert caplog.text.count("does not keep up") == caplog.text.count("takes no records") == 1
+    assert caplog.text.count("does not keep up") == caplog.text.count("Failed to write records") == 1
 
 
 async def test_what_waits_when_a_sink_is_ended_is_counted(tmp_path: Path) -> None:

@@ -65,3 +65,11 @@ async def test_records_wait_for_their_bucket_and_files_have_a_limit(s3: Any) -> 
     for _ in range(3):
         await put(sink)
     assert sorted(body.count(b"\n") for body in files(s3, "late").values()) == [1, 2, 2]
+
+
+async def test_a_bucket_with_object_lock_accepts_records(s3: Any) -> None:
+    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}}
+    s3.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=lock)
+    await put(S3Sink(config.S3Uploader(bucket_name="locked", compress=False)), flow())
+    assert [body.count(b"\n") for body in files(s3, "locked").values()] == [1]

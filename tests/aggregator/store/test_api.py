@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from aggregator.store import endpoint, questions
+from aggregator.store import endpoint, sql
 from apis.flow.query import FlowQuery
 from apis.flow.record import FlowType
 from client.endpoint import Endpoint
@@ -99,7 +99,7 @@ async def test_cidrs_hold_what_ipaddress_says(served: Served, rest: RestClient) 
 async def test_sums_count_a_long_connection_once(
     served: Served, rest: RestClient, exact: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(questions, "EXACT", exact)
+    monkeypatch.setattr(sql, "EXACT", exact)
     long = flow(port=1, sent=5000)
     chatty = flow(port=3, sent=1, packet_delta_count=99)
     later = replace(long, packet_total_count=8, octet_total_count=10000)

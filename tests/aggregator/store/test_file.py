@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import os
 import random
 import shutil
@@ -17,11 +18,14 @@ import pytest
 from aggregator import config
 from aggregator.sinks import columnar
 from aggregator.sinks.batching import Unavailable
+from aggregator.store import schema
 from aggregator.store.sink import FlowStore
 from apis.flow.query import KEPT, FlowQuery
 from apis.flow.record import Flow
 from tests.aggregator.store.shop import HTTP, NASTY, NOW, flow, put
 from tests.support.smalldisk import small_disk
+
+RELEASED = Path(__file__).parents[2] / "data" / "state-0.1.0"
 
 
 def store_in(folder: Path, clock: Any = lambda: NOW, **settings: Any) -> FlowStore:
@@ -106,7 +110,7 @@ async def test_an_unreadable_file_is_put_aside(tmp_path: Path, damage: str, capl
     assert await store.flush() or await store.flush(), store.problem
     assert await ports(store) == [2]
     assert (tmp_path / "flows.duckdb.unreadable").exists()
-    assert "begins anew" in caplog.text
+    assert "Recreating the flow store" in caplog.text
 
 
 async def test_a_file_that_another_process_has_open_is_waited_for(tmp_path: Path) -> None:
@@ -121,6 +125,33 @@ async def test_a_file_that_another_process_has_open_is_waited_for(tmp_path: Path
         await ports(store)
     await other.communicate(b"\n")
     assert await ports(store) == [1]
+
+
+async def test_the_store_of_release_0_1_0_opens_whole(tmp_path: Path) -> None:
+    store = store_in(tmp_path, clock=lambda: 0)
+    store.path.write_bytes(gzip.decompress((RELEASED / "flows.duckdb.gz").read_bytes()))
+    rows = (await store.ask(FlowQuery())).rows
+    expected = msgspec.json.decode((RELEASED / "flows.json").read_bytes())
+    assert [msgspec.to_builtins(each) for _, each in rows] == expected != []
+
+
+async def test_an_older_format_is_migrated_completely_or_not_at_all(tmp_path: Path, monkeypatch: Any) -> None:
+    store = store_in(tmp_path)
+    await put(store, flow(port=1))
+    store.close()
+    step = "UPDATE flows SET destinationTransportPort = destinationTransportPort"
+    monkeypatch.setattr(schema, "FORMAT", 3)
+    monkeypatch.setattr(schema, "MIGRATIONS", {1: f"{step} + 1", 2: "SELECT error('interrupted')"})
+    with pytest.raises(Unavailable, match="interrupted"):
+        await ports(store)
+    schema.MIGRATIONS[2] = f"{step} * 10"
+    for _ in range(2):
+        assert await ports(store) == [20]
+        store.close()
+
+
+def test_every_older_format_has_a_migration() -> None:
+    assert list(schema.MIGRATIONS) == list(range(1, schema.FORMAT))
 
 
 async def test_a_file_from_before_a_column_opens_whole(tmp_path: Path) -> None:

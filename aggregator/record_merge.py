@@ -1,4 +1,4 @@
-"""What one node's record (a half) adds to the joined record of a connection.
+"""Merge one Node's record of a connection (a "half") into the connection's combined record.
 
 Fields are spelled out: this runs for every record, and loops over names take several times as long.
 """
@@ -50,8 +50,11 @@ def describe_service(flow: Flow, half: Flow) -> None:
 
 
 def count(flow: Flow, half: Flow) -> None:
-    """Both nodes see the same packets: new is what goes beyond the highest total so far. But no more than the
-    node itself calls new: the other may have begun counting later."""
+    """Add a node's counters to the joined record.
+
+    Both nodes see the same packets, so only the excess over the highest total is new. It is capped at the
+    node's own delta, because the other node may have started counting later.
+    """
     if (gain := half.packet_total_count - flow.packet_total_count) > 0:
         flow.packet_delta_count += min(gain, half.packet_delta_count)
         flow.packet_total_count = half.packet_total_count
@@ -105,7 +108,7 @@ def count_at_destination(flow: Flow, half: Flow) -> None:
 
 
 def begin_interval(flow: Flow) -> None:
-    """Forget what has been told."""
+    """Reset the record's deltas after an export."""
     flow.http_vals = ""
     flow.packet_delta_count = flow.reverse_packet_delta_count = 0
     flow.octet_delta_count = flow.reverse_octet_delta_count = 0

@@ -1,4 +1,4 @@
-"""A FlowQuery as SQL. What a user wrote reaches the database as parameters only."""
+"""Compile a FlowQuery to SQL. User input reaches the database only as bound parameters."""
 
 from __future__ import annotations
 
@@ -7,13 +7,16 @@ import re
 
 from duckdb import DuckDBPyConnection
 
+from aggregator.redaction import OWNED_FIELDS
 from aggregator.sinks.columnar import COLUMNS
+from aggregator.store import filters
 from apis.flow.query import MAX_LIMIT, TOP, FlowQuery
-from apis.flow.record import Flow, FlowType, PolicyType, RuleAction
+from apis.flow.record import Flow, FlowType, PolicyType, RuleAction, column_name
+from apis.flow.workloads import POD_SUFFIX
 
 LONGEST_TEXT = 1024
 LONGEST_SINCE = 10 * 366 * 86400
-# Telling connections apart takes memory for each. From so many records on their first records are counted.
+# Counting distinct connections takes memory. From this many records on, count first records instead.
 EXACT = 1_000_000
 
 _FIELDS = [name if name in COLUMNS else "0" for name in Flow.__struct_encode_fields__]
@@ -26,27 +29,49 @@ _DENIED = f"greatest(ingressNetworkPolicyRuleAction, egressNetworkPolicyRuleActi
 _COUNTS = ("packet", "octet", "reversePacket", "reverseOctet")
 _ORDER = {"bytes": "octet + reverseOctet", "packets": "packet + reversePacket", "connections": "connections"}
 # Records that agree in these are summed up. Grouping by their hash takes a tenth of the memory.
-_PAIR = ", ".join(
-    [f"{end}{what}" for end in _SIDES.values() for what in ("IP", "PodNamespace", "PodName")]
-    + [f"{side}NetworkPolicy{what}" for side in _SIDES for what in ("Name", "RuleName", "RuleAction")]
+_TRAFFIC = ", ".join(
+    [f"{side}NetworkPolicy{what}" for side in _SIDES for what in ("Name", "RuleName", "RuleAction")]
     + ["destinationTransportPort", "protocolIdentifier", "destinationServicePortName"]
-    + ["egressName", "proxySnatIP"]
+    + ["egressName", "proxySnatIP", "destinationServicePort"]
+)
+_WORKLOAD = {end: f"regexp_replace({end}PodName, '{POD_SUFFIX}', '')" for end in _SIDES.values()}
+_PODS = ", ".join(f"{end}PodNamespace, {end}PodName, {end}IP" for end in _SIDES.values())
+_REPLICAS = ", ".join(
+    f"{end}PodNamespace, {name}, if({end}PodLabels = '', {end}IP, {end}PodLabels), contains({end}IP, ':')"
+    for end, name in _WORKLOAD.items()
 )
 
 
-class Question:
-    """With ``after`` it is about the oldest records behind that sequence number. Raises ValueError."""
+class SQLQuery:
+    """A FlowQuery compiled to SQL. Raises ValueError if it is invalid.
 
-    def __init__(self, query: FlowQuery, now: float, after: int | None = None) -> None:
+    ``after`` selects the oldest records past that sequence number. With ``redacted``, conditions do not match
+    the fields that are hidden from the query's Namespace.
+    """
+
+    def __init__(
+        self, query: FlowQuery, now: float, after: int | None = None, redacted: bool = False
+    ) -> None:
         _check(query)
         self.limit = query.limit
         self._parameters: list[object] = []
         self._query, self._after = query, after
         conditions = [*self._conditions(now), f"sequence > {after or 0:d}"]
-        self._matching = "FROM flows WHERE " + " AND ".join(f"({each})" for each in conditions)
+        table = self._redacted_table() if redacted else "flows"
+        self._matching = f"FROM {table} WHERE " + " AND ".join(f"({each})" for each in conditions)
+
+    def _redacted_table(self) -> str:
+        namespace = self._value(self._query.namespace)
+        columns = (
+            f"if({column_name(owner)} IN ('', {namespace}), {column}, '{replacement}') AS {column}"
+            for owner, fields in OWNED_FIELDS.items()
+            for field, replacement in fields.items()
+            if (column := column_name(field)) in COLUMNS
+        )
+        return f"(SELECT * REPLACE ({', '.join(columns)}) FROM flows)"
 
     def execute(self, database: DuckDBPyConnection) -> None:
-        """Rows are a sequence number and the fields of a FlowSum; one more than the limit if there is one."""
+        """Fetch up to one row more than the limit. A row is a sequence number and a FlowSum's fields."""
         if self._query.top:
             counting = f"SELECT count(*) < {EXACT} {self._matching}"
             sql = self._sums(exact=database.execute(counting, self._parameters).fetchall()[0][0])
@@ -64,8 +89,10 @@ class Question:
         summed = {f"{count}{kind}Count": count for count in _COUNTS for kind in ("Total", "Delta")}
         summed |= {"flowStartSeconds": "began", "sourceTransportPort": "0"}
         summed |= {"httpVals": "''", "tcpState": "''"}
+        pair = _REPLICAS if self._query.workloads else _PODS
+        addresses = ", sourceIP, destinationIP" if self._query.workloads else ""
         if exact:
-            connections = "count(DISTINCT hash(flowStartSeconds, sourceTransportPort))"
+            connections = f"count(DISTINCT hash(flowStartSeconds, sourceTransportPort{addresses}))"
         else:
             connections = "greatest(1, count_if(packetDeltaCount = packetTotalCount))"
         order = f"ORDER BY {_ORDER[self._query.top]} DESC, newest DESC"
@@ -74,7 +101,7 @@ class Question:
             FROM flows JOIN (
                 SELECT max(sequence) AS newest, min(flowStartSeconds) AS began, {connections} AS connections,
                     {", ".join(f"sum({count}DeltaCount) AS {count}" for count in _COUNTS)}
-                {self._matching} GROUP BY hash({_PAIR}) {order} LIMIT {self.limit + 1}
+                {self._matching} GROUP BY hash({pair}, {_TRAFFIC}) {order} LIMIT {self.limit + 1}
             ) ON sequence = newest {order}"""
 
     def _value(self, value: object) -> str:
@@ -100,7 +127,30 @@ class Question:
             found.append(f"egressName = {self._value(query.egress)}")
         if query.since:
             found.append(f"received >= {int(now) - query.since}")
+        if query.port:
+            found.append(filters.any_of(query.port, filters.port))
+        if query.protocol:
+            found.append(filters.any_of(query.protocol, filters.protocol))
+        if query.labels:
+            found.append(filters.selector(query.labels, self._value))
+        if query.exclude:
+            found.append(f"NOT ({filters.any_of(query.exclude, self._excluded)})")
         return found
+
+    def _excluded(self, text: str) -> str:
+        if text.lower() == "dns":
+            return filters.port("53")
+        if filters.PORT.fullmatch(text):
+            return filters.port(text)
+        if text.lower() in filters.PROTOCOL_NUMBERS:
+            return filters.protocol(text)
+        if text != "outside" and not re.search("[/.:*]", text):
+            raise ValueError(
+                f"cannot exclude {text!r}: use dns, a port, a protocol, "
+                "NAMESPACE/POD, NAMESPACE/* or an address"
+            )
+        ends = ("destination",) if re.match("(service|svc)/.*/", text) else _SIDES.values()
+        return " OR ".join(f"({self._end(end, text)})" for end in ends)
 
     def _policy(self, side: str) -> str:
         namespace, name = self._query.named_policy()
@@ -124,15 +174,19 @@ class Question:
             return f"{end}PodName = ''{leaves}"
         parts = text.split("/")
         if len(parts) == 3 and parts[0] in ("service", "svc") and end == "destination":
-            return f"split_part(destinationServicePortName, ':', 1) = {self._value('/'.join(parts[1:]))}"
+            names = "string_split(split_part(destinationServicePortName, ':', 1), '|')"  # NodePortLocal
+            return f"list_contains({names}, {self._value('/'.join(parts[1:]))})"
+        if len(parts) == 3 and parts[0] in ("workload", "deployment", "deploy"):
+            named = f"{self._value(parts[2])} IN ({end}PodName, {_WORKLOAD[end]})"
+            return f"{end}PodNamespace = {self._value(parts[1])} AND {named}"
         if text.count(":") == 1 or "]:" in text:
-            raise ValueError(f"flows are not selected by port: write the {end} {text!r} without one")
+            raise ValueError(f"the {end} {text!r} cannot have a port: use the port filter")
         if ":" in text or ("." in parts[0] and parts[0].replace(".", "").isdigit()):
             return " OR ".join(f"({self._within(column, text)})" for column in _ADDRESSES[end])
         if len(parts) > 2 or not all(parts) or "*" in text[:-1]:
             raise ValueError(
                 f"the {end} {text!r} is none of [NAMESPACE/]POD (* at the end for any rest), an address, "
-                "a CIDR, outside and, for a destination, service/NAMESPACE/NAME"
+                "a CIDR, outside, workload/NAMESPACE/NAME and, for a destination, service/NAMESPACE/NAME"
             )
         name = self._value(parts[-1].removesuffix("*"))
         pod = f"starts_with({end}PodName, {name})" if text.endswith("*") else f"{end}PodName = {name}"
@@ -162,9 +216,9 @@ def _check(query: FlowQuery) -> None:
         raise ValueError("since must be from 0 seconds to ten years")
     if query.top and query.top not in TOP:
         raise ValueError(f"top must be one of {', '.join(TOP)}")
-    for name in ("namespace", "source", "destination", "policy", "egress"):
+    for name in query.__struct_fields__:
         text = getattr(query, name)
-        if len(text) > LONGEST_TEXT or not text.isprintable():
+        if isinstance(text, str) and (len(text) > LONGEST_TEXT or not text.isprintable()):
             raise ValueError(f"{name} must be at most {LONGEST_TEXT} printable characters")
     if not re.fullmatch("[a-z0-9-]*", query.namespace):
         raise ValueError(f"{query.namespace!r} is no Namespace: name one, in small letters, digits and -")
