@@ -1,8 +1,8 @@
-"""Reaching an agent's own API from outside.
+"""Connect to an agent's API from outside its Pod.
 
-The agent says in its AntreaAgentInfo at which port it is and which certificate it shows. Of the caller's
-credentials none is sent to it, for a node that somebody has broken into would collect them: each request
-carries a short-lived token of the ServiceAccount ``antctl``, which the caller must be allowed to request.
+Its port and certificate are in its AntreaAgentInfo. A compromised node could collect the caller's
+credentials, so requests instead carry a short-lived token of the ServiceAccount ``antctl``, which the caller
+must be allowed to request.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ AGAIN_SECONDS = 5.0  # until a token is asked for again that could not be had
 
 
 def direct(session: Session, node: str, insecure: bool = False) -> Endpoint:
-    """The API of a Node's agent, with tokens made for it. Raises CommandError."""
+    """Return the endpoint of a Node's agent, authenticated with short-lived tokens. Raises CommandError."""
     info = fetch(session, f"{AGENT_INFOS}/{node}", f"error when getting AntreaAgentInfo of Node {node}")
     check_ready(info, node)
     document = fetch(session, f"/api/v1/nodes/{info['nodeRef']['name']}", f"error when getting Node {node}")
@@ -47,7 +47,7 @@ def direct(session: Session, node: str, insecure: bool = False) -> Endpoint:
 
 
 def check_ready(info: dict[str, Any], node: str) -> None:
-    """Raises CommandError where no agent has filled in the AntreaAgentInfo yet."""
+    """Raise CommandError if the agent has not filled in its AntreaAgentInfo yet."""
     if not info.get("nodeRef", {}).get("name"):
         raise CommandError(f"AntreaAgentInfo is not ready for Node {node}")
 
@@ -55,8 +55,7 @@ def check_ready(info: dict[str, Any], node: str) -> None:
 def endpoint(
     session: Session, name: str, info: dict[str, Any], node: dict[str, Any], insecure: bool = False
 ) -> Endpoint:
-    """Where an agent is and whom to expect there, from its AntreaAgentInfo and its Node; without credentials.
-    Raises CommandError."""
+    """Return an agent's address and expected certificate, without credentials. Raises CommandError."""
     from client.endpoint import Endpoint, tls_context
 
     check_ready(info, name)
@@ -79,16 +78,17 @@ def endpoint(
 
 
 def tokens(session: Session) -> ShortLivedToken:
-    """What agents are shown. The first one is requested now: whoever may not have it learns so at once.
-    Raises CommandError."""
+    """Return the token source for agents. It requests the first token now, to raise CommandError early."""
     _refuse_outside_of_a_lab(session)
     source = TokenSource(session, namespace(session))
     return ShortLivedToken(source.request, source.request())
 
 
 def namespace(session: Session) -> str:
-    """Where Antrea is installed: the Namespace of its agents' DaemonSet; where these cannot be listed, as in
-    a lab, that of the controller. What agents say of themselves does not count. Raises CommandError."""
+    """Return the Namespace of the agents' DaemonSet or, as in a lab, of the controller.
+
+    The agents' own reports are not trusted for this. Raises CommandError.
+    """
     path, query = "/apis/apps/v1/daemonsets", {"labelSelector": "app=antrea,component=antrea-agent"}
     try:
         answer = fetch(session, path, "error when listing antrea-agent DaemonSets", query)
@@ -107,11 +107,13 @@ def namespace(session: Session) -> str:
             f"antrea-agent DaemonSets are in several Namespaces ({', '.join(namespaces)}): remove those of "
             "old installations"
         )
-    return namespaces[0]
+    return str(namespaces[0])
 
 
 def _refuse_outside_of_a_lab(session: Session) -> None:
-    """A lab's nodes have addresses inside of it only: outside somebody else may have them."""
+    """Refuse to connect to a lab's node from outside the lab, where its address may belong to
+    another host.
+    """
     if urlsplit(session.endpoint().url).hostname == "127.0.0.1" and in_lab(session):
         raise CommandError(
             "the agents of a lab are reached from inside: use `antrea-lab antctl` instead of antctl"
@@ -126,7 +128,7 @@ class TokenSource:
     namespace: str
 
     def request(self) -> tuple[str, float]:
-        """A new token and its life in seconds. Blocks. Raises CommandError."""
+        """Request a token, and return it with its lifetime in seconds. Blocks. Raises CommandError."""
         path = f"/api/v1/namespaces/{self.namespace}/serviceaccounts/{ACCOUNT}/token"
         body = {
             "apiVersion": "authentication.k8s.io/v1",
@@ -139,17 +141,18 @@ class TokenSource:
             raise CommandError(f"{problem}: {status_message(answer)}")
         made = decode(answer.body)
         try:
-            # The life that was granted, which may differ from the one asked for. It is told as a length, so
-            # that clocks which disagree do no harm.
+            # The granted lifetime may differ from the requested one. It is a duration, so clock skew does no
+            # harm.
             return str(made["status"]["token"]), float(made["spec"]["expirationSeconds"])
         except (KeyError, TypeError, ValueError) as error:
             raise CommandError(f"{problem}: the answer holds no token") from error
 
 
 class ShortLivedToken:
-    """The Authorization header of requests, with a token that is renewed in time.
+    """Provides an Authorization header, and renews its token before it expires. Thread-safe.
 
-    A token that cannot be renewed serves until it ends. It can be used by several threads."""
+    If renewal fails, the old token is used until it expires.
+    """
 
     def __init__(
         self,
@@ -157,20 +160,22 @@ class ShortLivedToken:
         first: tuple[str, float],
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """``request`` blocks; it and ``first``: a token and its life in seconds."""
+        """Start with the (token, lifetime in seconds) pair ``first``. ``request`` blocks and returns a new
+        pair.
+        """
         self._request = request
         self._clock = clock
         self._lock = threading.Lock()
         self._take(first, clock())
 
     async def __call__(self) -> dict[str, str]:
-        """Raises CommandError where the token has ended and there is no other to be had."""
+        """Return the headers. Raises CommandError if the token has expired and cannot be renewed."""
         if self._clock() >= self._renew_at:
             return await asyncio.to_thread(self.now)
         return self._header()
 
     def now(self) -> dict[str, str]:
-        """The same for those without an event loop: it may block."""
+        """Return the headers without an event loop. This may block."""
         with self._lock:
             if self._clock() >= self._renew_at:
                 self._renew()

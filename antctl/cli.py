@@ -1,7 +1,7 @@
 """The command tree on click, with the conventions of upstream's command line: flags anywhere, its errors.
 
 Upstream's antctl is built on cobra: options of a leaf command may stand before the command's name, a wrong
-flag ends with status 1 and one line, an unknown word inside a group prints the group's help and succeeds.
+flag ends with status 1 and one line.
 Scripts rely on these, so click's own parsing errors are translated and the words are put in order first.
 """
 
@@ -13,7 +13,7 @@ from typing import Any
 
 import click
 
-from antctl.commands import COMMANDS, GROUPS, Spec, available, later
+from antctl.commands import COMMANDS, GROUPS, Spec, available, is_group, later, subgroups
 from antctl.errors import CommandError
 from antctl.mode import Mode
 from antctl.session import Session
@@ -23,12 +23,14 @@ _SWITCHES = {
     "-v", "--verbose", "-h", "--help", "--insecure", "--table-names-only", "--controller", "--disable-filter",
     "--controller-only", "-L", "--live-traffic", "--dropped-only", "--nowait",
     "--follow", "--denied", "--allowed", "--suggest-policy", "--audit", "-A", "--all-namespaces",
-    "--no-browser",
+    "--no-browser", "--sum", "--would-drop", "--replace", "--prune", "--pods-only",
+    "--flows", "--skip-node-checks", "--take-ownership", "--no-wait", "-y", "--yes", "--delete-policies",
+    "--dry-run", "--skip-checks",
 }  # fmt: skip
 FORMATS = ("json", "table", "yaml", "raw")
 
 Run = Callable[[Session, dict[str, str], list[str], str], str]
-"""Session, flags by name, positional arguments, output format; returns what goes to stdout."""
+"""Runs a command, given the session, flags, positional arguments and output format. Returns its output."""
 
 
 def global_options() -> list[click.Parameter]:
@@ -36,6 +38,7 @@ def global_options() -> list[click.Parameter]:
         click.Option(
             ["-k", "--kubeconfig"], default="", metavar="PATH", help="absolute path to the kubeconfig file"
         ),
+        click.Option(["--context"], default="", metavar="NAME", help="the kubeconfig context to use"),
         click.Option(
             ["-s", "--server"], default="", metavar="URL", help="address and port of the API server"
         ),
@@ -46,17 +49,23 @@ def global_options() -> list[click.Parameter]:
     ]
 
 
-GLOBALS = frozenset({"kubeconfig", "server", "timeout", "verbose"})
+def all_namespaces_option() -> click.Option:
+    """Return kubectl's -A for a list. In a ``leaf`` command it overrides -n."""
+    return click.Option(["-A", "--all-namespaces"], is_flag=True, help="all Namespaces (the default)")
+
+
+GLOBALS = frozenset({"kubeconfig", "context", "server", "timeout", "verbose"})
 
 
 def session_of(mode: Mode, values: dict[str, Any]) -> Session:
-    """The session that the global options ask for; they are taken out of ``values``. Raises CommandError."""
+    """Remove the global options from ``values`` and build a Session from them. Raises CommandError."""
     return Session(
         mode,
         kubeconfig=values.pop("kubeconfig"),
+        context=values.pop("context") or None,
         server=values.pop("server"),
         timeout=max(0.0, duration(values["timeout"])),
-        timeout_text=values.pop("timeout"),
+        timeout_text=go_duration(values.pop("timeout")),
         verbose=values.pop("verbose"),
     )
 
@@ -72,17 +81,22 @@ def leaf(
     formats: Sequence[str] = FORMATS,
     text: str = "",
 ) -> click.Command:
-    """A command without subcommands. ``argument`` names its positional ones, if any; ``output`` is the format
-    where none is asked for, None: no -o."""
+    """Build a click command that has no subcommands.
+
+    ``argument`` names its positional arguments. ``output`` is the default format, or None if the command has
+    no -o flag.
+    """
 
     def invoke(words: tuple[str, ...], **values: Any) -> None:
         limit = len(argument.split())
         if len(words) > limit and limit:
             raise CommandError(f"accepts at most {limit} arg(s), received {len(words)}")
-        if len(words) > limit and output is not None:
+        if len(words) > limit and (output is not None or spec.group == "check"):
             path = " ".join(filter(None, ("antctl", spec.group, spec.name)))
             raise CommandError(f'unknown command "{words[0]}" for "{path}"')
         session = session_of(mode, values)
+        if values.pop("all_namespaces", False):
+            values["namespace"] = ""
         form = values.pop("output", output or "table")
         names = {option.name: _flag_name(option) for option in options}
         flags = {
@@ -120,7 +134,7 @@ def _flag_name(option: click.Option) -> str:
 class Group(click.Group):
     """Finds commands in the table and imports them when they are called."""
 
-    def __init__(self, name: str, mode: Mode, help_text: str) -> None:
+    def __init__(self, name: str, mode: Mode, help_text: str, parent: str = "") -> None:
         super().__init__(
             name,
             help=help_text,
@@ -129,24 +143,25 @@ class Group(click.Group):
             context_settings={"help_option_names": ["-h", "--help"]},
         )
         self._mode = mode
-        self._inside = name if name in GROUPS else ""
+        self._inside = f"{parent} {name}" if parent else name if name in GROUPS else ""
+        self._subgroups = subgroups(self._inside, mode.letter)
 
     @property
     def empty(self) -> bool:
-        """Nothing is in this group in this mode, and nothing will be."""
+        """Whether the group has no commands in this mode, not even unimplemented ones."""
         return not self._specs() and not later.names(self._inside, self._mode.letter)
 
     def _specs(self) -> list[Spec]:
         return [spec for spec in available(self._mode.letter) if spec.group == self._inside]
 
     def _in_pods(self) -> list[str]:
-        """What this group has in Pods alone, for who looks for it elsewhere."""
+        """Return the group's commands that run only inside Antrea's Pods."""
         if self._mode.in_pod:
             return []
         return [spec.name for spec in COMMANDS if spec.group == self._inside and "R" not in spec.modes]
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        names = [spec.name for spec in self._specs()]
+        names = [*(spec.name for spec in self._specs()), *self._subgroups]
         if not self._inside:
             names += list(GROUPS)
         return sorted(names)
@@ -154,6 +169,8 @@ class Group(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if not self._inside and cmd_name in GROUPS:
             return Group(cmd_name, self._mode, GROUPS[cmd_name])
+        if cmd_name in self._subgroups:
+            return Group(cmd_name, self._mode, self._subgroups[cmd_name], self._inside)
         for spec in self._specs():
             if cmd_name == spec.name or cmd_name in spec.aliases:
                 module = importlib.import_module(f"antctl.commands.{spec.module}")
@@ -165,7 +182,7 @@ class Group(click.Group):
         return f"{self.help}\n" if self.empty else super().get_help(ctx)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        rows = [(spec.name, spec.help) for spec in self._specs()]
+        rows = [*((spec.name, spec.help) for spec in self._specs()), *self._subgroups.items()]
         missing = later.names(self._inside, self._mode.letter)
         if not self._inside:
             groups = [Group(name, self._mode, text) for name, text in GROUPS.items()]
@@ -183,11 +200,10 @@ class Group(click.Group):
 
 
 def arrange(words: Sequence[str], mode: Mode) -> list[str]:
-    """Command words first, then everything else in its order."""
+    """Reorder the arguments so that command names come first, which lets flags appear anywhere."""
     commands: list[str] = []
     others: list[str] = []
     index = 0
-    groups = set(GROUPS)
     while index < len(words):
         word = words[index]
         if word == "--":
@@ -201,7 +217,7 @@ def arrange(words: Sequence[str], mode: Mode) -> list[str]:
             if takes_next and index + 1 < len(words):
                 index += 1
                 others.append(words[index])
-        elif not commands or (len(commands) == 1 and commands[0] in groups):
+        elif not commands or is_group(commands):
             commands.append(word)
         else:
             others.append(word)
@@ -210,29 +226,37 @@ def arrange(words: Sequence[str], mode: Mode) -> list[str]:
 
 
 def duration(text: str, flag: str = "-t, --timeout") -> float:
-    """Seconds of a duration such as ``10s`` or ``1m30s``. Raises CommandError."""
+    """Seconds of a duration such as ``10s``, ``1m30s`` or ``2d``. Raises CommandError."""
     import re
 
-    units = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
+    units = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
     if text in ("0", "+0", "-0"):
         return 0.0
-    match = re.fullmatch(r"([-+]?)((?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|ms|s|m|h))+)", text)
+    match = re.fullmatch(r"([-+]?)((?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|ms|s|m|h|d))+)", text)
     if match is None:
         problem = "missing unit in duration" if re.fullmatch(r"[-+]?[\d.]+", text) else "invalid duration"
         raise CommandError(f'invalid argument "{text}" for "{flag}" flag: time: {problem} "{text}"')
     total = sum(
         float(number) * units[unit]
-        for number, unit in re.findall(r"(\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h)", match[2])
+        for number, unit in re.findall(r"(\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h|d)", match[2])
     )
     if total >= 2**63 / 1e9:  # Go's limit, and that of sockets
         raise CommandError(f'invalid argument "{text}" for "{flag}" flag: time: invalid duration "{text}"')
     return -total if match[1] == "-" else total
 
 
-def suggestions(word: str, mode: Mode) -> list[str]:
-    """Commands that the user may have meant."""
-    names = [spec.name for spec in COMMANDS if not spec.group and mode.letter in spec.modes]
-    names += [*later.names("", mode.letter), *GROUPS]
+def go_duration(text: str, flag: str = "-t, --timeout") -> str:
+    """Validate a duration and return it as servers read it: Go has no unit for days. Raises CommandError."""
+    seconds = duration(text, flag)
+    return f"{seconds:.0f}s" if "d" in text else text
+
+
+def suggestions(word: str, mode: Mode, group: str = "") -> list[str]:
+    """Return the commands of a group that the user may have meant."""
+    specs = [spec for spec in available(mode.letter) if spec.group == group]
+    names = [*(spec.name for spec in specs), *later.names(group, mode.letter), *(() if group else GROUPS)]
+    names += subgroups(group, mode.letter)
+    names += [alias for spec in specs for alias in spec.aliases if group and len(alias) > 4]
     return [
         name
         for name in sorted(names)
@@ -241,7 +265,7 @@ def suggestions(word: str, mode: Mode) -> list[str]:
 
 
 def _distance(left: str, right: str) -> int:
-    """How many letters must be put in, taken out or replaced to get from one word to the other."""
+    """Return the edit distance between two words."""
     row = list(range(len(right) + 1))
     for i, a in enumerate(left, 1):
         previous, row[0] = row[0], i

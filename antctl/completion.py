@@ -1,4 +1,4 @@
-"""``antctl completion SHELL``: a script that lets the shell ask antctl how a word may end."""
+"""``antctl completion SHELL``: print a shell completion script."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SHELLS = ("bash", "fish", "zsh")
 
 
 def variable(program: str) -> str:
-    """The environment variable with which the script calls antctl."""
+    """Return the name of the environment variable through which the shell requests completions."""
     return f"_{program}_COMPLETE".replace("-", "_").upper()
 
 
@@ -24,7 +24,7 @@ def asked(program: str) -> bool:
 
 
 def script(root: click.Command, program: str, words: Sequence[str]) -> str:
-    """The script for a shell. Raises CommandError."""
+    """Return the completion script for a shell. Raises CommandError."""
     if len(words) != 1 or words[0] not in SHELLS:
         raise CommandError(f"name the shell: {program} completion {'|'.join(SHELLS)}")
     from click.shell_completion import get_completion_class

@@ -1,17 +1,17 @@
-"""Reaching antrea-controller itself from outside, for what does not go through the Kubernetes API.
+"""Connect directly to antrea-controller, for requests that cannot go through the Kubernetes API.
 
-The controller says in AntreaControllerInfo on which Node and port it is, and the Service ``antrea`` where
-all of them are; the CA of their certificates is in the ConfigMap ``antrea-ca``. The caller's own credentials
-are sent along.
+AntreaControllerInfo gives its Node and port, the Service ``antrea`` lists all replicas, and the ConfigMap
+``antrea-ca`` has their CA. Requests carry the caller's own credentials.
 """
 
 from __future__ import annotations
 
 import ssl
 from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
 
 from antctl.errors import CommandError
-from antctl.lookup import fetch, node_url, url_of
+from antctl.lookup import fetch, in_lab, node_url, url_of
 from antctl.session import Session
 
 if TYPE_CHECKING:
@@ -31,24 +31,47 @@ def direct(session: Session, insecure: bool = False) -> Endpoint:
 
 
 def one_of_several(session: Session, insecure: bool = False) -> Endpoint | None:
-    """The own address of a controller where several run: the Kubernetes API passes each request to any of
-    them, and what one has collected the others do not have. None where one runs, or nobody says. Raises
-    CommandError."""
+    """Return one replica's direct address, or None unless several are known to run. Raises CommandError.
+
+    The Kubernetes API sends each request to any replica, but a bundle exists only on the one that collected
+    it.
+    """
     try:
         info = fetch(session, CONTROLLER_INFO, "error when getting AntreaControllerInfo")
         namespace = _namespace(info)
-        path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
-        query = {"labelSelector": "kubernetes.io/service-name=antrea"}
-        slices = fetch(session, path, "error when listing the controllers", query).get("items") or ()
+        urls = _replica_urls(session, namespace)
     except CommandError:
         return None
-    urls = sorted(
+    return _endpoint(session, urls[0], namespace, insecure) if len(urls) > 1 else None
+
+
+def for_proxy(session: Session, insecure: bool = False) -> Endpoint:
+    """Like `direct`, but also find a lab's controller, which has no Node. Raises CommandError."""
+    try:
+        return direct(session, insecure)
+    except CommandError as error:
+        try:
+            urls = _replica_urls(session, "kube-system") if in_lab(session) else []
+        except CommandError:
+            raise error from None
+        if not urls:
+            raise
+    # Outside the lab, an address of its network may belong to another host.
+    if urlsplit(session.endpoint().url).hostname == "127.0.0.1" != urlsplit(urls[0]).hostname:
+        raise CommandError("the lab's controller is reached from inside: use `antrea-lab antctl proxy`")
+    return _endpoint(session, urls[0], "kube-system", insecure)
+
+
+def _replica_urls(session: Session, namespace: str) -> list[str]:
+    path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
+    query = {"labelSelector": "kubernetes.io/service-name=antrea"}
+    slices = fetch(session, path, "error when listing the controllers", query).get("items") or ()
+    return sorted(
         url_of(endpoint["addresses"][0], (part.get("ports") or [{}])[0].get("port") or PORT)
         for part in slices
         for endpoint in part.get("endpoints") or ()
         if endpoint.get("conditions", {}).get("ready") is not False
     )
-    return _endpoint(session, urls[0], namespace, insecure) if len(urls) > 1 else None
 
 
 def _direct(session: Session, insecure: bool) -> Endpoint:
@@ -67,7 +90,7 @@ def _namespace(info: dict[str, Any]) -> str:
 
 
 def _endpoint(session: Session, url: str, namespace: str, insecure: bool) -> Endpoint:
-    """With the CA of the controllers and the credentials of the kubeconfig. Raises CommandError."""
+    """Build an endpoint with the controllers' CA and the kubeconfig's credentials. Raises CommandError."""
     from client.endpoint import Endpoint, tls_context
 
     tls = tls_context(insecure=True)

@@ -1,4 +1,4 @@
-"""What a command ends with when it does not succeed."""
+"""The exception for failed commands."""
 
 from __future__ import annotations
 
@@ -9,3 +9,7 @@ class CommandError(Exception):
     def __init__(self, text: str, output: str = "") -> None:
         super().__init__(text)
         self.output = output
+
+
+class Forbidden(CommandError):
+    """The server responded with 403."""

@@ -14,7 +14,7 @@ from antctl.session import Session, refusal
 def fetch(
     session: Session, path: str, problem: str, query: Mapping[str, str] | None = None
 ) -> dict[str, Any]:
-    """An object of the Kubernetes API. Raises CommandError, which begins with ``problem``."""
+    """GET an object from the Kubernetes API. Raises CommandError with ``problem`` as its prefix."""
     from antctl.transport import TransportError
 
     try:
@@ -39,7 +39,7 @@ def node_url(session: Session, node: str, port: int, problem: str) -> str:
 
 
 def url_at(node: dict[str, Any], port: int) -> str:
-    """The same, of a Node that is known. Raises CommandError."""
+    """Return the URL for a port on an already fetched Node. Raises CommandError."""
     return url_of(node_address(node), port)
 
 
@@ -47,8 +47,8 @@ def url_of(address: str, port: int) -> str:
     return f"https://[{address}]:{port}" if ":" in address else f"https://{address}:{port}"
 
 
-def node_address(node: dict[str, Any]) -> str:
-    """ExternalIP before InternalIP, IPv4 before IPv6. Raises CommandError."""
+def node_address(node: dict[str, Any], prefer: str = "ExternalIP") -> str:
+    """Return a Node's address, preferring the given type and then IPv4. Raises CommandError."""
     found: list[tuple[bool, bool, str]] = []
     for entry in node.get("status", {}).get("addresses") or ():
         if entry.get("type") in ("ExternalIP", "InternalIP"):
@@ -56,7 +56,7 @@ def node_address(node: dict[str, Any]) -> str:
                 version = ipaddress.ip_address(entry.get("address", "")).version
             except ValueError:
                 continue
-            found.append((entry["type"] == "InternalIP", version == 6, entry["address"]))
+            found.append((entry["type"] != prefer, version == 6, entry["address"]))
     if not found:
         raise CommandError(f"Node {node.get('metadata', {}).get('name', '')} has no address")
     return min(found)[2]

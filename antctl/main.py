@@ -1,31 +1,32 @@
-"""antctl: what Antrea knows, on the command line. Also runs as ``kubectl antctl``."""
+"""The entry point of antctl, which also runs as ``kubectl antctl``."""
 
 from __future__ import annotations
 
 import errno
-import gc
 import io
 import os
 import sys
 from collections.abc import Sequence
+from itertools import takewhile
 
 import click
 
 from antctl import completion
 from antctl import mode as modes
 from antctl.cli import Group, arrange, suggestions
-from antctl.commands import GROUPS, later, only_in_pods
+from antctl.commands import is_group, later, only_in_pods
 from antctl.errors import CommandError
+from runtime import garbage
 
 ABOUT = "antctl is the command line tool for Antrea"
 
 
 def main() -> None:
-    gc.set_threshold(200_000)  # a command keeps what it makes: looking for garbage takes a fifth of it
+    garbage.collect_rarely()
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
         sys.stdout.reconfigure(errors="backslashreplace")  # not every encoding has an arrow
     status = run(sys.argv)
-    gc.freeze()  # or the interpreter takes every class and function apart before it ends
+    garbage.freeze()  # or the interpreter takes every class and function apart before it ends
     sys.exit(status)
 
 
@@ -47,10 +48,8 @@ def run(argv: Sequence[str]) -> int:
         if missing := later.sentence(words, mode.letter):
             raise CommandError(missing)
         _refuse_unknown(root, words, mode)
-        words = _or_help(root, words)
+        words = _or_help(words)
         status = root.main(args=words, prog_name=program, standalone_mode=False)
-        if elsewhere:  # the help of its group has been printed, as upstream does
-            _tell(elsewhere)
     except CommandError as error:
         if error.output:
             sys.stdout.write(error.output)
@@ -70,19 +69,12 @@ def run(argv: Sequence[str]) -> int:
     return status if isinstance(status, int) else 0
 
 
-def _or_help(root: Group, words: list[str]) -> list[str]:
-    """The words, or those that print the help of where they end: without a command, or with one that the
-    group does not know. Flags are looked at all the same."""
+def _or_help(words: list[str]) -> list[str]:
+    """Return the arguments, changed to print help if they name no command. Flags are still checked."""
     if not words or words[0].startswith("-"):
         return ["--help", *words]
-    if words[0] not in GROUPS:
-        return words
-    group = root.get_command(click.Context(root), words[0])
-    assert isinstance(group, Group)
-    named = len(words) > 1 and not words[1].startswith("-")
-    if named and group.get_command(click.Context(group), words[1]) is not None:
-        return words
-    return [words[0], "--help", *words[2 if named else 1 :]]
+    names = list(takewhile(lambda word: not word.startswith("-"), words))
+    return [*names, "--help", *words[len(names) :]] if is_group(names) else words
 
 
 def _fail(text: str, hint: str = "") -> int:
@@ -98,18 +90,24 @@ def _tell(text: str) -> None:
 
 
 def _refuse_unknown(root: Group, words: Sequence[str], mode: modes.Mode) -> None:
-    if not words or words[0].startswith("-"):
-        return
-    if root.get_command(click.Context(root), words[0]) is not None:
-        return
-    text = f'unknown command "{words[0]}" for "antctl"\n'
-    if meant := suggestions(words[0], mode):
-        text += "\nDid you mean this?\n" + "".join(f"\t{name}\n" for name in meant) + "\n"
-    raise CommandError(text + "Run 'antctl --help' for usage.")
+    parent, group = root, ""
+    for word in takewhile(lambda word: not word.startswith("-"), words):
+        command = parent.get_command(click.Context(parent), word)
+        if command is None:
+            path = f"antctl {group}".strip()
+            text = f'unknown command "{word}" for "{path}"\n'
+            if meant := suggestions(word, mode, group):
+                text += "\nDid you mean this?\n" + "".join(f"\t{name}\n" for name in meant) + "\n"
+            elif group == "get" and not only_in_pods(words):
+                text += f"For Kubernetes resources, use: kubectl get {word}\n"
+            raise CommandError(f"{text}Run '{path} --help' for usage.")
+        if not isinstance(command, Group):
+            return
+        parent, group = command, f"{group} {word}".strip()
 
 
 def _usage(error: click.UsageError, words: Sequence[str]) -> str:
-    """Upstream's sentence for a mistake on the command line."""
+    """Translate a command-line usage error into upstream antctl's message."""
     if isinstance(error, click.NoSuchOption):
         name = error.option_name
         if name.startswith("--"):

@@ -1,8 +1,7 @@
-"""Where antctl runs, and so whom it asks: inside an Antrea Pod its own process, elsewhere the cluster's API.
+"""Choose antctl's server: the local process inside an Antrea Pod, and the Kubernetes API elsewhere.
 
-The only input is the environment variable POD_NAME (Antrea v2.7 antctl, mode selection). Two variables of our
-own serve nodes that share one file system: ANTREA_RUN_DIR names the run directory in which the server has
-written its token, ANTREA_API_SERVER the server's URL where it is not on its usual port.
+The environment variable POD_NAME decides (Antrea v2.7). For nodes that share a file system, ANTREA_RUN_DIR
+names the directory with the server's token, and ANTREA_API_SERVER overrides the server's URL.
 """
 
 from __future__ import annotations
@@ -22,14 +21,14 @@ _PREFIXES = {
 
 @dataclass(frozen=True, slots=True)
 class Mode:
-    """``component`` is agent, controller or flowaggregator; outside a Pod it is controller, by the API."""
+    """Where antctl runs. ``component`` is agent, controller (also outside a Pod) or flowaggregator."""
 
     component: str
     in_pod: bool
 
     @property
     def letter(self) -> str:
-        """A agent, C controller's Pod, F flow aggregator, R remote: the columns of the command table."""
+        """The mode's letter in the command table: A agent, C controller, F flow aggregator, R remote."""
         if not self.in_pod:
             return "R"
         return {"agent": "A", "controller": "C", "flowaggregator": "F"}[self.component]

@@ -1,4 +1,4 @@
-"""Requests to the server of the current mode, with the standard library only: antctl must start fast."""
+"""Send antctl's API requests, using only the standard library so that antctl starts quickly."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from antctl.transport import Answer
     from client.endpoint import Endpoint
 
-NOT_FOUND = "404 page not found"  # of a path that nobody serves
+NOT_FOUND = "404 page not found"  # the body for an unknown path
 RELOAD_SECONDS = 240.0  # what plugins give lives an hour: ask well before that
 
 
 @dataclass(slots=True)
 class Session:
-    """One invocation's way to a server. ``timeout`` in seconds, 0 for none."""
+    """The connection settings of one antctl invocation. ``timeout`` is in seconds; 0 means none."""
 
     mode: Mode
     kubeconfig: str = ""
@@ -35,21 +35,37 @@ class Session:
     timeout_text: str = ""  # as given: it is passed on as a query parameter
     verbose: bool = False
     _endpoint: Endpoint | None = field(default=None, repr=False)
+    context: str | None = None  # None: the kubeconfig's current context
 
     def endpoint(self) -> Endpoint:
-        """The server of this mode. Raises CommandError."""
+        """Return the server to use: the local process in an Antrea Pod, or else the Kubernetes API.
+
+        Raises CommandError.
+        """
         if self._endpoint is None:
             self._endpoint = self._in_pod() if self.mode.in_pod else resolve_kubeconfig(self)
         return self._endpoint
 
     @property
     def kubeconfig_path(self) -> str:
-        """The file of ``-k``, those of $KUBECONFIG, or the usual one; none need exist."""
+        """The kubeconfig path from ``-k``, $KUBECONFIG or the default location. It may not exist."""
         named = self.kubeconfig or os.environ.get("KUBECONFIG", "").strip()
         return named or os.path.expanduser("~/.kube/config")
 
+    def context_namespace(self) -> str:
+        """Return the Namespace of the kubeconfig's context, or ``default``. Raises CommandError."""
+        from client import kubeconfig, kubeconfigfile
+        from runtime.errors import ConfigurationError
+
+        if not kubeconfigfile.present(self.kubeconfig_path):
+            return "default"
+        try:
+            return kubeconfig.namespace(self.kubeconfig_path, self.context)
+        except ConfigurationError as error:
+            raise CommandError(str(error)) from error
+
     def present_certificate(self, tls: ssl.SSLContext) -> None:
-        """Show the kubeconfig's client certificate, if there is one, to another server than its own."""
+        """Load the kubeconfig's client certificate, if any, into the TLS context for another server."""
         if self.mode.in_pod:
             return
         from client import kubeconfig, kubeconfigfile
@@ -58,7 +74,7 @@ class Session:
         if not kubeconfigfile.present(self.kubeconfig_path):
             return
         try:
-            kubeconfig.present_certificate(self.kubeconfig_path, tls)
+            kubeconfig.present_certificate(self.kubeconfig_path, tls, self.context)
         except ConfigurationError as error:
             raise CommandError(str(error)) from error
 
@@ -84,17 +100,17 @@ class Session:
         accept: str = "application/json",
         sink: BinaryIO | None = None,
         silence: float = 0.0,
+        content_type: str = "application/json",
     ) -> Answer:
-        """One request. Raises TransportError when no answer comes; ``silence``: seconds without a byte of it
-        that are too long where the user has set no time limit."""
+        """Send one request. ``silence`` is the idle timeout if the user set none. Raises TransportError."""
         from antctl.transport import exchange  # 20 ms that `antctl --help` need not pay
 
         target = endpoint or self.endpoint()
         limit = self.timeout or silence
-        return exchange(target, method, path, query, body, accept, limit, self.verbose, sink)
+        return exchange(target, method, path, query, body, accept, limit, self.verbose, sink, content_type)
 
     def get(self, path: str, flags: Mapping[str, str] | None = None) -> bytes:
-        """A path that is no resource: flags become the query; errors carry the server's text."""
+        """GET a non-resource path, with the flags as its query. Errors carry the server's text."""
         query = dict(flags or {})
         if self.timeout:
             query["timeout"] = self.timeout_text
@@ -106,8 +122,7 @@ class Session:
         return answer.body
 
     def resource(self, path: str, flags: Mapping[str, str] | None = None, body: object = None) -> bytes:
-        """A resource of an API group, or the answer to ``body`` where one is posted: errors carry the message
-        of the Status."""
+        """GET an API resource, or POST ``body`` to it. Errors carry the Status message."""
         query = dict(flags or {})
         if self.timeout:
             query["timeout"] = self.timeout_text
@@ -123,7 +138,7 @@ class Session:
 
 
 def resource_name(name: str) -> str:
-    """A name as a path segment. Raises CommandError for what cannot be one."""
+    """Return an object name as a URL path segment. Raises CommandError if it is not a valid one."""
     if "/" in name:
         raise CommandError(f"unknown error: invalid resource name {json.dumps(name)}: [may not contain '/']")
     return quote(name, safe="")
@@ -143,7 +158,7 @@ def _phrase(status: int) -> str:
 
 
 def status_message(answer: Answer) -> str:
-    """The message of a Status, or the text that came instead of one."""
+    """Return the message of a Status response, or the body's text if it is not a Status."""
     try:
         document = json.loads(answer.body)
     except ValueError:
@@ -156,7 +171,7 @@ def status_message(answer: Answer) -> str:
 
 
 def refusal(path: str, answer: Answer) -> str:
-    """The same, of a path of the Kubernetes API; says what to do where the cluster lacks Antrea."""
+    """Return the error message for a Kubernetes API path, with a remedy if Antrea is not installed."""
     message = status_message(answer)
     parts = path.split("/")
     if len(parts) < 4 or parts[1] != "apis":
@@ -178,7 +193,11 @@ def refusal(path: str, answer: Answer) -> str:
 
 
 def resolve_kubeconfig(session: Session) -> Endpoint:
-    """The kube-apiserver of ``-k``, of $KUBECONFIG, of ~/.kube/config, or of the Pod. Raises CommandError."""
+    """Return the Kubernetes API endpoint from ``-k``, $KUBECONFIG, ~/.kube/config or the Pod's
+    ServiceAccount.
+
+    Raises CommandError.
+    """
     from client import kubeconfig, kubeconfigfile
     from runtime.errors import ConfigurationError
 
@@ -186,13 +205,13 @@ def resolve_kubeconfig(session: Session) -> Endpoint:
     path = session.kubeconfig_path
     if kubeconfigfile.present(path):
         try:
-            found = kubeconfig.load_simple(path, None, server)
+            found = kubeconfig.load_simple(path, session.context, server)
             if found is not None:
                 return found
-            return _with_plugins(path, server)
+            return _with_plugins(path, server, context=session.context)
         except ConfigurationError as error:
             raise CommandError(f"failed to build kubeconfig from file at path '{path}': {error}") from error
-    if session.kubeconfig:
+    if session.kubeconfig or session.context:
         raise CommandError(f"failed to resolve kubeconfig: kubeconfig file does not exist at path '{path}'")
     try:
         return kubeconfig.in_cluster(server)
@@ -203,26 +222,35 @@ def resolve_kubeconfig(session: Session) -> Endpoint:
         ) from error
 
 
-def _with_plugins(path: str, server: str | None, reload_seconds: float = RELOAD_SECONDS) -> Endpoint:
-    """A kubeconfig whose user needs a program or another server to authenticate: asked again after
-    ``reload_seconds``. Raises ConfigurationError."""
+def _with_plugins(
+    path: str, server: str | None, reload_seconds: float = RELOAD_SECONDS, context: str | None = None
+) -> Endpoint:
+    """Return the endpoint of a kubeconfig that uses an exec plugin or auth provider.
+
+    Credentials are renewed after ``reload_seconds``, unless an exec plugin states an expiry. Raises
+    ConfigurationError.
+    """
     import asyncio
 
     from client.endpoint import Endpoint, tls_context
-    from client.kubeconfig import cluster_tls
+    from client.kubeconfig import cluster_tls, load_with_plugin
     from client.kubernetes_asyncio_light import load
     from runtime.errors import ConfigurationError
 
+    if found := load_with_plugin(path, context, server, max_age=reload_seconds, error_type=CommandError):
+        return found
+
     async def resolve() -> tuple[Endpoint, dict[str, str]]:
-        made = await load(path, None, server)
+        made = await load(path, context, server)
         return made, await made.headers()
 
     made, headers = asyncio.run(resolve())
     resolved_at = time.monotonic()
 
     async def renewed() -> dict[str, str]:
-        """Waits for nothing while what the plugin gave is fresh; later it blocks (``antctl proxy`` runs for
-        days, and asks from a thread)."""
+        """Return the credential headers. It blocks only to renew them; ``antctl proxy`` calls it in
+        a thread.
+        """
         nonlocal headers, resolved_at
         if time.monotonic() - resolved_at > reload_seconds:
             try:
@@ -232,5 +260,5 @@ def _with_plugins(path: str, server: str | None, reload_seconds: float = RELOAD_
             resolved_at = time.monotonic()
         return headers
 
-    tls = cluster_tls(path) if made.url.startswith("https") else None
+    tls = cluster_tls(path, context) if made.url.startswith("https") else None
     return Endpoint(made.url, tls or tls_context(), made.server_name, renewed, made.acting_as)

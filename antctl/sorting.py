@@ -56,7 +56,7 @@ def _by_path(items: Sequence[Object], path: str, known: set[tuple[str, ...]]) ->
 
 
 def parse(path: str) -> list[str | int]:
-    """The steps of ``.a.b[0]`` or ``{.a.b}``. Raises CommandError."""
+    """Split a JSONPath such as ``.a.b[0]`` or ``{.a.b}`` into keys and indexes. Raises CommandError."""
     inner = path[1:-1] if path.startswith("{") and path.endswith("}") else path
     if not inner.startswith("."):
         inner = f".{inner}"
@@ -84,7 +84,9 @@ def _value(item: Any, steps: Sequence[str | int]) -> Any:
 
 
 def _rank(value: Any) -> tuple[int, Any]:
-    """Absent values first, then by type, so that a mixed column sorts as well."""
+    """Return a sort key that puts missing values first and groups the rest by type, so mixed types
+    can sort.
+    """
     if value is None:
         return (0, 0)
     if isinstance(value, (bool, int, float)):

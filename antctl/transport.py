@@ -39,7 +39,9 @@ class TransportError(CommandError):
 
 
 class _Connection(http.client.HTTPSConnection):
-    """HTTPS to an address under another name: the controller's certificate names its Service."""
+    """An HTTPS connection that verifies a given server name, since the controller's certificate names its
+    Service.
+    """
 
     def __init__(
         self, host: str, port: int, tls: ssl.SSLContext, server_name: str, timeout: float | None
@@ -63,9 +65,12 @@ def exchange(
     timeout: float,
     verbose: bool = False,
     sink: BinaryIO | None = None,
+    content_type: str = "application/json",
 ) -> Answer:
-    """Send one request and read the answer; what a successful one holds goes to ``sink``, if there is one.
-    Raises TransportError, and OSError of the sink as CommandError."""
+    """Send one HTTP request and return the response. A successful body goes to ``sink``, if given.
+
+    Raises TransportError, or CommandError if writing to the sink fails.
+    """
     parts = urlsplit(endpoint.url)
     target = parts.path.rstrip("/") + path + ("?" + urlencode(query) if query else "")
     url = f"{parts.scheme}://{parts.netloc}{target}"
@@ -74,12 +79,13 @@ def exchange(
     data = None
     if body is not None:
         data = json.dumps(body).encode()
-        headers += [("Content-Type", "application/json"), ("Content-Length", str(len(data)))]
+        headers += [("Content-Type", content_type), ("Content-Length", str(len(data)))]
     connection = _connection(endpoint, parts, timeout or None)
     started = time.monotonic()
     try:
         _send(connection, method, target, headers, data)
         response = connection.getresponse()
+        endpoint.note_response(response.status, dict(headers))
         if sink is not None and response.status < 400:
             payload = b""
             while piece := response.read(_PIECE):
@@ -103,7 +109,7 @@ def _send(
     headers: Iterable[tuple[str, str]],
     data: bytes | None,
 ) -> None:
-    """``connection.request``, which takes each name once only."""
+    """Like ``connection.request``, but allow repeated headers."""
     connection.putrequest(method, target)
     for name, value in headers:
         connection.putheader(name, value)
@@ -111,7 +117,7 @@ def _send(
 
 
 def _connection(endpoint: Endpoint, parts: SplitResult, limit: float | None) -> http.client.HTTPConnection:
-    """To the server, or through the kubeconfig's proxy to it. Raises CommandError."""
+    """Return a connection to the server, through the kubeconfig's proxy if set. Raises CommandError."""
     host, secure = parts.hostname or "", parts.scheme == "https"
     port = parts.port or (443 if secure else 80)
     first = (host, port)
@@ -152,7 +158,7 @@ def _explain(error: Exception, parts: SplitResult) -> str:
 
 
 def finish(coroutine: Awaitable[Any]) -> Any:
-    """The result of a coroutine that never waits, without an event loop: credentials at hand are such."""
+    """Run a coroutine that never suspends, such as one for static credentials, without an event loop."""
     assert isinstance(coroutine, Coroutine)
     try:
         coroutine.send(None)

@@ -1,7 +1,7 @@
-"""``antctl check``: whether a cluster can take Antrea, and whether what is installed works.
+"""``antctl check``: whether a cluster can run Antrea, and whether the installation works.
 
-playground    a Namespace with Pods that try things
-results       what is printed, and how it ends
-cluster       before the installation
-installation  after it
+check_namespace  a temporary Namespace with test Pods
+results          the output and the exit status
+cluster          checks before the installation
+installation     checks after it
 """

@@ -1,10 +1,10 @@
-"""Before the installation: what Antrea needs of a cluster and its Nodes. One Linux Node is looked at."""
+"""Check that a cluster meets Antrea's requirements before installation. Only one Linux Node is inspected."""
 
 from __future__ import annotations
 
 import re
 
-from antctl.checks.playground import CONTROL_PLANE, Playground
+from antctl.checks.check_namespace import CONTROL_PLANE, CheckNamespace
 from antctl.checks.results import Check, Unclear
 from antctl.errors import CommandError
 from antctl.lookup import fetch
@@ -18,8 +18,9 @@ LISTED = 42  # an exit status with which the output can be read
 
 
 def image(session: Session) -> str:
-    """What the checks run: antrea-py, if a Node has it already, because not every cluster reaches a registry
-    of strangers. Raises CommandError."""
+    """Return the image for the checks, preferring antrea-py's if a Node has it, because not every cluster can
+    reach a public registry. Raises CommandError.
+    """
     nodes = fetch(session, "/api/v1/nodes", "Nodes cannot be listed").get("items") or ()
     for node in nodes:
         for found in node.get("status", {}).get("images") or ():
@@ -29,7 +30,7 @@ def image(session: Session) -> str:
     return TOOLBOX
 
 
-def checks(session: Session, place: Playground) -> dict[str, Check]:
+def checks(session: Session, place: CheckNamespace) -> dict[str, Check]:
     return {
         "check-k8s-version": lambda: _version(session),
         "check-control-plane-nodes-availability": lambda: _control_plane(session),
@@ -43,7 +44,7 @@ def _version(session: Session) -> str:
     found = re.match(r"v(\d+)\.(\d+)", text)
     if found is None or (int(found[1]), int(found[2])) < OLDEST:
         raise CommandError(f"Kubernetes {text or 'of unknown version'} is older than v1.23")
-    return text
+    return str(text)
 
 
 def _control_plane(session: Session) -> str:
@@ -56,8 +57,8 @@ def _control_plane(session: Session) -> str:
     )
 
 
-def _cni(place: Playground) -> str:
-    """The container runtime takes the first configuration by name."""
+def _cni(place: CheckNamespace) -> str:
+    """Check the Node's CNI configurations. The container runtime uses the first by name."""
     command = ["sh", "-c", f"ls {CNI_DIRECTORY} && exit {LISTED}"]
     ended = place.run("cluster-checker", command, [CNI_DIRECTORY], hostNetwork=True)
     if ended.status != LISTED:
@@ -73,8 +74,8 @@ def _cni(place: Playground) -> str:
     return f"{CONFIGURATION} will come before {files[0]}"
 
 
-def _openvswitch(place: Playground) -> str:
-    """Nothing is loaded: modprobe only looks."""
+def _openvswitch(place: CheckNamespace) -> str:
+    """Check that the openvswitch kernel module is available, without loading it."""
     command = ["modprobe", "--dry-run", "openvswitch"]
     ended = place.run("cluster-checker", command, [MODULES], hostNetwork=True)
     if ended.status:

@@ -1,4 +1,4 @@
-"""Whether every Node has keys with every other, as the agents read it from strongSwan or WireGuard."""
+"""Check that every Node has IPsec or WireGuard keys for every other Node, as reported by the agents."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ NAMED = 10
 
 
 def check(session: Session, mode: str) -> str:
-    """``mode``: IPsec or WireGuard. Raises CommandError, and Unclear where no Node uses it."""
+    """Check IPsec or WireGuard on all Nodes. Raises CommandError, or Unclear if no Node uses it."""
     deadline = time.monotonic() + PATIENCE
     while True:
         infos = fetch(session, INFOS, "what agents report cannot be read").get("items") or []
@@ -32,7 +32,7 @@ def check(session: Session, mode: str) -> str:
 
 
 def problems(infos: Sequence[Mapping[str, Any]], mode: str) -> list[str]:
-    """A sentence for each Node that has one. Raises Unclear."""
+    """Return one message for each Node with an encryption problem. Raises Unclear."""
     conditions = {
         info["metadata"]["name"]: condition
         for info in infos

@@ -1,4 +1,4 @@
-"""Whether agents can tell one another that they are alive, which Egress and ServiceExternalIP need."""
+"""Check the agents' gossip, which Egress and ServiceExternalIP need for failover."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ OPTIONS = ("gossipVerifyIncoming", "gossipVerifyOutgoing")
 
 
 def check(session: Session, namespace: str) -> str:
-    """What is less safe than it could be. Raises CommandError where there is no key."""
+    """Return a warning about weak gossip settings, if any. Raises CommandError if there is no key."""
     path = f"/api/v1/namespaces/{namespace}"
     secret = fetch(session, f"{path}/secrets/{SECRET}", "the key of the gossip between agents cannot be read")
     if not (secret.get("data") or {}).get("keys"):

@@ -1,4 +1,4 @@
-"""After the installation: connections between Pods, and policies that end them."""
+"""Check an installation: connections between Pods, and policies that block them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from antctl.checks.playground import Object, Playground
+from antctl.checks.check_namespace import CheckNamespace, Object
 from antctl.checks.results import Check, Unclear
 from antctl.errors import CommandError
 from antctl.lookup import fetch
@@ -40,7 +40,7 @@ LAB_IMAGE = "antrea-lab/command"  # for which a lab runs the commands of Pods
 
 
 def agent_image(session: Session, namespace: str) -> str:
-    """That of the installed agent: each Node has it. Raises CommandError."""
+    """Return the installed agent's image, which every Node has. Raises CommandError."""
     path = f"/apis/apps/v1/namespaces/{namespace}/daemonsets/antrea-agent"
     daemon_set = fetch(session, path, "unable to determine status of Antrea DaemonSet")
     containers = daemon_set["spec"]["template"]["spec"]["containers"]
@@ -48,7 +48,7 @@ def agent_image(session: Session, namespace: str) -> str:
 
 
 def wait_for_antrea(session: Session, namespace: str) -> None:
-    """Until the controller is available and all agents are ready. Raises CommandError."""
+    """Wait until the controller is available and all agents are ready. Raises CommandError."""
     apps = f"/apis/apps/v1/namespaces/{namespace}"
     _wait(session, f"{apps}/deployments/antrea-controller", 60.0, "availableReplicas", "replicas")
     _wait(session, f"{apps}/daemonsets/antrea-agent", 300.0, "numberReady", "desiredNumberScheduled")
@@ -68,9 +68,9 @@ def _wait(session: Session, path: str, patience: float, have: str, want: str) ->
 
 @dataclass(slots=True)
 class Installation:
-    """The Pods of the checks: a server beside the clients, and one on another Node, if there is one."""
+    """The checks' Pods: a server on the clients' Node, and one on another Node if there is one."""
 
-    place: Playground
+    place: CheckNamespace
     policy_delay: float  # seconds that a change of policy may take
     same: Object
     other: Object | None
@@ -97,7 +97,7 @@ class Installation:
         return [entry["ip"] for entry in pod["status"]["podIPs"]]
 
     def _probe(self, expected: str, seconds: float, hosts: Sequence[str]) -> str:
-        """What is wrong; empty if the client sees what is expected."""
+        """Run a client Pod. Return an error message, or "" if it gets the expected result."""
         command = ["python3", "-c", PROBE, expected, str(seconds), *hosts]
         spec = on_node(self.same["spec"]["nodeName"])
         ended = self.place.run(CLIENT, command, **spec)
@@ -134,8 +134,8 @@ class Installation:
         return ""
 
 
-def prepare(session: Session, place: Playground, policy_delay: float) -> Installation:
-    """Starts the servers. Raises CommandError."""
+def prepare(session: Session, place: CheckNamespace, policy_delay: float) -> Installation:
+    """Start the server Pods for the connectivity checks. Raises CommandError."""
     same = place.serve(SAME, SERVER, PORT)
     nodes = fetch(session, "/api/v1/nodes", "Nodes cannot be listed").get("items") or ()
     others = [node for node in nodes if not node.get("spec", {}).get("unschedulable")]
@@ -146,7 +146,7 @@ def prepare(session: Session, place: Playground, policy_delay: float) -> Install
 
 
 def on_node(name: str, operator: str = "In") -> dict[str, Any]:
-    """What a Pod's spec says to be put on a Node, or (NotIn) on another one."""
+    """Return Pod spec fields that schedule it on a Node or, with NotIn, on any other."""
     fields = [{"key": "metadata.name", "operator": operator, "values": [name]}]
     terms = {"nodeSelectorTerms": [{"matchFields": fields}]}
     return {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}}

@@ -1,4 +1,4 @@
-"""Running checks one after the other: a line for each outcome, and their sum at the end."""
+"""Run checks in sequence, and print each result and a summary."""
 
 from __future__ import annotations
 
@@ -18,12 +18,15 @@ class Unclear(Exception):
 
 
 Check = Callable[[], str]
-"""Returns what there is to know besides. Raises CommandError where it fails, Unclear."""
+"""Runs one check and returns a note. Raises CommandError if it fails, or Unclear if it is inconclusive."""
 
 
 @dataclass(frozen=True, slots=True)
 class Results:
-    """``cluster``: its name, before each line. ``third``: what an Unclear check counts as."""
+    """Runs checks and prints their results, prefixed with the cluster's name.
+
+    ``third`` is the label for checks that neither pass nor fail, such as "skipped".
+    """
 
     cluster: str
     third: str  # uncertain, skipped
@@ -34,7 +37,7 @@ class Results:
         click.echo(f"[{self.cluster}] {text}")
 
     def run(self, checks: Mapping[str, Check]) -> None:
-        """Raises CommandError if any fails."""
+        """Run the checks. Raises CommandError if any fails."""
         counts = {"passed": 0, "failed": 0, self.third: 0}
         for name, check in checks.items():
             self.say(f"Running test: {name}")

@@ -24,6 +24,13 @@ GROUPS = {
     "query": "Execute a user-provided query",
     "upgrade": "Sub-commands for upgrade operations",
 }
+# Groups inside a group, by their full path. Each exists only in the modes in which it has commands.
+SUBGROUPS = {
+    "mc create": "Create a member token",
+    "mc delete": "Delete a member token",
+    "mc deploy": "Install or upgrade the multi-cluster controller",
+    "mc get": "Print multi-cluster resources",
+}
 
 COMMANDS = (
     Spec("", "version", (), "ACRF", "version", "Print version information"),
@@ -56,11 +63,12 @@ COMMANDS = (
         "get",
         "networkpolicystats",
         (),
-        "A",
+        "AR",
         "networkpolicystats",
-        "Print what policies have let through and stopped on the node",
+        "Print what policies have let through and stopped",
     ),
     Spec("get", "memberlist", ("ml",), "A", "memberlist", "Print which nodes are alive"),
+    Spec("get", "podmulticaststats", (), "A", "podmulticaststats", "Print the Pods' multicast packet counts"),
     Spec(
         "get",
         "serviceexternalip",
@@ -69,6 +77,9 @@ COMMANDS = (
         "serviceexternalip",
         "Print external IPs of Services and the nodes that answer for them",
     ),
+    Spec("get", "bgppolicy", (), "A", "bgp", "Print the BGPPolicy that applies to the Node"),
+    Spec("get", "bgppeers", ("bgppeer",), "A", "bgp", "Print the BGP peers and the state of each session"),
+    Spec("get", "bgproutes", ("bgproute",), "A", "bgp", "Print the routes that the Node advertises"),
     Spec("get", "flowrecords", (), "F", "flowrecords", "Print the flows that the aggregator is tracking"),
     Spec("get", "recordmetrics", (), "F", "flowrecords", "Print how many records came, left and were lost"),
     Spec("", "trace-packet", (), "A", "tracepacket", "Trace a packet through the flows of Open vSwitch"),
@@ -97,14 +108,33 @@ COMMANDS = (
         "traceflow",
         "Show what becomes of a packet, node by node",
     ),
+    Spec("", "packetcapture", ("pc", "packetcaptures"), "ACR", "packetcapture", "Capture a Pod's packets"),
+    Spec("upgrade", "api-storage", (), "R", "apistorage", "Rewrite Antrea's objects in the storage version"),
     Spec("", "explain", (), "R", "explain", "Print whether policies let a connection pass, and why"),
     Spec("", "flows", (), "R", "flows", "Print who talked to whom, and what policies did about it"),
     Spec("", "what-if", (), "R", "whatif", "Print which connections a change would open or close"),
     Spec("", "ui", (), "R", "ui", "Show health, policies, reachability and flows in a browser"),
     Spec("", "supportbundle", (), "ACR", "supportbundle", "Collect support bundles of controller and agents"),
+    Spec("", "install", (), "R", "install", "Install or upgrade antrea-py in a cluster"),
+    Spec("", "status", (), "R", "install", "Show whether the installation is healthy"),
+    Spec("", "uninstall", (), "R", "install", "Remove antrea-py from a cluster"),
     Spec("check", "cluster", (), "R", "check", "Runs pre installation checks"),
     Spec("check", "installation", (), "R", "check", "Runs post installation checks"),
     Spec("", "proxy", (), "CR", "proxy", "Run a reverse proxy to the API of the controller or of an agent"),
+    Spec("mc", "init", (), "R", "mc", "Create a ClusterSet in the leader cluster"),
+    Spec("mc", "join", (), "R", "mc", "Check this cluster and join it to a ClusterSet"),
+    Spec("mc", "leave", (), "R", "mc", "Remove this member cluster from its ClusterSet"),
+    Spec("mc", "destroy", (), "R", "mc", "Delete a ClusterSet and its tokens in the leader cluster"),
+    Spec("mc", "status", (), "R", "mc", "Show whether the ClusterSet is healthy"),
+    Spec("mc create", "membertoken", (), "R", "mc", "Create a member's token in the leader cluster"),
+    Spec("mc delete", "membertoken", (), "R", "mc", "Revoke a member's token in the leader cluster"),
+    Spec("mc deploy", "leadercluster", (), "R", "mc", "Install the controller of a leader cluster"),
+    Spec("mc deploy", "membercluster", (), "R", "mc", "Install the controller of a member cluster"),
+    Spec("mc get", "clusterset", ("clustersets",), "R", "mc", "Print ClusterSets"),
+    Spec("mc get", "joinconfig", (), "R", "mc", "Print the file that a member needs to join"),
+    Spec("mc get", "membertoken", ("membertokens",), "R", "mc", "Print the leader's member tokens"),
+    Spec("mc get", "resourceexport", ("resourceexports", "re"), "R", "mc", "Print the leader's exports"),
+    Spec("mc get", "resourceimport", ("resourceimports", "ri"), "R", "mc", "Print the leader's imports"),
 )
 
 
@@ -112,8 +142,18 @@ def available(mode_letter: str) -> list[Spec]:
     return [spec for spec in COMMANDS if mode_letter in spec.modes]
 
 
+def is_group(words: Sequence[str]) -> bool:
+    return " ".join(words) in GROUPS | SUBGROUPS
+
+
+def subgroups(group: str, mode_letter: str) -> dict[str, str]:
+    """Return the help text of each group inside ``group``, by its last word."""
+    paths = {spec.group for spec in available(mode_letter) if spec.group.startswith(f"{group} ")}
+    return {path.split()[-1]: SUBGROUPS[path] for path in paths}
+
+
 def only_in_pods(words: Sequence[str]) -> str:
-    """For who is outside: where the command of these words runs, if in Antrea's Pods alone; else empty."""
+    """Return a hint about which Pod runs this command, or "" if it is not limited to Antrea's Pods."""
     for spec in COMMANDS:
         path = [spec.group, spec.name] if spec.group else [spec.name]
         if "R" in spec.modes or list(words[: len(path) - 1]) != path[:-1]:
@@ -130,7 +170,7 @@ def only_in_pods(words: Sequence[str]) -> str:
 def in_pod(
     command: str, pod: str = "antrea-agent-…", place: str = "node/NODE", namespace: str = "kube-system"
 ) -> str:
-    """How to run a command there. ``place`` is the Pod's name for antrea-lab, which has no kubectl exec."""
+    """Return instructions for running a command in a Pod. ``place`` is the target for antrea-lab exec."""
     return (
         f"kubectl exec -n {namespace} {pod} -- antctl {command} "
         f"(in a lab: antrea-lab exec {place} -- antctl {command})"

@@ -36,7 +36,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
 def _cluster(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
     from antctl.checks import cluster
-    from antctl.checks.playground import Playground, ending_in_order
+    from antctl.checks.check_namespace import CheckNamespace, ending_in_order
     from antctl.checks.results import Results
     from antctl.lookup import in_lab
 
@@ -44,14 +44,14 @@ def _cluster(session: Session, flags: dict[str, str], names: list[str], form: st
         raise CommandError("this is a lab: Antrea runs in it already; try `antctl check installation`")
     results = Results(_cluster_name(session), "uncertain")
     image = flags.get("test-image") or cluster.image(session)
-    with ending_in_order(), Playground(session, image, results.say) as place:
+    with ending_in_order(), CheckNamespace(session, image, results.say) as place:
         results.run(cluster.checks(session, place))
     return ""
 
 
 def _installation(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
     from antctl.checks import encryption, gossip, installation
-    from antctl.checks.playground import Playground, ending_in_order
+    from antctl.checks.check_namespace import CheckNamespace, ending_in_order
     from antctl.checks.results import Results
     from antctl.lookup import in_lab
 
@@ -70,7 +70,7 @@ def _installation(session: Session, flags: dict[str, str], names: list[str], for
         image = flags.get("test-image") or installation.agent_image(session, flags["namespace"])
         results.say("Waiting for Antrea to be ready")
         installation.wait_for_antrea(session, flags["namespace"])
-    with ending_in_order(), Playground(session, image, results.say) as place:
+    with ending_in_order(), CheckNamespace(session, image, results.say) as place:
         checks = installation.prepare(session, place, delay).checks()
         checks["ipsec"] = lambda: encryption.check(session, "IPsec")
         checks["wireguard"] = lambda: encryption.check(session, "WireGuard")
@@ -88,4 +88,4 @@ def _cluster_name(session: Session) -> str:
     from client import kubeconfig, kubeconfigfile
 
     path = session.kubeconfig_path
-    return kubeconfig.cluster_name(path) if kubeconfigfile.present(path) else "kubernetes"
+    return kubeconfig.cluster_name(path, session.context) if kubeconfigfile.present(path) else "kubernetes"

@@ -22,10 +22,13 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         click.Option(["-p", "--pod"], default="", help="the name of the Pod"),
         click.Option(["-n", "--namespace"], default="", help="its Namespace; default: default"),
     ]
-    return leaf(spec, mode, run, options=options)
+    return leaf(spec, mode, run, options=options, argument="POD")
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
+    if names:
+        namespace, _, pod = names[0].rpartition("/")
+        flags = flags | {"pod": pod} | ({"namespace": namespace} if namespace else {})
     try:
         answer = session.get(PATH, flags)
     except CommandError as error:

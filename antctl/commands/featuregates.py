@@ -38,8 +38,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
 
 
 def _gates(session: Session, insecure: bool) -> bytes:
-    """What the server of this mode says, a list of (component, name, status, version) as JSON. Raises
-    CommandError."""
+    """Fetch each feature gate's component, name, status and version as JSON. Raises CommandError."""
     if session.mode.in_pod:
         return _fetch(session, None)
     from antctl import controller
@@ -72,7 +71,9 @@ def _fetch(session: Session, endpoint: Any) -> bytes:
 
 
 def render(gates: list[dict[str, str]]) -> str:
-    """One section per component; the Windows and the controller's section begin with a blank line."""
+    """Format feature gates with one section per component. The Windows and controller sections follow a blank
+    line.
+    """
     text = ""
     for component, title in TITLES.items():
         rows = [gate for gate in gates if gate["component"] == component]

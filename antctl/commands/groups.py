@@ -56,7 +56,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
 
 def transform(group: dict[str, Any]) -> dict[str, Any]:
-    """A group with its members told apart (Pods, Nodes) and their addresses as text."""
+    """Return the group with Pod and Node members listed separately, and addresses as text."""
     shown: dict[str, Any] = {"name": group["metadata"]["name"]}
     for member in group.get("groupMembers") or ():
         kind = "nodes" if "node" in member else "pods"

@@ -83,7 +83,7 @@ def _numbers(info: dict[str, Any]) -> tuple[str, ...]:
 
 
 def status(conditions: list[dict[str, str]] | None) -> str:
-    """One word for all conditions: the worst of them."""
+    """Summarize health conditions as a single status, determined by the worst one."""
     if conditions is None:
         return ""
     states = {condition.get("status") for condition in conditions}

@@ -1,6 +1,7 @@
-"""Commands of upstream's antctl that this version does not have yet: they say so, instead of nothing.
+"""Report a clear error for commands of upstream's antctl that this version does not implement.
 
-Each is known in the modes in which upstream has it. Elsewhere it is an unknown word, as upstream's is there.
+Each is recognized only where upstream offers it: in an agent, in a controller or remotely. Elsewhere it is an
+unknown command.
 """
 
 from __future__ import annotations
@@ -11,26 +12,12 @@ from runtime.version import FULL
 
 # group, name, aliases, modes (letters of antctl.mode.Mode)
 _LATER: tuple[tuple[str, str, tuple[str, ...], str], ...] = (
-    ("", "packetcapture", ("pc", "packetcaptures"), "ACR"),
     ("", "set", (), "F"),
-    ("get", "podmulticaststats", (), "A"),
-    ("get", "bgppolicy", (), "A"),
-    ("get", "bgppeers", ("bgppeer",), "A"),
-    ("get", "bgproutes", ("bgproute",), "A"),
-    ("upgrade", "api-storage", (), "R"),
-    ("mc", "get", (), "R"),
-    ("mc", "create", (), "R"),
-    ("mc", "delete", (), "R"),
-    ("mc", "deploy", (), "R"),
-    ("mc", "init", (), "R"),
-    ("mc", "join", (), "R"),
-    ("mc", "leave", (), "R"),
-    ("mc", "destroy", (), "R"),
 )  # fmt: skip
 
 
 def sentence(words: Sequence[str], letter: str) -> str:
-    """What to tell whoever typed these words in this mode; empty when they are no such command."""
+    """Return the message for an unimplemented command in this mode, or "" for any other command."""
     for group, name, aliases, modes in _LATER:
         path = (group, name) if group else (name,)
         if letter not in modes or len(words) < len(path) or words[: len(path) - 1] != list(path[:-1]):
@@ -41,5 +28,5 @@ def sentence(words: Sequence[str], letter: str) -> str:
 
 
 def names(group: str, letter: str) -> list[str]:
-    """The commands of a group (empty: of none) that are still to come in this mode."""
+    """Return a group's unimplemented commands in this mode. An empty group means the top level."""
     return [name for inside, name, _, modes in _LATER if inside == group and letter in modes]

@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from antctl.cli import leaf
+from antctl.cli import all_namespaces_option, leaf
 from antctl.commands import Spec
 from antctl.errors import CommandError
 from antctl.mode import Mode
@@ -27,12 +27,13 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             default="",
             metavar="JSONPATH",
             help="sort by this field; effectivePriority: in the order in which policies are enforced",
-        )
+        ),
+        click.Option(["-n", "--namespace"], default="", help="only policies of this Namespace"),
+        all_namespaces_option(),
     ]
     if mode.letter == "A":
         options += [
             click.Option(["-S", "--source"], default="", help="the name of the policy as its user wrote it"),
-            click.Option(["-n", "--namespace"], default="", help="only policies of this Namespace"),
             click.Option(
                 ["-p", "--pod"], default="", metavar="NAMESPACE/POD", help="only those applied to it"
             ),
@@ -50,10 +51,16 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
         answer = decode(session.get("/networkpolicies", query))
     else:
         path = f"{PATH}/{resource_name(names[0])}" if names else PATH
+        namespace = flags.pop("namespace", "")
         answer = decode(session.resource(path, flags))
+        if namespace and not names:
+            items = answer.get("items") or ()
+            answer["items"] = [each for each in items if each["sourceRef"].get("namespace") == namespace]
     if "items" not in answer and answer.get("kind") == "NetworkPolicy":
         return write(answer, form, lambda one: table([one]))
     policies = answer.get("items") or []
+    if names and not policies:
+        raise CommandError(f'networkpolicy "{names[0]}" not found: use its internal name, or -S NAME')
     if not policies:
         return write("", form, lambda _: "\n\n")
     from antctl import sorting
@@ -87,7 +94,7 @@ def _row(policy: dict[str, Any]) -> tuple[str, ...]:
 
 
 def source(reference: dict[str, Any] | None) -> str:
-    """A reference as text: type and name, with the namespace where the type has one."""
+    """Format a policy reference as its type and name, with the Namespace if it is namespaced."""
     if not reference:
         return ""
     kind, name = reference.get("type", ""), reference.get("name", "")

@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 
+from antctl import connection
 from antctl.cli import leaf
 from antctl.commands import Spec
 from antctl.errors import CommandError
@@ -24,12 +25,16 @@ def build(spec: Spec, mode: Mode) -> click.Command:
     options = [
         click.Option(["-S", "--source"], default="", metavar="[NAMESPACE/]POD", help="who sends"),
         click.Option(["-D", "--destination"], default="", metavar="[NAMESPACE/]POD", help="who receives"),
+        connection.namespace_option(),
     ]
-    return leaf(spec, mode, run, options=options)
+    return leaf(spec, mode, run, options=options, argument="SRC DST")
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
-    pods = {end: _pod(flags.get(end, "")) for end in ("source", "destination")}
+    resolved = connection.to_flags(session, flags, names)
+    if resolved.keys() & {"flow", connection.SERVICE}:
+        raise CommandError("this query ignores ports and Services: use antctl explain SRC DST:PORT")
+    pods = {end: _pod(resolved.get(end, ""), resolved["namespace"]) for end in ("source", "destination")}
     if None in pods.values():
         given = " ".join(f"{end}:{flags[end]}" for end in sorted(flags))
         raise CommandError(f"missing entities for NetworkPolicyEvaluation request: map[{given}]")
@@ -38,12 +43,12 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
     return write(decode(session.resource(PATH, body=body)), form, table)
 
 
-def _pod(text: str) -> dict[str, str] | None:
-    """``name`` or ``namespace/name``; None for anything else."""
+def _pod(text: str, namespace: str) -> dict[str, str] | None:
+    """Parse a Pod given as ``name`` or ``namespace/name``. Return None if it is invalid."""
     parts = text.split("/")
     if len(parts) > 2 or not parts[-1]:
         return None
-    return {"name": parts[-1], "namespace": parts[0] if len(parts) == 2 else "default"}
+    return {"name": parts[-1], "namespace": parts[0] if len(parts) == 2 else namespace}
 
 
 def table(answer: dict[str, Any]) -> str:

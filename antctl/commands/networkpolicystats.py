@@ -1,4 +1,4 @@
-"""``antctl get networkpolicystats``: what policies have let through and stopped on the node."""
+"""``antctl get networkpolicystats``: what policies have let through and stopped."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from typing import Any
 
 import click
 
-from antctl.cli import leaf
+from antctl import statistics
+from antctl.cli import all_namespaces_option, leaf
 from antctl.commands import Spec
 from antctl.mode import Mode
 from antctl.output import decode, write
@@ -17,10 +18,13 @@ HEADER = ("TYPE", "NAMESPACE", "NAME", "RULE", "SESSIONS", "PACKETS", "BYTES")
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    return leaf(spec, mode, run)
+    namespace = click.Option(["-n", "--namespace"], default="", help="only the policies of this Namespace")
+    return leaf(spec, mode, run, options=[] if mode.in_pod else [namespace, all_namespaces_option()])
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
+    if not session.mode.in_pod:
+        return write(statistics.read(session, flags.get("namespace", "")), form, table)
     return write(decode(session.get("/networkpolicystats", flags)) or [], form, table)
 
 

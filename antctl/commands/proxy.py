@@ -84,7 +84,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
     target = (
         Target(lambda: agent.direct(session, node, insecure), own_credentials=True)
         if node
-        else Target(lambda: controller.direct(session, insecure), own_credentials=False)
+        else Target(lambda: controller.for_proxy(session, insecure), own_credentials=False)
     )
     proxy = server.Proxy(target, settings, None if "disable-filter" in flags else chosen)
     asyncio.run(server.run(proxy, settings, lambda address: click.echo(f"Starting to serve on {address}")))

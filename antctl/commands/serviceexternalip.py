@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from antctl.cli import leaf
+from antctl.cli import all_namespaces_option, leaf
 from antctl.commands import Spec
 from antctl.mode import Mode
 from antctl.output import decode, write
@@ -24,7 +24,7 @@ COLUMNS = {
 
 def build(spec: Spec, mode: Mode) -> click.Command:
     options = [click.Option(["-n", "--namespace"], default="", help="only Services of this Namespace")]
-    return leaf(spec, mode, run, options=options, argument="name")
+    return leaf(spec, mode, run, options=[*options, all_namespaces_option()], argument="name")
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:

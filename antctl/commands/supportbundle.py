@@ -1,4 +1,4 @@
-"""``antctl supportbundle``: archives of what controller and agents know and log, and of the cluster."""
+"""``antctl supportbundle``: collect state and logs from the controller, the agents and the cluster."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from antctl.cli import duration, leaf
+from antctl.cli import go_duration, leaf
 from antctl.commands import Spec
 from antctl.errors import CommandError
 from antctl.lookup import in_lab
@@ -41,19 +41,17 @@ def _in_the_pod(session: Session, flags: dict[str, str], names: list[str], form:
     component = session.mode.component
     stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     target = Path(tempfile.gettempdir(), f"bundle_{component}_{stamp}.tar.gz")
-    Source(session, component).collect(target, flags.get("since", ""))
+    Source(session, component).collect(target, _since(flags))
     return f"Created bundle under {target}\n"
 
 
 def _remote(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
-    """Of the controller, unless Nodes are chosen; of the agents, unless only the controller is."""
+    """Collect the controller's bundle unless Nodes are selected, and the agents' unless excluded."""
     from antctl import agent
     from antctl.supportbundle import nodes
     from antctl.supportbundle.collection import Collection
 
-    since, controller_only = flags.get("since", ""), "controller-only" in flags
-    if since:
-        duration(since, "--since")
+    since, controller_only = _since(flags), "controller-only" in flags
     file, selector = flags.get("node-list-file", ""), flags.get("label-selector", "")
     choice = nodes.Choice([*names, *(nodes.named_in(file) if file else ())], selector)
     controller = controller_only or not (names or file or selector)
@@ -102,9 +100,13 @@ def _write_clusterinfo(session: Session, directory: Path) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    """Into a file for its owner only. Raises CommandError."""
+    """Write a file that only its owner can read. Raises CommandError."""
     try:
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
             file.write(text)
     except OSError as error:
         raise CommandError(f"{path} cannot be written: {error}") from error
+
+
+def _since(flags: dict[str, str]) -> str:
+    return go_duration(flags["since"], "--since") if "since" in flags else ""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from antctl import connection
 from antctl.cli import leaf
 from antctl.commands import Spec
 from antctl.errors import CommandError
@@ -23,12 +24,17 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         ),
         click.Option(["-f", "--flow"], default="", help="more of the packet, such as tcp,tcp_dst=80"),
         click.Option(["-F", "--addressFamily"], default="", help="4 or 6"),
+        connection.namespace_option(),
     ]
-    return leaf(spec, mode, run, options=options, output="yaml")
+    return leaf(spec, mode, run, options=options, argument=connection.ARGUMENTS, output="yaml")
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
-    """The trace as it is, whatever the format."""
+    """Return the trace as plain text, whatever output format is requested."""
     if flags.get("addressFamily", "4") not in ("4", "6"):
         raise CommandError(f"unsupported value {flags['addressFamily']} for flag addressFamily")
-    return str(decode(session.get("/ovstracing", flags))["result"])
+    query = connection.to_flags(session, flags, names)
+    del query["namespace"]
+    if query.pop(connection.SERVICE, None) is not None:  # the agent would prefer a Pod of the same name
+        query["destination"] = f"service/{query['destination']}"
+    return str(decode(session.get("/ovstracing", query))["result"])

@@ -47,7 +47,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
         raise CommandError(f'invalid argument "{port}" for "-p, --port" flag: a port is 0 to 65535')
     if find_spec("nicegui") is None:
         raise CommandError(MISSING)
-    session.endpoint()  # a wrong kubeconfig is told before the slow imports
+    session.endpoint()  # report a bad kubeconfig before the slow imports
     # The libraries would send traces and storage where variables that are meant for other programs say.
     for name in [name for name in os.environ if name.startswith(("OTEL_", "NICEGUI_"))]:
         del os.environ[name]

@@ -1,4 +1,4 @@
-"""``antctl version``: antctl's own and that of the process or cluster asked."""
+"""``antctl version``: print the versions of antctl and of the component that it connects to."""
 
 from __future__ import annotations
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
 from typing import Any
 
@@ -17,12 +18,15 @@ from antctl.session import Session
 DIFFERENT = 2  # exit status
 TEXT = """Print which connections a change would open or close
 
-Those between the Pods of today, on the ports that they declare, are looked at. The exit status is 0 where
-nothing changes, 2 where something does, and 1 where that cannot be told."""
+Manifests are read as `kubectl apply` reads them, and connections between Pods are compared. The exit status
+is 0 if nothing changes, 2 if something does, and 1 if the answer is not known."""
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    def invoke(**values: Any) -> None:
+    def invoke(words: tuple[str, ...], **values: Any) -> None:
+        if words:
+            flags = " ".join(f"-f {shlex.quote(word)}" for word in (*values["filename"], *words))
+            raise CommandError(f"name each manifest with -f: antctl what-if {flags}")
         session = session_of(mode, values)
         if not (values["filename"] or values["delete"] or values["label"] or values["enforce"]):
             raise CommandError(
@@ -49,8 +53,13 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         click.Option(
             ["--from", "origin"], multiple=True, metavar="PATH", help="manifests in the place of the cluster"
         ),
+        click.Option(["-n", "--namespace"], default="", metavar="NAME", help="default: the kubeconfig's"),
+        click.Option(["--replace"], is_flag=True, help="replace stored objects; do not merge"),
+        click.Option(["--prune"], is_flag=True, help="delete objects of --from that -f lacks"),
+        click.Option(["--pods-only"], is_flag=True, help="accept changes that are not compared"),
         click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS)),
         *global_options(),
+        click.Argument(["words"], nargs=-1, metavar=""),
     ]
     settings = {"help_option_names": ["-h", "--help"]}
     return click.Command(
@@ -66,22 +75,23 @@ def run(
     enforce: tuple[str, ...],
     origin: tuple[str, ...],
     output: str,
+    namespace: str = "",
+    replace: bool = False,
+    pods_only: bool = False,
+    prune: bool = False,
 ) -> tuple[str, bool]:
-    """What is printed, and whether anything changes."""
-    from antctl.whatif import printing, state
-    from antctl.whatif.change import changed
-    from computation.reachability.comparing import State, compare
+    """Preview a change. Return the text to print, and whether any connection opens or closes."""
+    from antctl.output.text import visible
+    from antctl.whatif import printing
+    from antctl.whatif.preview import Request, preview
 
-    now = state.of_files(*origin) if origin else state.of_cluster(session)
-    then = changed(now, filename, delete, label, offline=bool(origin), enforced=enforce)
-    before, after = State(now.graph()), State(then.graph())
-    ports = now.ports()
-    found = [(each, printing.reason(each, before, after)) for each in compare(before, after, ports)]
-    notes = list(dict.fromkeys(now.notes + then.notes))
+    found, notes = preview(
+        session, Request(filename, delete, label, enforce, origin, namespace, replace, pods_only, prune)
+    )
     if output == "table":
         for note in notes:
-            print(f"({note})", file=sys.stderr)
-    text = write(
-        printing.document(found, len(ports), notes), output, lambda _: printing.table(found, len(ports))
+            print(f"({visible(note)})", file=sys.stderr)
+    document = printing.changes_document(found.changes, found.pods, notes)
+    return write(document, output, lambda _: printing.changes_table(found.changes, found.pods)), bool(
+        found.changes
     )
-    return text, bool(found)

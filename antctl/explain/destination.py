@@ -1,4 +1,4 @@
-"""``DST:PORT/PROTOCOL`` as a user writes it."""
+"""Parse the ``DST:PORT/PROTOCOL`` argument."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ PROTOCOLS = ("TCP", "UDP", "SCTP", "ICMP")
 
 
 class Destination(NamedTuple):
-    """``port`` is a number, a name, or None where nothing is said."""
+    """A parsed destination. ``port`` is a number, a name, or None if it is omitted."""
 
     name: str
     port: int | str | None
@@ -19,7 +19,7 @@ class Destination(NamedTuple):
 
 
 def parse(text: str) -> Destination:
-    """Raises CommandError. An IPv6 address with a port stands in brackets."""
+    """Parse a destination. An IPv6 address with a port needs brackets. Raises CommandError."""
     rest, protocol = text, "TCP"
     head, slash, last = text.rpartition("/")
     if slash and last.upper() in PROTOCOLS and (":" in head or last.upper() == "ICMP"):
@@ -35,7 +35,7 @@ def parse(text: str) -> Destination:
     if port is None:
         return Destination(name, None, protocol)
     if port.isdecimal() and port.isascii():
-        if not 0 < int(port) < 65536:
+        if len(port) > 20 or not 0 < int(port) < 65536:
             raise CommandError(f"{text}: the port {port} is not between 1 and 65535")
         return Destination(name, int(port), protocol)
     if not re.fullmatch(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?", port):

@@ -1,8 +1,9 @@
-"""Who is meant by a word: a Pod, a Deployment, a Service, a Node, an address or a domain name.
+"""Resolve a source or destination argument to a Pod, Deployment, Service, Node, address or domain name.
 
-``kind/NAMESPACE/NAME`` says it all. Without the kind, what exists is taken, in this order: a Pod, a
-Deployment, a Service, a Node, an ExternalEntity. Policies know Pods, Nodes and addresses, so of a Deployment
-one Pod is asked about, and of a Service one endpoint with its port.
+``kind/NAMESPACE/NAME`` is explicit. Without a kind, the first that exists is used: Pod, Deployment, Service,
+Node, ExternalEntity. One Pod represents a Deployment. The controller evaluates all endpoints of a Service;
+the one chosen here is for older controllers. The controller also resolves names that the user may not look
+up.
 """
 
 from __future__ import annotations
@@ -40,22 +41,38 @@ _SERVICE_NAME = re.compile(r"([^.]+)\.([^.]+)\.svc(\..*)?")
 
 @dataclass
 class End:
-    """``review`` is the end as a ConnectionReview has it. ``notes`` say what was chosen for the user."""
+    """A resolved source or destination. ``review`` is its ConnectionReview form; ``notes`` explain
+    choices.
+    """
 
     review: Document
     port: int | None = None
     service: Document | None = None
     notes: list[str] = field(default_factory=list)
+    frontend: Document | None = None
+
+
+class Forbidden(CommandError):
+    """The user may not read the object."""
+
+
+class UnresolvedService(CommandError):
+    """antctl could not choose an endpoint of the Service, but the controller can still evaluate it."""
+
+    def __init__(self, message: str, end: End) -> None:
+        super().__init__(message)
+        self.end = end
 
 
 class Finder:
-    """Asks the Kubernetes API. Everything raises CommandError."""
+    """Resolves arguments through the Kubernetes API. All methods raise CommandError."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: Session, namespace: str = "default") -> None:
         self._session = session
+        self._namespace = namespace
 
     def find(self, word: str, port: int | str | None = None, protocol: str = "TCP") -> End:
-        """``port`` and ``protocol``: where the connection goes, if it is about a destination."""
+        """Resolve one argument. ``port`` and ``protocol`` apply to a destination."""
         if not word:
             raise CommandError("a name is missing: antctl explain SRC DST:PORT")
         try:
@@ -65,17 +82,22 @@ class Finder:
         else:
             service = self._service_at(address)
             if service is not None:
-                return self._service(service, port, protocol)
+                return self._service(service, port, protocol, address)
             return End({"ip": address}, self._number(word, port))
         if inside := _SERVICE_NAME.fullmatch(word):
             word = f"service/{inside[2]}/{inside[1]}"
-        kind, namespace, name = _split(word)
+        kind, namespace, name = _split(word, self._namespace)
         if kind == "ExternalNode":
             return self._external_node(namespace, name, port)
         for each in [kind] if kind else PATHS:
             if not kind and each == ("Node" if "/" in word else "ExternalEntity"):
                 continue
-            found = self._get(PATHS[each].format(quote(namespace, safe=""), quote(name, safe="")))
+            try:
+                found = self._get(PATHS[each].format(quote(namespace, safe=""), quote(name, safe="")))
+            except Forbidden:
+                if kind or (each == "Pod" and ("/" in word or "." not in word)):
+                    return self._unverified(each, namespace, name, port)
+                continue
             if found is not None:
                 return self._end(each, found, port, protocol)
         if kind == "Node":
@@ -85,6 +107,23 @@ class Finder:
             where = f"{namespace}/{name}"
             raise CommandError(f"there is no {what} {where}: say NAMESPACE/NAME, an address or a domain name")
         return End({"fqdn": word}, self._number(word, port))
+
+    def _unverified(self, kind: str, namespace: str, name: str, port: int | str | None) -> End:
+        """Return an unchecked reference to an object that the user may not read; the controller
+        resolves it.
+        """
+        reference = {"namespace": namespace, "name": name}
+        if kind == "Service":
+            return End({}, service=reference, frontend=_frontend(port))
+        if kind == "Node":
+            return End({"node": name}, self._number("a Node", port))
+        if kind != "Pod" or isinstance(port, str):
+            raise Forbidden(
+                f"you may not read the {kind} {namespace}/{name}: "
+                "name a Pod, a Service or an address, and give the port as a number"
+            )
+        note = f"{namespace}/{name} is taken to be a Pod; a Service is service/{namespace}/{name}"
+        return End({"pod": reference}, port, notes=[note])
 
     def _end(self, kind: str, found: Document, port: int | str | None, protocol: str) -> End:
         if kind == "Pod":
@@ -138,13 +177,24 @@ class Finder:
         end.notes.insert(0, f"{where}: asked about its Pod {chosen['metadata']['name']}, 1 of {len(running)}")
         return end
 
-    def _service(self, found: Document, port: int | str | None, protocol: str) -> End:
+    def _service(self, found: Document, port: int | str | None, protocol: str, address: str = "") -> End:
         meta, spec = found["metadata"], found.get("spec", {})
         where = f"Service {meta['namespace']}/{meta['name']}"
         if spec.get("type") == "ExternalName":
             end = End({"fqdn": spec.get("externalName", "")}, self._number(where, port))
             end.notes.append(f"{where} is another name of {spec.get('externalName', '')}")
             return end
+        service = {"namespace": meta["namespace"], "name": meta["name"]}
+        frontend = _frontend(port) | ({"ip": address} if address else {})
+        try:
+            end = self._endpoint(found, where, port, protocol)
+        except CommandError as error:
+            raise UnresolvedService(str(error), End({}, service=service, frontend=frontend)) from error
+        end.service, end.frontend = service, frontend
+        return end
+
+    def _endpoint(self, found: Document, where: str, port: int | str | None, protocol: str) -> End:
+        meta, spec = found["metadata"], found.get("spec", {})
         chosen = _port_of(where, spec.get("ports") or [], port, protocol)
         path = f"/apis/discovery.k8s.io/v1/namespaces/{meta['namespace']}/endpointslices"
         slices = self._list(path, {"labelSelector": f"kubernetes.io/service-name={meta['name']}"})
@@ -155,7 +205,7 @@ class Finder:
             for target in _ready(each)
         ]
         if not targets:
-            raise CommandError(f"{where} has no endpoint that is ready: nobody answers there")
+            raise CommandError(f"{where} has no endpoint that is ready to answer")
         target, number = min(targets, key=lambda pair: str(pair[0]["addresses"]))
         reference = target.get("targetRef") or {}
         if reference.get("kind") == "Pod":
@@ -165,13 +215,16 @@ class Finder:
             answers = f"Pod {name['namespace']}/{name['name']}"
         else:
             end, answers = End({"ip": target["addresses"][0]}, number), target["addresses"][0]
-        end.service = {"namespace": meta["namespace"], "name": meta["name"]}
         end.notes.insert(0, f"{where}: asked about its endpoint {answers} port {number}, 1 of {len(targets)}")
         return end
 
     def _service_at(self, address: str) -> Document | None:
-        """The Service that has the address: its endpoints are whom policies see."""
-        for service in self._list("/api/v1/services", {}):
+        """Return the Service that has this IP, if any."""
+        try:
+            services = self._list("/api/v1/services", {})
+        except Forbidden:
+            return None
+        for service in services:
             spec = service.get("spec", {})
             if address in (spec.get("clusterIPs") or [spec.get("clusterIP")]):
                 return service
@@ -184,31 +237,37 @@ class Finder:
         return port
 
     def _get(self, path: str) -> Document | None:
-        """None: there is none of this name, or the cluster does not have the kind."""
+        """Return the object, or None if it or its kind does not exist."""
         answer = self._session.request(path)
         if answer.status == 404:
             return None
         if answer.status >= 400:
-            raise CommandError(f"{path} cannot be read: {refusal(path, answer)}")
+            error = Forbidden if answer.status == 403 else CommandError
+            raise error(f"{path} cannot be read: {refusal(path, answer)}")
         found = decode(answer.body)
         return found if isinstance(found, dict) else {}
 
     def _list(self, path: str, query: dict[str, str]) -> list[Document]:
         answer = self._session.request(path, query)
         if answer.status >= 400:
-            raise CommandError(f"{path} cannot be listed: {refusal(path, answer)}")
+            error = Forbidden if answer.status == 403 else CommandError
+            raise error(f"{path} cannot be listed: {refusal(path, answer)}")
         return decode(answer.body).get("items") or []
 
 
-def _split(word: str) -> tuple[str, str, str]:
-    """Kind (or nothing), namespace, name. Raises CommandError."""
+def _frontend(port: int | str | None) -> Document:
+    return {} if port is None else {"portName" if isinstance(port, str) else "port": port}
+
+
+def _split(word: str, namespace: str) -> tuple[str, str, str]:
+    """Split an argument into its optional kind, Namespace and name. Raises CommandError."""
     parts = word.split("/")
     kind = KINDS.get(parts[0].lower(), "") if len(parts) > 1 else ""
     if kind:
         parts = parts[1:]
     if len(parts) > 2 or not all(parts) or (kind == "Node" and len(parts) > 1):
         raise CommandError(f"{word!r} is not understood: say NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME")
-    return kind, parts[0] if len(parts) == 2 else "default", parts[-1]
+    return kind, parts[0] if len(parts) == 2 else namespace, parts[-1]
 
 
 def _named(pod: Document, name: str, protocol: str) -> int:
@@ -223,7 +282,7 @@ def _named(pod: Document, name: str, protocol: str) -> int:
 
 
 def _port_of(where: str, ports: list[Document], wanted: int | str | None, protocol: str) -> Document:
-    """The entry of a Service's ports."""
+    """Return the entry of a Service's ports that matches the requested port and protocol."""
     fitting = [port for port in ports if (port.get("protocol") or "TCP") == protocol]
     if wanted is not None:
         fitting = [port for port in fitting if wanted in (port.get("port"), port.get("name"))]
@@ -253,7 +312,7 @@ def _ready(endpoint_slice: Document) -> list[Document]:
 
 
 def _text(selector: Document) -> str:
-    """A selector as it stands in a query."""
+    """Format a label selector for a labelSelector query parameter."""
     parts = [f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items()]
     for entry in selector.get("matchExpressions") or ():
         values = f"({','.join(entry.get('values') or ())})"

@@ -1,4 +1,4 @@
-"""The flow of Open vSwitch that enforces an answer, with its packets, from the agent of the Node."""
+"""Fetch the Open vSwitch flows that enforce a verdict, with their packet counts, from the Node's agent."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ TYPES = {
     "BaselineAdminNetworkPolicy": "BANP",
     "K8sClusterNetworkPolicy": "K8sCNP",
 }
-# As docs/external-nodes.md installs it. Such a machine's agent does not tell the cluster where it listens.
+# As docs/external-nodes.md installs it. An external node's agent does not publish its address.
 ON_MACHINE = "POD_NAME=antrea-agent ANTREA_RUN_DIR=/var/lib/antrea /opt/antrea/bin/antctl"
 _COUNTS = re.compile(r"(?:^|\s)table=\w*Metric\b")  # the flow's own table, not that of a ct action
 _PACKETS = re.compile(r"\bn_packets=(\d+)")
@@ -30,7 +30,7 @@ _PACKETS = re.compile(r"\bn_packets=(\d+)")
 
 @dataclass
 class Flows:
-    """``unknown`` says why there are none, where there have to be some."""
+    """The enforcing flows. ``unknown`` is the reason if they could not be fetched."""
 
     flows: list[str] = field(default_factory=list)
     unknown: str = ""
@@ -46,7 +46,7 @@ class Flows:
 
 
 def enforcing(session: Session, direction: str, answer: Document, pod: Document | None) -> Flows:
-    """``direction``: In or Out. ``pod``: to whom the policies apply."""
+    """Return the flows that enforce the verdict for a Pod in one direction (In or Out)."""
     node = (answer.get("enforcement") or {}).get("node")
     rule = answer.get("decisive")
     isolating = answer.get("isolating") or []
@@ -74,7 +74,7 @@ def enforcing(session: Session, direction: str, answer: Document, pod: Document 
 
 
 def counting(lines: list[str]) -> Flows:
-    """A rule has a flow for each of its addresses; those of the Metric tables count what it has decided."""
+    """Pick a rule's flows in the Metric tables, which count all packets that it decided."""
     return Flows([line for line in lines if _COUNTS.search(line)] or lines)
 
 

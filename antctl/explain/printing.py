@@ -1,10 +1,11 @@
-"""An answer as lines for people. What comes from the cluster is text: it cannot move the cursor."""
+"""Format an explanation for the terminal, escaping control characters in text from the cluster."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from antctl.commands.networkpolicy import source
+from antctl.explain.ends import End
 from antctl.explain.flows import Flows
 from antctl.output.table import render
 from antctl.output.terminal import wrapped
@@ -16,24 +17,64 @@ HEADER = ("ASKED", "RULE", "TIER", "PRIORITY", "ACTION", "ANSWER")
 ANSWERS = {
     "Fits": "fits",
     "MayFit": "may fit: it depends on what is not known",
-    "OtherPeer": "is about others",
-    "OtherTraffic": "is about other ports",
+    "OtherPeer": "peer differs",
+    "OtherTraffic": "port differs",
 }
+VERBS = {"Allow": "allows", "Drop": "drops", "Reject": "rejects", "Pass": "passes"}
 STATES = {
     "InForce": "in force",
     "Pending": "not in force yet",
     "Failed": "not in force",
-    "Unknown": "nobody can say whether it is in force",
+    "Unknown": "it is not known whether it is in force",
 }
 SIDES = (("egress", "what leaves"), ("ingress", "what reaches"))
+
+
+def reached(status: Document, spec: Document) -> tuple[Document, int | str | None]:
+    """Return the destination and port that the status describes, after any load balancing."""
+    for path in status.get("paths", ())[:1]:
+        if "destination" in path:
+            return path["destination"], path.get("port")
+    if spec.get("destination"):
+        return spec["destination"], spec.get("port")
+    return {"service": spec["service"]}, spec["frontend"].get("port") or spec["frontend"].get("portName")
+
+
+def end_text(end: Document) -> str:
+    if name := end.get("pod") or end.get("service"):
+        return f"{'Service ' if 'service' in end else ''}{name['namespace']}/{name['name']}"
+    return f"Node {end['node']}" if "node" in end else str(end.get("ip") or end.get("fqdn"))
+
+
+def notes(source: End, target: End, status: Document) -> list[str]:
+    """Return notes on how the arguments were resolved, followed by the path's load balancing and
+    NAT steps.
+    """
+    steps = status["paths"][0]["steps"] if "paths" in status else []
+    superseded = target.service and steps  # the controller has chosen the endpoints
+    return [*source.notes, *([] if superseded else target.notes), *steps]
+
+
+def differing_paths(status: Document) -> list[str]:
+    """Return the reason and a line for each listed path, if the paths have different verdicts."""
+    if "reason" not in status:
+        return []
+    found = [status["reason"]]
+    for path in status.get("paths", ()):
+        where = f" to {end_text(path['destination'])}" if "destination" in path else ""
+        found.append(f"{path['verdict']}{where}: {'; '.join(path['steps'])}")
+    return found
 
 
 def lines(
     title: str, review: Document, ends: dict[str, str], flows: dict[str, Flows], notes: list[str]
 ) -> str:
-    """``ends`` and ``flows`` by direction (egress, ingress)."""
+    """Return the whole explanation. ``ends`` and ``flows`` are by direction (egress, ingress)."""
     status = review["status"]
     found = [wrapped(f"{title}: {status['verdict']}"), *(wrapped(f"({note})") for note in notes)]
+    found += [wrapped(f"warning: {warning}") for warning in status.get("warnings", ())]
+    if differing := differing_paths(status):
+        found += ["", *map(wrapped, differing)]
     for direction, words in SIDES:
         found += ["", *_side(f"{words} {ends[direction]}", status[direction], flows.get(direction))]
     if staged := status.get("staged"):
@@ -41,15 +82,36 @@ def lines(
         for direction, words in SIDES:
             if staged[direction] != status[direction]:
                 answer = {**staged[direction], "enforcement": None}
-                found += ["", *_side(f"{words} {ends[direction]}", answer, None)]
+                subject = ends[direction]
+                if direction == "ingress" and staged.get("pathCount", 1) > 1:
+                    subject = end_text(reached(staged, review["spec"])[0])
+                found += ["", *_side(f"{words} {subject}", answer, None)]
     return visible("\n".join(found)) + "\n"
+
+
+def written_rules(answer: Document) -> list[Document]:
+    """Return a direction's rules, without the placeholder of a policy that has none."""
+    return [rule for rule in answer.get("rules") or () if "action" in rule or rule["answer"] != "OtherPeer"]
+
+
+def mismatches(rules: list[Document]) -> list[str]:
+    """Return a sentence for each rule that does not match the connection."""
+    return [
+        f"{rule['rule']} of {source(rule['policy'])} {VERBS.get(rule['action'], 'matches')} "
+        f"{rule['matches']}, but {rule['mismatch']}"
+        for rule in rules
+        if "mismatch" in rule
+    ]
 
 
 def _side(head: str, answer: Document, flows: Flows | None) -> list[str]:
     found = [wrapped(f"{head}: {answer['verdict']}, {answer['reason']}")]
-    if answer.get("rules"):
-        table = render(HEADER, [_row(rule) for rule in answer["rules"]], indent=2)
+    if rules := written_rules(answer):
+        table = render(HEADER, [_row(rule) for rule in rules], indent=2)
         found += [f"  {line}".rstrip() for line in table.splitlines()]
+    found += [wrapped(f"  {line}") for line in mismatches(rules)]
+    if "remedy" in answer:
+        found.append(wrapped(f"  to allow it: {answer['remedy']}"))
     enforcement = answer.get("enforcement")
     if enforcement:
         where = f" on Node {enforcement['node']}" if enforcement.get("node") else ""

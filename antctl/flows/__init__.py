@@ -1,1 +1,1 @@
-"""``antctl flows``: asking the aggregator's store, flows in words, and policies that allow what was seen."""
+"""``antctl flows``: query and print recorded flows, and suggest policies that allow them."""

@@ -1,4 +1,4 @@
-"""What the Kubernetes API adds to flows, as far as the user may read it: Pods' labels, Services' Pods."""
+"""Look up Pod labels and Service endpoints for flows, as far as the user may read them."""
 
 from __future__ import annotations
 
@@ -23,18 +23,23 @@ def labels_of(pod: Object) -> Labels:
 
 
 class Cluster:
-    """Methods raise CommandError."""
+    """Looks up Pods and Services for flows. All methods raise CommandError."""
 
     def __init__(self, session: Session) -> None:
         self.forbidden: set[str] = set()
         self._session = session
         self._lists: dict[tuple[str, str], tuple[float, dict[str, Object]]] = {}
 
-    def items(self, plural: str, namespace: str, api: str = "/api/v1") -> list[Object]:
-        """None, and an entry in ``forbidden``, if the user may not list them."""
+    def items(
+        self, plural: str, namespace: str, api: str = "/api/v1", optional: bool = False
+    ) -> list[Object]:
+        """List a resource. If that is forbidden, return no items and record it in ``forbidden``.
+
+        With ``optional``, a resource that the server does not have is treated the same way.
+        """
         path = f"{api}/namespaces/{quote(namespace, safe='')}/{plural}" if namespace else f"{api}/{plural}"
         answer = self._session.request(path)
-        if answer.status == 403:
+        if answer.status == 403 or (optional and answer.status == 404):
             self.forbidden.add(f"{plural} in {namespace or 'all Namespaces'}")
             return []
         if answer.status >= 400:
@@ -49,7 +54,10 @@ class Cluster:
         return self._lists[key][1]
 
     def labels(self, flow: Flow, end: str) -> Labels | None:
-        """Of the Pod at the "source" or "destination": today's, else the record's, else its successor's."""
+        """Return the labels of a flow's source or destination Pod.
+
+        If the Pod is gone, use the labels in the flow record, or else those of the Pod that replaced it.
+        """
         name = getattr(flow, f"{end}_pod_name")
         pods = self.named("pods", getattr(flow, f"{end}_pod_namespace"))
         if name in pods:
@@ -79,5 +87,9 @@ class Cluster:
 def _number(pod: Object, port: int | str) -> int:
     if isinstance(port, int):
         return port
-    declared = (each for container in pod["spec"]["containers"] for each in container.get("ports") or ())
+    sidecars = [
+        each for each in pod["spec"].get("initContainers") or () if each.get("restartPolicy") == "Always"
+    ]
+    containers = [*pod["spec"]["containers"], *sidecars]
+    declared = (each for container in containers for each in container.get("ports") or ())
     return next((each["containerPort"] for each in declared if each.get("name") == port), 0)

@@ -1,8 +1,8 @@
-"""What a Kubernetes NetworkPolicy stopped.
+"""Find the flows that a Kubernetes NetworkPolicy dropped.
 
-It has no rule that denies: it isolates Pods, and the record of what is dropped there names just one of the
-policies that do, or none if it comes from upstream's agent. So ``--policy`` asks for all those records, and
-keeps the ones at Pods that the policy selects today, as far as they are not older than the policy.
+Such a policy has no deny rules; it isolates Pods. A drop record names only one of the isolating policies, or
+none if it comes from upstream's agent. So ``--policy`` fetches all isolation drops, and keeps those at Pods
+that the policy now selects, unless they are older than the policy.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class Isolation:
             )
 
     def tell_if_gone(self, flows: Sequence[Flow]) -> None:
-        """Without the policy nobody knows which Pods it selected."""
+        """Warn if the policy was deleted, because the Pods that it selected are then unknown."""
         if self.policies or self._staged or self._cluster.forbidden or not self._name:
             return
         decisions = (each for flow in flows for each in words.decisions(flow))

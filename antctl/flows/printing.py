@@ -1,4 +1,4 @@
-"""Flows on stdout, batch by batch: as sentences, as one JSON object a line, or as CSV."""
+"""Print batches of flows as sentences, JSON lines or CSV."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import click
 import msgspec
 
 from antctl.flows import sentences
+from antctl.flows.staged import MarkedFlow
 from apis.flow import csvtext
 from apis.flow.query import KEPT, FlowSum
 from apis.flow.record import Flow
@@ -34,11 +35,11 @@ class Printer:
         fields = (*KEPT, msgspec.structs.fields(FlowSum)[-1]) if sums else KEPT
         self._values = attrgetter(*(field.name for field in fields))
         if form == "csv":
-            click.echo(",".join(field.encode_name for field in fields))
+            click.echo(",".join([*(field.encode_name for field in fields), "stagedVerdict", "stagedPolicy"]))
 
     def write(self, flows: Sequence[Flow]) -> None:
         if self._form == "csv":
-            lines = [csvtext.lines(map(self._values, flows))]
+            lines = [csvtext.lines(self._values(flow) + _mark(flow) for flow in flows)]
         elif self._form == "json":
             lines = [printable(msgspec.json.encode(flow).decode()) + "\n" for flow in flows]
         else:
@@ -47,7 +48,7 @@ class Printer:
         click.echo("".join(lines), nl=False)
 
     def _news(self, flows: Sequence[Flow]) -> Iterable[Flow]:
-        """Not those that would repeat a line, as the record of a connection's end often does."""
+        """Skip records that would print a duplicate line, as a connection's final record often does."""
         for flow in _latest(flows):
             line = hash((_connection(flow), sentences.sentence(flow)))
             if line not in self._said:
@@ -58,8 +59,12 @@ class Printer:
                 yield flow
 
 
+def _mark(flow: Flow) -> tuple[str, str]:
+    return (flow.staged_verdict, flow.staged_policy) if isinstance(flow, MarkedFlow) else ("", "")
+
+
 def _latest(flows: Sequence[Flow]) -> Iterable[Flow]:
-    """Of a connection's records the last, which has the totals, and those that tell something else."""
+    """Keep each connection's last record, which has the totals, and any that add other information."""
     kept: dict[object, Flow] = {}
     for flow in reversed(flows):
         kept.setdefault((_connection(flow), flow.http_vals, verdict(flow)), flow)
@@ -67,7 +72,7 @@ def _latest(flows: Sequence[Flow]) -> Iterable[Flow]:
 
 
 def _width() -> int | None:
-    """In a pipe a flow is one line, for grep."""
+    """Return the width to wrap at, or None in a pipe, where each flow stays on one line for grep."""
     if sys.stdout.isatty():
         return max(20, shutil.get_terminal_size().columns)
     return None

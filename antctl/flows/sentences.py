@@ -1,4 +1,4 @@
-"""A flow in words: who, to whom, through which Service, what policies did, how much."""
+"""Describe a flow in a sentence: its source, destination, Service, verdicts and volume."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import re
 import textwrap
 from datetime import datetime
 
+from antctl.flows.staged import warning
 from apis.flow import words
 from apis.flow.query import FlowSum
 from apis.flow.record import Flow
@@ -17,12 +18,12 @@ INDENT = " " * 4
 
 
 def sentence(flow: Flow) -> str:
-    """One line, safe for a terminal."""
+    """Describe the flow in one line that is safe for a terminal."""
     return " ".join(_phrases(flow))
 
 
 def lines(flow: Flow, width: int | None) -> str:
-    """The sentence behind its time, folded between its phrases where it is wider than ``width``."""
+    """Return the flow's time and description, wrapped between phrases at ``width``."""
     first, *others = _phrases(flow)
     made = [f"{moment(flow)} {first}"]
     for phrase in others:
@@ -36,7 +37,7 @@ def lines(flow: Flow, width: int | None) -> str:
 
 
 def moment(flow: Flow) -> str:
-    """When it was last seen, in local time."""
+    """Return when the flow was last seen, in local time."""
     try:
         return f"{datetime.fromtimestamp(flow.flow_end_seconds):%H:%M:%S}"
     except (ValueError, OverflowError, OSError):
@@ -58,7 +59,7 @@ def _phrases(flow: Flow) -> list[str]:
     if flow.egress_name:
         said.append(f"via Egress {flow.egress_name}" + (f" as {flow.egress_ip}" if flow.egress_ip else ""))
     said[-1] += ":"
-    *details, last = [words.verdict(flow), *amounts(flow), *requests(flow)]
+    *details, last = filter(None, [words.verdict(flow), warning(flow), *amounts(flow), *requests(flow)])
     said += [*(f"{detail}," for detail in details), last]
     return [part for each in said for part in re.split(" (?=and )", words.printable(each))]
 

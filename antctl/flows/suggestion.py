@@ -1,8 +1,8 @@
-"""NetworkPolicies for one Namespace that allow what was seen and nothing else.
+"""Generate NetworkPolicies for one Namespace that allow only the observed flows.
 
-One isolates all its Pods; one for each workload names its peers with their ports. Policies meet a packet
-after its Service has chosen an endpoint, and the next choice may be another: a flow through a Service stands
-for all Pods behind it.
+One policy isolates all its Pods, and one for each workload allows its peers and ports. Policies see a packet
+after load balancing, and the next connection may go to another endpoint. So a flow through a Service allows
+all of its endpoints, including any source NAT on the path to each.
 """
 
 from __future__ import annotations
@@ -10,29 +10,39 @@ from __future__ import annotations
 import ipaddress
 from collections import defaultdict
 from copy import deepcopy
+from dataclasses import dataclass
 from functools import cache
 
 from msgspec.structs import replace
 
 from antctl.errors import CommandError
-from antctl.flows.asking import ask
 from antctl.flows.cluster import Cluster, Object, labels_of
 from antctl.flows.isolation import STAGED
 from antctl.flows.printing import note
+from antctl.flows.query import ask
+from antctl.flows.services import Services, Use
 from antctl.flows.workloads import Workload
 from antctl.session import Session
 from apis.flow import words
-from apis.flow.query import MAX_LIMIT, FlowQuery
+from apis.flow.query import HIDDEN, MAX_LIMIT, FlowQuery
 from apis.flow.record import Flow, FlowType
 from runtime.yamlwriting import dump
 
-Peer = Workload | str  # or a CIDR
+
+@dataclass(frozen=True)
+class WholeNamespace:
+    """A peer that covers an entire Namespace, used when the user may not read its Pods."""
+
+    name: str
+
+
+Peer = Workload | WholeNamespace | str  # or a CIDR
 Port = tuple[str, int]
 SUGGESTED = {"flow.antrea.io/suggested": "true"}
 
 
 def suggest(session: Session, query: FlowQuery, audit: bool) -> str:
-    """The manifests; what the user should know of them goes to stderr. Raises CommandError."""
+    """Return policy manifests that allow the observed flows. Notes go to stderr. Raises CommandError."""
     found = ask(session, replace(query, allowed=True, top="packets", limit=MAX_LIMIT))
     if found.more:
         raise CommandError(
@@ -60,6 +70,7 @@ class Suggestion:
         self._rules: dict[tuple[Workload, str], dict[Peer, set[Port]]] = defaultdict(lambda: defaultdict(set))
         self._seen: set[Workload] = set()
         self._notes: set[str] = set()
+        self._services = Services(cluster, namespace)
         self._behind = cache(self._endpoints)
         self._neighbours = cache(self._workloads)
 
@@ -81,15 +92,32 @@ class Suggestion:
         if _unheard(flow):
             self._notes.add(
                 f"{words.source(flow)} → {words.destination(flow)} {words.port(flow)} is allowed, though "
-                "nobody seems to listen there: remove it if that was a scan or a mistake"
+                "no server seems to listen there: remove it if that was a scan or a mistake"
             )
-        sources = [source, *filter(None, [_cidr(flow.proxy_snat_ip)])]  # behind another node's NodePort
+        protocol = words.PROTOCOLS[flow.protocol_identifier]
+        sources = {source, *filter(None, [_cidr(flow.proxy_snat_ip)])}  # behind another node's NodePort
         targets = {(self._peer(flow, "destination"), flow.destination_transport_port)}
-        if flow.destination_service_port_name:
-            targets |= self._behind(flow.destination_service_port_name)
+        uses = list(self._services.uses(flow))
+        for use in uses:
+            targets |= self._behind(use)
+            if use.frontend is not None:
+                targets.add((_cidr(use.frontend[0]), use.frontend[1]))
+            if use.external and use.service.metadata.namespace == self._namespace:
+                sources |= self._translated_sources(flow, use)
+        service = words.service(flow)
+        if flow.destination_service_ip and (not service or self._services.is_node_port_local(flow)):
+            # Egress policies see the Node's address and port of a hostPort or NodePortLocal.
+            targets.add((_cidr(flow.destination_service_ip), flow.destination_service_port))
+        if service and not uses and f"services in {service.partition('/')[0]}" in self._cluster.forbidden:
+            self._notes.add(
+                f"you may not read the Service {service}: if it has endpoints on other ports, or ones that "
+                "are not Pods, add those that were not seen"
+            )
+            if flow.destination_pod_namespace not in ("", self._namespace):
+                targets.add((self._whole(flow.destination_pod_namespace), flow.destination_transport_port))
         for target, number in targets:
             if target is not None:
-                port = words.PROTOCOLS[flow.protocol_identifier], number
+                port = protocol, number
                 self._allow(source, "egress", target, port)
                 for each in sources:
                     self._allow(target, "ingress", each, port)
@@ -135,7 +163,8 @@ class Suggestion:
         outward = [peers for (_, direction), peers in self._rules.items() if direction == "egress"]
         if not any(number == 53 for peers in outward for ports in peers.values() for _, number in ports):
             said.add("nothing was seen on port 53, so DNS there is not allowed")
-        for what in self._cluster.forbidden:
+        if self._cluster.forbidden:
+            what = ", ".join(sorted(self._cluster.forbidden, key=lambda each: ("pods " not in each, each)))
             said.add(f"you may not list {what}: peers there are as the records have them")
         return sorted(said)
 
@@ -148,6 +177,8 @@ class Suggestion:
         namespace, name = getattr(flow, f"{end}_pod_namespace"), getattr(flow, f"{end}_pod_name")
         if not name:
             return _cidr(getattr(flow, f"{end}_ip"))
+        if name == HIDDEN:
+            return self._whole(namespace)
         labels = self._cluster.labels(flow, end)
         if labels is None:
             self._notes.add(
@@ -157,8 +188,31 @@ class Suggestion:
             return None
         return Workload.of(namespace, labels)
 
-    def _endpoints(self, service_port: str) -> set[tuple[Peer | None, int]]:
-        return {(self._of(pod), number) for pod, number in self._cluster.endpoints(service_port)}
+    def _whole(self, namespace: str) -> WholeNamespace:
+        self._notes.add(f"you may not see the Pods of {namespace}: all of them are allowed on the ports seen")
+        return WholeNamespace(namespace)
+
+    def _endpoints(self, use: Use) -> set[tuple[Peer | None, int]]:
+        return {
+            (self._of(each.pod) if each.pod else _cidr(each.address), each.port)
+            for each in self._services.endpoints(use.service, use.port)
+        }
+
+    def _translated_sources(self, flow: Flow, use: Use) -> set[str]:
+        """Return the Node addresses with which a client of an external address can reach the endpoints."""
+        nodes = self._services.node_addresses(":" in flow.source_ip)
+        in_cluster = flow.source_pod_name or flow.source_ip in nodes
+        if use.service.spec.external_traffic_policy == "Local" and not in_cluster:
+            return set()
+        subject = f"clients of the Service {'/'.join(use.service.key)} can arrive with any Node's address"
+        if nodes:
+            self._notes.add(f"{subject}, so these are allowed: suggest again after adding a Node")
+        else:
+            self._notes.add(
+                f"{subject}, and you may not list Nodes: add an ipBlock for their addresses and gateways, "
+                "or some connections will be dropped"
+            )
+        return set(filter(None, map(_cidr, nodes)))
 
     @staticmethod
     def _of(pod: Object) -> Peer | None:
@@ -175,6 +229,8 @@ class Suggestion:
     def _written(self, peer: Peer) -> Object:
         if isinstance(peer, str):
             return {"ipBlock": {"cidr": peer}}
+        if isinstance(peer, WholeNamespace):
+            return {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": peer.name}}}
         pods = {"podSelector": peer.selector(self._neighbours(peer.namespace))}
         if peer.namespace == self._namespace:
             return pods
@@ -187,7 +243,7 @@ def _unconfirmed(flow: Flow) -> bool:
 
 
 def _unheard(flow: Flow) -> bool:
-    """Nothing came back, or only what is as short as TCP's reset."""
+    """Return whether the flow got no reply, or only one as short as a TCP reset."""
     reset = 60 if ":" in flow.source_ip else 40
     short = flow.reverse_octet_total_count == reset * flow.reverse_packet_total_count
     return short and flow.packet_total_count > 0 and words.PROTOCOLS[flow.protocol_identifier] == "TCP"

@@ -1,4 +1,4 @@
-"""Workloads: the Pods of a Namespace that have the same labels, those aside that differ among replicas."""
+"""Group a Namespace's Pods into workloads by their labels, ignoring labels that differ among replicas."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ class Workload(NamedTuple):
 
     @property
     def name(self) -> str:
-        """Its own whatever other workloads there are: a later suggestion replaces the right policy."""
+        """A stable name that is independent of other workloads, so a later suggestion replaces its policy."""
         labels = dict(self.labels)
         word = next((labels[key] for key in NAMING if key in labels), "")
         stem = re.sub(r"[^a-z0-9]+", "-", word.lower()).strip("-") or "pods"
         return f"{stem}-{hashlib.sha256(repr(self.labels).encode()).hexdigest()[:6]}"
 
     def selector(self, neighbours: Iterable[Workload]) -> Object:
-        """Selects it and none of the others, not even those that have all its labels and more."""
+        """Return a selector for this workload only, even if another has a superset of its labels."""
         own = set(self.labels)
         absent = {min(set(other.labels) - own)[0] for other in neighbours if own < set(other.labels)}
         made: Object = {"matchLabels": dict(self.labels)} if own else {}

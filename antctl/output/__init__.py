@@ -1,4 +1,4 @@
-"""Turning what a server answered into what is printed, in the format that the user asked for."""
+"""Format server responses in the requested output format."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from antctl.errors import CommandError
 
 
 def decode(body: bytes) -> Any:
-    """The JSON of an answer. Raises CommandError."""
+    """Decode a JSON response body. Raises CommandError."""
     try:
         return json.loads(body)
     except ValueError as error:
@@ -18,7 +18,10 @@ def decode(body: bytes) -> Any:
 
 
 def write(value: Any, form: str, table: Callable[[Any], str]) -> str:
-    """``value`` in a format; ``table`` makes the table. Raises CommandError for an unknown format."""
+    """Return ``value`` in the output format ``form``, calling ``table`` for a table.
+
+    Raises CommandError for an unknown format.
+    """
     if form == "table":
         return table(value)
     from antctl.output import text

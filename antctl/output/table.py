@@ -10,10 +10,11 @@ LIMIT = 50  # characters of a list in one cell
 
 
 def render(header: Sequence[str], rows: Iterable[Sequence[str]], sort: bool = False, indent: int = 0) -> str:
-    """Every cell is padded to its column's width, the last one too. With one column: neither padding nor
-    ``<NONE>``. ``sort`` orders the rows by their cells, compared as text.
+    """Format a text table. ``sort`` orders the rows by their cells, compared as text.
 
-    In a terminal that is too narrow for that, less the caller's ``indent``, each row is a paragraph."""
+    Every cell is padded to its column's width, including the last. A single column gets neither padding nor
+    ``<NONE>``. If the terminal is too narrow for the table plus ``indent``, each row becomes a paragraph.
+    """
     body = [list(row) for row in rows]
     if sort:
         body.sort()
@@ -38,10 +39,10 @@ def _paragraph(header: Sequence[str], row: Sequence[str], width: int) -> str:
 
 
 def summarize(items: Iterable[str], limit: int = LIMIT) -> str:
-    """A sorted list within ``limit`` characters, the rest counted: ``a,b + 3 more...``.
+    """Sort and join the items, truncated to ``limit`` characters: ``a,b + 3 more...``.
 
-    When even the count does not fit, items are taken away but the count is not corrected: upstream's tables
-    do so, and scripts compare them.
+    If the suffix does not fit, more items are removed without correcting the count. Upstream does the same,
+    and scripts compare the output.
     """
     ordered = sorted(items)
     text = ""
@@ -62,7 +63,9 @@ def summarize(items: Iterable[str], limit: int = LIMIT) -> str:
 
 
 def generic(objects: Sequence[dict[str, object]], width: int = 15) -> str:
-    """A table of values that no command has columns for: the first object's keys, cells at least 15 wide."""
+    """Format arbitrary objects as a table, with the first one's keys as columns at least 15
+    characters wide.
+    """
     from antctl.output.text import plain
 
     if not objects:

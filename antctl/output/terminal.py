@@ -7,7 +7,7 @@ import sys
 
 
 def columns() -> int:
-    """Of the terminal that stdout is; without one there is no limit."""
+    """Return the terminal's width, which is unlimited if stdout is not a terminal."""
     try:
         return os.get_terminal_size(sys.stdout.fileno()).columns or sys.maxsize
     except (OSError, ValueError):
@@ -15,7 +15,9 @@ def columns() -> int:
 
 
 def filled(pieces: list[str], width: int, indent: str, gap: str = " ") -> list[str]:
-    """As many pieces on each line as fit, none of them split. ``indent`` begins all lines but the first."""
+    """Wrap phrases into lines of ``width`` without splitting any. ``indent`` prefixes all but the
+    first line.
+    """
     lines = pieces[:1]
     for piece in pieces[1:]:
         if len(lines[-1]) + len(gap) + len(piece) <= width or not lines[-1].strip():
@@ -26,5 +28,5 @@ def filled(pieces: list[str], width: int, indent: str, gap: str = " ") -> list[s
 
 
 def wrapped(sentence: str, indent: int = 4) -> str:
-    """Broken between words, so that names stay whole."""
+    """Wrap a sentence between words, so that names stay whole."""
     return "\n".join(filled(sentence.split(" "), columns(), " " * indent))

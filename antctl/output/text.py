@@ -12,12 +12,12 @@ _ESCAPES = str.maketrans(
 
 
 def to_json(value: Any) -> str:
-    """Two blanks of indent, fields in their order, ``< > &`` escaped, whole floats without a point."""
+    """Format JSON as Go does: two-space indent, original field order, ``< > &`` escaped, and 1.0 as 1."""
     return json.dumps(plain(value), indent=2, ensure_ascii=False).translate(_ESCAPES) + "\n"
 
 
 def visible(text: str) -> str:
-    """Text for a terminal: what would move the cursor or change colours is written as an escape."""
+    """Escape control characters, so that text cannot move the terminal's cursor or change its colors."""
     return "".join(
         each if each.isprintable() or each == "\n" else each.encode("unicode_escape").decode()
         for each in text
@@ -36,17 +36,17 @@ def plain(value: Any) -> Any:
 
 
 def to_yaml(value: Any) -> str:
-    """Keys sorted at every level in natural order (t2 before t10), sequences below a key indented by two."""
+    """Format YAML with keys in natural order (t2 before t10), and nested sequences indented by two spaces."""
     return "\n".join(_block(plain(value))) + "\n"
 
 
 def to_ordered_yaml(value: dict[str, Any]) -> str:
-    """Keys in their order, indented by four, as upstream prints what is no resource."""
+    """Format YAML with unsorted keys and a four-space indent, as upstream does for non-resource output."""
     return "\n".join(_ordered(value, 0)) + "\n"
 
 
 def _ordered(value: dict[str, Any], column: int) -> list[str]:
-    """The lines of a mapping, the first of them without its indent."""
+    """Return the YAML lines of a mapping. All but the first are indented to ``column``."""
     lines, following = [], (column // 4 + 1) * 4
     for key, item in value.items():
         if isinstance(item, dict) and item:
@@ -92,7 +92,7 @@ def _entry(head: str, value: Any) -> list[str]:
 
 
 def _literal(text: str) -> list[str]:
-    """A text of several lines: the block's header, then the lines."""
+    """Return the header and lines of a YAML literal block for a multi-line string."""
     body = text.rstrip("\n")
     chomp = {0: "-", 1: ""}.get(len(text) - len(body), "+")
     extra = [""] * (len(text) - len(body) - 1) if chomp == "+" else []

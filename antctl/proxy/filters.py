@@ -1,7 +1,7 @@
-"""Which requests the proxy lets through: those that name this machine.
+"""Filter proxied requests by host, path and method. By default the Host header must be local.
 
-Else any web page that the user has open could send requests in the user's name. The defaults (in the command)
-and the matching are those of kubectl proxy.
+Otherwise any web page that the user has open could send requests with the user's credentials. The defaults
+(in the command) and the matching are those of kubectl proxy.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ Patterns = Sequence[re.Pattern[str]]
 
 
 def patterns(flag: str, text: str) -> list[re.Pattern[str]]:
-    """Regular expressions separated by commas. Raises CommandError."""
+    """Compile a flag's comma-separated regular expressions. Raises CommandError."""
     found = []
     for one in text.split(",") if text else ():
         try:
@@ -34,7 +34,7 @@ class Filter:
     reject_methods: Patterns
 
     def allows(self, method: str, path: str, host: str) -> bool:
-        """``host`` is that of the Host header."""
+        """Return whether a request passes the filters. ``host`` is its Host header."""
         if _any(self.reject_methods, method) or _any(self.reject_paths, path):
             return False
         return _any(self.accept_paths, path) and _any(self.accept_hosts, without_port(host))
@@ -45,5 +45,5 @@ def _any(patterns: Patterns, text: str) -> bool:
 
 
 def without_port(host: str) -> str:
-    """``localhost:8001`` → ``localhost``; brackets of IPv6 addresses stay."""
+    """Strip the port from a Host header, keeping the brackets of an IPv6 address."""
     return host if host.endswith("]") else re.sub(r":\d*$", "", host)

@@ -1,4 +1,4 @@
-"""The reverse proxy: requests at a local address go to a target, answers come back piece by piece."""
+"""A reverse proxy that forwards local requests to the controller or an agent, and streams the responses."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import os
 import signal
 import socket
+import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -24,7 +25,7 @@ CONNECT_SECONDS = 10.0
 SHUTDOWN_SECONDS = 1.0
 NOT_FOUND = "404 page not found\n"
 
-# They concern one connection only (RFC 9110, 7.6.1), or are made anew for the next one.
+# Hop-by-hop headers (RFC 9110, 7.6.1), and those that are set again for the next hop.
 _HOP_BY_HOP = frozenset(
     {
         "connection", "keep-alive", "proxy-authenticate", "proxy-authorization", "proxy-connection", "te",
@@ -35,8 +36,11 @@ _HOP_BY_HOP = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What is served where. ``unix_socket`` replaces address and port; ``files`` are shown at
-    ``files_prefix``. Prefixes begin and end with a slash. ``keep_alive`` in seconds, 0 for the system's."""
+    """The proxy's listening address and URL prefixes.
+
+    ``unix_socket`` replaces the address and port. The directory ``files`` is served at ``files_prefix``.
+    Prefixes begin and end with a slash. ``keep_alive`` is in seconds; 0 means the system default.
+    """
 
     address: str = "127.0.0.1"
     port: int = 8001
@@ -48,7 +52,7 @@ class Settings:
 
 
 class Proxy:
-    """Answers requests out of a target's API. Without a filter every request is let through."""
+    """Forwards requests to a target's API. Without a filter, it forwards all of them."""
 
     def __init__(self, target: Target, settings: Settings, filter: Filter | None) -> None:
         self._target = target
@@ -109,6 +113,7 @@ class Proxy:
             server_hostname=endpoint.server_name,
             proxy=endpoint.proxy,
         ) as answer:
+            endpoint.note_response(answer.status, headers)
             response = web.StreamResponse(status=answer.status, reason=answer.reason)
             for name, value in answer.headers.items():
                 if name.lower() not in _HOP_BY_HOP:
@@ -118,7 +123,7 @@ class Proxy:
                 async for chunk in answer.content.iter_any():
                     await response.write(chunk)
             except aiohttp.ClientError:
-                # Half of the answer is out: only closing the connection tells the client that it is not all.
+                # The response has begun, so closing the connection is the only way to signal the failure.
                 if request.transport is not None:
                     request.transport.abort()
                 return response
@@ -132,7 +137,9 @@ def _bad_gateway(error: Exception) -> web.Response:
 
 
 def _file(root: Path, rest: str) -> web.StreamResponse:
-    """A file below the directory; of a directory its index.html. Links do not lead out of it."""
+    """Serve a static file under ``root``, or a directory's index.html. Symbolic links cannot escape
+    ``root``.
+    """
     try:
         place = (root / rest).resolve()
         place = (place / "index.html").resolve() if place.is_dir() else place
@@ -144,8 +151,8 @@ def _file(root: Path, rest: str) -> web.StreamResponse:
 
 @asynccontextmanager
 async def serving(proxy: Proxy, settings: Settings) -> AsyncIterator[str]:
-    """Runs the server; yields its address. Raises CommandError where it cannot be had."""
-    # A client that goes away ends its request: a watch would go on for nobody.
+    """Run the proxy server and yield its address. Raises CommandError if it cannot listen."""
+    # Cancel a request when its client disconnects, or a watch would continue forever.
     server = web.Server(proxy.handle, handler_cancellation=True, access_log=None)
     runner = web.ServerRunner(server, shutdown_timeout=SHUTDOWN_SECONDS)
     await runner.setup()
@@ -173,17 +180,21 @@ def _bind(settings: Settings) -> tuple[socket.socket, str]:
         raise CommandError(f"{place} cannot be listened on: {error}; name another with --port") from error
     if settings.keep_alive > 0:  # connections have it from the socket that accepts them
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, max(1, int(settings.keep_alive)))
+        if sys.platform == "darwin":
+            idle_option = socket.TCP_KEEPALIVE
+        else:
+            idle_option = socket.TCP_KEEPIDLE
+        listening.setsockopt(socket.IPPROTO_TCP, idle_option, max(1, int(settings.keep_alive)))
     address, port = listening.getsockname()[:2]
     return listening, f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
 def _bind_unix(path: str) -> socket.socket:
-    """A socket for its owner only; one that nobody listens on any more gives way."""
+    """Bind a Unix socket that only its owner can use, replacing a stale one."""
     if Path(path).is_socket():
         with socket.socket(socket.AF_UNIX) as probe:
             if probe.connect_ex(path) == 0:
-                raise OSError("somebody listens there")
+                raise OSError("another process listens there")
         Path(path).unlink()
     listening = socket.socket(socket.AF_UNIX)
     before = os.umask(0o077)
@@ -198,7 +209,7 @@ def _bind_unix(path: str) -> socket.socket:
 
 
 async def run(proxy: Proxy, settings: Settings, started: Callable[[str], None]) -> None:
-    """Serves until SIGINT or SIGTERM. ``started`` is told the address."""
+    """Serve until SIGINT or SIGTERM. ``started`` is called with the address."""
     over = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):

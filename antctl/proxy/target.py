@@ -1,4 +1,4 @@
-"""Who is behind the proxy, and with whose credentials it is asked."""
+"""The proxy's backend, and the credentials that are sent to it."""
 
 from __future__ import annotations
 
@@ -17,24 +17,28 @@ if TYPE_CHECKING:
 
 LOOK_AGAIN_SECONDS = 5.0
 
-# Names under which credentials, or claims about who asks, travel.
+# Headers that carry credentials or claim an identity.
 _CREDENTIALS = ("authorization", "cookie")
 _CLAIMS = ("impersonate-", "x-remote-")
 
 
 class Target:
-    """The controller, or an agent; found again when it has moved or has another certificate."""
+    """The controller or agent behind the proxy. It is looked up again if its address or certificate
+    changes.
+    """
 
     def __init__(self, find: Callable[[], Endpoint], *, own_credentials: bool) -> None:
-        """``find`` blocks, and raises CommandError. ``own_credentials``: the target is shown no others than
-        those that come with it (an agent), whatever the request carries."""
+        """Set up a backend that ``find`` locates; ``find`` blocks and may raise CommandError.
+
+        With ``own_credentials``, as for an agent, the request's credentials are never forwarded.
+        """
         self._find = find
         self._own_credentials = own_credentials
         self._found = time.monotonic()
         self.endpoint = find()
 
     async def headers(self, given: CIMultiDict[str]) -> CIMultiDict[str]:
-        """What is sent instead of the credentials in ``given``. Raises CommandError."""
+        """Return the request's headers with the backend's credentials. Raises CommandError."""
         if self._own_credentials:
             kept = CIMultiDict((name, value) for name, value in given.items() if not _tells_who(name))
             kept.update(await self.endpoint.headers())
@@ -48,8 +52,9 @@ class Target:
         return sent
 
     async def look_again(self) -> bool:
-        """After a failure to connect: whether the target was found somewhere else. Not more often than every
-        few seconds."""
+        """After a connection failure, look the backend up again (rate-limited) and return whether
+        it moved.
+        """
         if time.monotonic() - self._found < LOOK_AGAIN_SECONDS:
             return False
         self._found = time.monotonic()

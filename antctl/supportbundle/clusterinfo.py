@@ -27,7 +27,7 @@ SECTIONS: tuple[tuple[str, tuple[tuple[str, dict[str, str]], ...]], ...] = (
 
 
 def document(session: Session) -> tuple[str, list[str]]:
-    """The text, and sentences about what could not be read (they stand in it as well)."""
+    """Return the clusterinfo YAML and a list of read errors, which it also includes as comments."""
     parts: list[str] = []
     problems: list[str] = []
     for title, sources in SECTIONS:

@@ -1,4 +1,4 @@
-"""The bundles of controller and agents at once. One that cannot be had does not keep the others away."""
+"""Collect the bundles of the controller and agents concurrently. One failure does not stop the others."""
 
 from __future__ import annotations
 
@@ -23,8 +23,7 @@ AT_ONCE = 32  # agents; each takes about a second, most of it waiting
 
 @dataclass(slots=True)
 class Outcome:
-    """``partial`` and ``failed``: reasons by the Node's name, empty for the controller. Of the partial ones
-    there are the logs of their Pods."""
+    """Failure reasons by Node name ("" for the controller). A ``partial`` bundle has only the Pod's logs."""
 
     wanted: int
     partial: dict[str, str] = field(default_factory=dict)
@@ -47,7 +46,7 @@ class Collection:
     def run(
         self, with_controller: bool, chosen: list[Agent], tokens: agents.ShortLivedToken | None
     ) -> Outcome:
-        """Blocks. ``tokens``: for the agents."""
+        """Collect all bundles, blocking until done. ``tokens`` authenticate to the agents."""
         errands: dict[str, Callable[[], str]] = {"": self._controller} if with_controller else {}
         for each in chosen:
             assert tokens is not None
@@ -87,7 +86,9 @@ class Collection:
         return self._collect(source, f"agent_{agent.name}.tar.gz", agent.name)
 
     def _collect(self, source: Callable[[], Source], file: str, node: str = "") -> str:
-        """Returns why there are only the logs of the Pod. Raises CommandError where there are none either."""
+        """Collect one bundle, or fall back to the Pod's logs and return why. Raises CommandError if both
+        fail.
+        """
         target = self.directory / file
         try:
             source().collect(target, self.since)
@@ -101,7 +102,7 @@ class Collection:
 
 
 def _shown(futures: dict[Future[str], str]) -> Iterator[Future[str]]:
-    """Each as it is done, with a bar on the terminal where there is one."""
+    """Yield the futures as they complete, with a progress bar on a terminal."""
     if not sys.stderr.isatty():
         yield from as_completed(futures)
         return

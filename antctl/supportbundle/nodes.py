@@ -1,4 +1,4 @@
-"""Whose agents are asked for their bundles: those on chosen Nodes."""
+"""Select the Nodes whose agents' bundles are collected."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _NAME = re.compile(r"[A-Za-z0-9.*?\[\]^!_-]*")
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """Names and patterns (``node-*``) of Nodes, and labels that they have; without either every Node."""
+    """Selects Nodes by name, glob pattern (``node-*``) and labels. An empty choice selects all."""
 
     names: Sequence[str] = ()
     selector: str = ""
@@ -33,15 +33,17 @@ class Choice:
         )
 
     def mistaken(self, nodes: Iterable[str]) -> list[str]:
-        """Names, without wildcards, that no Node has."""
+        """Return the requested names, other than patterns, that match no Node."""
         if self.selector:  # it may have the name, and other labels
             return []
         return sorted(name for name in set(self.names) - set(nodes) if not set(name) & set("*?["))
 
 
 def named_in(path: str) -> list[str]:
-    """The Nodes in a file, one a line, as editors, spreadsheets and `kubectl get nodes -o name` write
-    them. Raises CommandError."""
+    """Read Node names from a file with one on each line. Raises CommandError.
+
+    Accepts the output of editors, spreadsheets and `kubectl get nodes -o name`.
+    """
     try:
         lines = userfiles.read(path).splitlines()
     except UserFileError as error:
@@ -65,8 +67,7 @@ def named_in(path: str) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class Agent:
-    """An agent by its Node, with what the cluster knows of both. Each is empty where somebody has named a
-    Node that does not exist, or on which no agent has reported."""
+    """A Node and its AntreaAgentInfo. Either is empty if it does not exist."""
 
     name: str
     node: dict[str, Any]
@@ -74,7 +75,7 @@ class Agent:
 
 
 def chosen(session: Session, choice: Choice) -> list[Agent]:
-    """The agents in the order of their Nodes' names. Raises CommandError where there are none."""
+    """Return the agents of the selected Nodes, sorted by name. Raises CommandError if there are none."""
     query = {"labelSelector": choice.selector} if choice.selector else {}
     nodes = _by_name(fetch(session, "/api/v1/nodes", "error when listing Nodes", query))
     infos = _by_name(fetch(session, AGENT_INFOS, "error when listing AntreaAgentInfos"))

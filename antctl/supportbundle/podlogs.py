@@ -1,4 +1,4 @@
-"""What can be had of a process that does not answer: the logs of its Pod, through the Kubernetes API."""
+"""Fetch a Pod's logs through the Kubernetes API, when its process cannot provide a bundle."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ from antctl.supportbundle.source import SILENCE, new_file
 
 
 def collect(session: Session, target: Path, since: str = "", node: str = "") -> None:
-    """An archive like that of the agent on a Node, or of the controller. Raises CommandError where there is
-    no log to be had."""
+    """Write an agent's or the controller's Pod logs as a bundle. Raises CommandError if there are none."""
     component = "antrea-agent" if node else "antrea-controller"
     query = {"labelSelector": f"app=antrea,component={component}"}
     if node:
@@ -57,7 +56,7 @@ def collect(session: Session, target: Path, since: str = "", node: str = "") -> 
 
 
 def _log(session: Session, pod: dict[str, Any], container: str, since: str, part: Path) -> str:
-    """Writes a container's log to a file; returns why there is none."""
+    """Write a container's log to a file. Return the reason if that fails."""
     query = {"container": container}
     if since:
         query["sinceSeconds"] = str(max(1, round(duration(since, "--since"))))

@@ -1,4 +1,4 @@
-"""The support bundle of one process (system.antrea.io): asking for it, waiting, fetching it."""
+"""Request, wait for and download one process's support bundle (system.antrea.io)."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SILENCE = 30.0  # seconds without a byte of an answer
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """Who is asked. ``name``: controller or agent; without an endpoint it is the server of the session."""
+    """A controller or agent to collect a bundle from. Without an endpoint, it is the session's server."""
 
     session: Session
     name: str
@@ -53,7 +53,7 @@ class Source:
                 raise CommandError("the support bundle arrived damaged, or was collected anew: try again")
 
     def _collected(self) -> dict[str, Any]:
-        """The SupportBundle once it is there."""
+        """Wait until the SupportBundle is collected, and return it."""
         deadline = time.monotonic() + (self.session.timeout or PATIENCE)
         pause = SOON
         while time.monotonic() < deadline:
@@ -81,7 +81,7 @@ class Source:
 
 @contextmanager
 def new_file(target: Path) -> Iterator[BufferedRandom]:
-    """A file for its owner only, which is there when all of it is written. Raises CommandError."""
+    """Create an owner-only file that appears at ``target`` once it is complete. Raises CommandError."""
     part = target.with_name(f".{target.name}.part")
     try:
         with open(os.open(part, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600), "w+b") as file:

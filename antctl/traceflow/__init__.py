@@ -1,1 +1,1 @@
-"""What `antctl traceflow` asks for, and how it prints what came of it."""
+"""Build the request of `antctl traceflow`, and print its result."""

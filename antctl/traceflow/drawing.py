@@ -1,4 +1,4 @@
-"""The way of a packet, for people: one block for each node that it came by, and below it what that means.
+"""Draw a packet's path as text: one block for each node that it crossed, followed by the outcome.
 
 shop/client → shop/web
 
@@ -16,6 +16,7 @@ from typing import Any
 
 from antctl.output.terminal import wrapped
 from antctl.traceflow.ends import end_text
+from antctl.traceflow.steps import steps_of
 
 BEGIN, WAY, ARRIVED, STOPPED = "●", "│", "▼", "✗"
 MARKS = {"Dropped": STOPPED, "Rejected": STOPPED, "Delivered": ARRIVED, "ForwardedOutOfNetwork": ARRIVED}
@@ -36,7 +37,7 @@ def drawn(trace: Document) -> str:
         if not number:
             lines.append("")
         name = result.get("node", "")
-        for place, step in enumerate(result.get("observations") or ()):
+        for place, step in enumerate(steps_of(result)):
             mark = MARKS.get(step.get("action", ""), WAY)
             if not number and not place and mark == WAY:
                 mark = BEGIN
@@ -66,6 +67,9 @@ def step_text(step: Document, source: str) -> str:
         return "comes in"
     if action == "Delivered":
         return f"delivered to {step['pod']}" if step.get("pod") else "delivered to the Node itself"
+    if step.get("componentInfo") == "Multicluster":
+        gateway = step.get("tunnelDstIP")
+        return "to another cluster" + (f", through the gateway {gateway}" if gateway else "")
     if action == "ForwardedOutOfNetwork":
         return "leaves the pod network"
     if step.get("tunnelDstIP"):
@@ -77,14 +81,16 @@ def _decision(step: Document) -> str:
     action, table = str(step.get("action", "")), str(step.get("componentInfo", ""))
     policy, rule = step.get("networkPolicy"), step.get("networkPolicyRule")
     word = "allowed" if action == "Forwarded" else action.lower()
+    direction = "ingress" if table.startswith("Ingress") else "egress"
+    if not policy and table.endswith("DefaultRule"):
+        return f"{word}: no {direction} rule allows it"
     if not policy:
         return f"{word} by a policy that has gone meanwhile"
     if rule:
         return f"{word} by rule {rule} of {policy}"
     if table.endswith("DefaultRule"):
-        direction = "ingress" if table.startswith("Ingress") else "egress"
         return f"{word}: no {direction} rule allows it, and {policy} isolates the Pod"
-    return f"{word} by {policy}"
+    return f"{word} by {policy}" + (f" in tier {step['tier']}" if "tier" in step else "")
 
 
 def packet_text(packet: Document) -> str:

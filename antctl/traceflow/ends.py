@@ -1,4 +1,4 @@
-"""Where a packet comes from or goes to, as one word."""
+"""Format a Traceflow's source or destination."""
 
 from __future__ import annotations
 
@@ -6,6 +6,6 @@ from collections.abc import Mapping
 
 
 def end_text(end: Mapping[str, str]) -> str:
-    """An address, or namespace/name of a Pod or Service; empty where the spec says nothing."""
+    """Format a source or destination as an IP or namespace/name. Return "" if it is unset."""
     name = end.get("pod") or end.get("service")
     return end.get("ip") or (f"{end.get('namespace', '')}/{name}" if name else "")

@@ -1,5 +1,4 @@
-"""A Traceflow as upstream's antctl prints it with -o yaml and json: in this order of fields, without
-those that say nothing; or drawn."""
+"""Print a Traceflow as a diagram, or as YAML or JSON in upstream's field order without empty fields."""
 
 from __future__ import annotations
 
@@ -10,11 +9,12 @@ from antctl.errors import CommandError
 from antctl.output import text
 from antctl.traceflow.drawing import drawn
 from antctl.traceflow.ends import end_text
+from antctl.traceflow.steps import steps_of
 
 DRAWING = "drawing"
 STEP = (
     "component", "componentInfo", "action", "pod", "dstMAC", "networkPolicy", "networkPolicyRule", "egress",
-    "ttl", "translatedSrcIP", "translatedDstIP", "tunnelDstIP", "egressIP", "egressNode", "srcPodIP",
+    "ttl", "translatedSrcIP", "translatedDstIP", "tunnelDstIP", "egressIP", "egressNode", "srcPodIP", "tier",
 )  # fmt: skip
 IP_HEADER = ("protocol", "ttl", "flags", "nextHeader", "hopLimit")
 # In YAML upstream says all fields of these headers, and has other names for them.
@@ -28,7 +28,7 @@ Document = dict[str, Any]
 
 
 def check(form: str) -> None:
-    """Raises CommandError for an unknown format."""
+    """Validate the output format. Raises CommandError if it is unknown."""
     if form not in (DRAWING, "yaml", "json"):
         raise CommandError("error when outputting result: output types should be yaml or json")
 
@@ -51,7 +51,7 @@ def printed(trace: Document, form: str) -> str:
 
 
 def _result(result: Document) -> Document:
-    steps = [_some(step, STEP) for step in result.get("observations") or ()]
+    steps = [_some(step, STEP) for step in steps_of(result)]
     found = _some(result, ("node", "role", "timestamp"))
     return found | {"observations": steps} if steps else found
 

@@ -1,4 +1,4 @@
-"""From the command line to the spec of a Traceflow, by upstream's rules and in its words."""
+"""Build a Traceflow spec from command-line flags, with upstream's rules and error messages."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import ipaddress
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from antctl.connection import SERVICE
 from antctl.errors import CommandError
 
 LIVE, DROPPED = "live-traffic", "dropped-only"  # flags
@@ -23,18 +24,24 @@ WORDS = ("ip", "ipv6", *PROTOCOLS)
 
 
 def spec(flags: Mapping[str, str], has_pod: Callable[[str, str], bool]) -> tuple[str, dict[str, Any]]:
-    """What stands for both ends in the name, and the spec. ``has_pod``: whether the cluster has a Pod of this
-    Namespace and name; another destination is a Service. Raises CommandError."""
+    """Return a name prefix made of source and destination, and the Traceflow's spec. Raises CommandError.
+
+    ``has_pod`` reports whether a Pod exists; if not, the destination is taken as a Service.
+    """
+    default = flags.get("namespace", "default")
     sender, sender_name = _end(
-        flags.get("source", ""), "source should be in the format of Namespace/Pod or Pod, or an IP address"
+        flags.get("source", ""),
+        "source should be in the format of Namespace/Pod or Pod, or an IP address",
+        default,
     )
     if "ip" in sender and LIVE not in flags:
         raise CommandError(f"{PROBLEM}: source must be a Pod if not a live-traffic Traceflow")
     receiver, receiver_name = _end(
         flags.get("destination", ""),
         "destination should be in the format of Namespace/Pod, Pod, Namespace/Service or Service",
+        default,
     )
-    if "pod" in receiver and not has_pod(receiver["namespace"], receiver["pod"]):
+    if "pod" in receiver and (SERVICE in flags or not has_pod(receiver["namespace"], receiver["pod"])):
         receiver["service"] = receiver.pop("pod")
     if "pod" not in sender and "pod" not in receiver:
         raise CommandError(f"{PROBLEM}: one of source and destination must be a Pod")
@@ -49,8 +56,22 @@ def spec(flags: Mapping[str, str], has_pod: Callable[[str, str], bool]) -> tuple
     return f"{sender_name}-to-{receiver_name}".replace("::", "-").replace(":", "-"), found
 
 
-def _end(text: str, problem: str) -> tuple[dict[str, str], str]:
-    """An end of the way, and what stands for it in the name."""
+def local_spec(
+    flags: Mapping[str, str], has_pod: Callable[[str, str], bool], default: str
+) -> tuple[str, str, dict[str, Any]]:
+    """Return the Namespace, name and spec of a LocalTraceflow. Raises CommandError.
+
+    The Namespace is the traced Pod's, or ``default``. A destination in another Namespace is a Service.
+    """
+    ends = (_end(flags.get(end, ""), f"invalid {end}", default)[0] for end in ("source", "destination"))
+    own = next((end["namespace"] for end in ends if "pod" in end), default)
+    return own, *spec(
+        {"namespace": own, **flags}, lambda namespace, name: namespace == own and has_pod(own, name)
+    )
+
+
+def _end(text: str, problem: str, default: str) -> tuple[dict[str, str], str]:
+    """Parse a source or destination. Return its spec fields and its part of the Traceflow's name."""
     if not text:
         return {}, "any"
     try:
@@ -61,12 +82,12 @@ def _end(text: str, problem: str) -> tuple[dict[str, str], str]:
     parts = text.split("/")
     if len(parts) > 2 or (len(parts) == 2 and not all(parts)):
         raise CommandError(f"{PROBLEM}: {problem}")
-    namespace = parts[0] if len(parts) == 2 else "default"
+    namespace = parts[0] if len(parts) == 2 else default
     return {"namespace": namespace, "pod": parts[-1]}, "-".join(parts)
 
 
 def _packet(flow: str) -> dict[str, Any]:
-    """Words and numbers such as ``tcp,tcp_dst=80``."""
+    """Parse a packet description such as ``tcp,tcp_dst=80``."""
     fields: dict[str, int] = {}
     problem = f"{PROBLEM}: failed to parse flow: error when parsing the flow"
     for part in filter(None, flow.replace(" ", "").split(",")):

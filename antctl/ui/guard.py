@@ -1,8 +1,7 @@
-"""What stands before every route, websockets too: only the user's own tabs get through.
+"""Middleware that admits only the user's own browser tabs, on every route and websocket.
 
-Host keeps out names that were made to resolve to loopback, Origin and Sec-Fetch-Site other sites in the same
-browser, the token other users of the machine. The token is exchanged for a cookie at once, so that the
-address of a view can be sent to others.
+The Host check stops DNS rebinding, Origin and Sec-Fetch-Site stop other sites, and the token stops other
+local users. The token is exchanged for a cookie at once, so a view's URL is safe to share.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ class Guard:
         self.address = f"http://{self._hosts[0]}/?token={self._token}"
 
     def address_for_once(self) -> str:
-        """For a browser's command line, which other users can read for as long as it runs."""
+        """Return a single-use URL for the browser's command line, which other local users can read."""
         self._once = secrets.token_urlsafe(24)
         return f"http://{self._hosts[0]}/?token={self._once}"
 
@@ -54,7 +53,7 @@ class Guard:
             await (own or self._application)(scope, receive, with_headers)
 
     def _own_answer(self, request: HTTPConnection) -> Response | None:
-        """None: the request may pass."""
+        """Return a response that rejects or redirects the request, or None if it may pass."""
         if request.headers.get("host") not in self._hosts:
             return PlainTextResponse(f"antctl ui answers only as {' and '.join(self._hosts)}.\n", 403)
         if _from_another_site(request):
@@ -80,7 +79,7 @@ class Guard:
 
 
 def _from_another_site(request: HTTPConnection) -> bool:
-    """A link that is followed does not count: opening a view changes nothing."""
+    """Return whether another site sent the request. Following a link is allowed, as it changes nothing."""
     headers = request.headers
     if "origin" in headers or request.scope.get("method") not in ("GET", "HEAD"):
         return headers.get("origin") != f"http://{headers['host']}"

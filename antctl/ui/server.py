@@ -1,4 +1,4 @@
-"""The process: its socket, its tasks, and the address that it prints."""
+"""Run the UI's web server: open its socket, start its tasks and print its URL."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ PATIENCE = 10  # seconds for a request, unless -t says otherwise
 
 
 def listen(ports: Sequence[int]) -> socket.socket:
-    """On the first of the ports that is free. Raises CommandError."""
+    """Listen on the first free port. Raises CommandError."""
     for port in ports:
         try:
             listener = socket.create_server(("127.0.0.1", port))
@@ -44,14 +44,14 @@ def listen(ports: Sequence[int]) -> socket.socket:
 
 
 def run(session: Session, listener: socket.socket, namespaces: Sequence[str], browser: bool) -> None:
-    """Until Ctrl-C."""
+    """Serve the UI until Ctrl-C."""
     log.setup()
     if not session.verbose:
         log.get("client.reflector").setLevel(logging.ERROR)  # the page says it
     if not session.timeout:
         session.timeout, session.timeout_text = PATIENCE, f"{PATIENCE}s"
     sys.setswitchinterval(0.001)  # threads compute while the loop answers keystrokes
-    garbage.keep_collections_short()
+    garbage.configure_gc()
     with suppress(KeyboardInterrupt):
         asyncio.run(_serve(session, listener, namespaces, browser))
 
@@ -88,7 +88,7 @@ async def _serve(session: Session, listener: socket.socket, namespaces: Sequence
     try:
         cluster.start()
         print(
-            f"Showing {cluster.name} until Ctrl-C. Whoever has this address has your rights:", file=sys.stderr
+            f"Showing {cluster.name} until Ctrl-C. Anyone with this address has your rights:", file=sys.stderr
         )
         print(guard.address, flush=True)
         if browser and _has_browser():
@@ -101,12 +101,14 @@ async def _serve(session: Session, listener: socket.socket, namespaces: Sequence
 
 async def _connect(session: Session, namespaces: Sequence[str]) -> Cluster:
     path = session.kubeconfig_path if kubeconfigfile.present(session.kubeconfig_path) else None
-    endpoint = await kubeconfig.load(path, server=with_scheme(session.server) if session.server else None)
-    name = kubeconfig.cluster_name(path) if path and not session.server else endpoint.url
-    own = namespaces or [kubeconfig.namespace(path) if path else "default"]
+    endpoint = await kubeconfig.load(
+        path, session.context, with_scheme(session.server) if session.server else None
+    )
+    name = kubeconfig.cluster_name(path, session.context) if path and not session.server else endpoint.url
+    own = namespaces or [kubeconfig.namespace(path, session.context) if path else "default"]
     return Cluster(name, session, RestClient(endpoint, "antctl"), own, Supervisor())
 
 
 def _has_browser() -> bool:
-    """Without a display, Python would start a text browser in the terminal."""
+    """Return whether a graphical browser is available; otherwise Python would start a text browser."""
     return sys.platform != "linux" or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER")))

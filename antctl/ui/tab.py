@@ -14,6 +14,8 @@ from nicegui import ui
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.egress.page import EgressPage
 from antctl.ui.flows.page import FlowsPage
+from antctl.ui.latency.page import LatencyPage
+from antctl.ui.map.page import MapPage
 from antctl.ui.overview.page import OverviewPage
 from antctl.ui.policies.page import PoliciesPage
 from antctl.ui.reachability.page import ReachabilityPage
@@ -25,7 +27,17 @@ from antctl.ui.widgets.parts import notice, status
 
 PAGES: dict[str, type[Page]] = {
     page.path: page
-    for page in (OverviewPage, PoliciesPage, ReachabilityPage, WhatIfPage, EgressPage, TracePage, FlowsPage)
+    for page in (
+        OverviewPage,
+        PoliciesPage,
+        ReachabilityPage,
+        WhatIfPage,
+        EgressPage,
+        TracePage,
+        FlowsPage,
+        MapPage,
+        LatencyPage,
+    )
 }
 PAUSE = 0.5  # seconds between two pictures of a cluster that keeps changing
 ECHO = 2.0  # one more picture follows the last change: the controller may have heard of it later than we
@@ -68,7 +80,7 @@ class Tab:
         self._restart(self._page)
 
     def _moved(self, page: Page) -> None:
-        """The page has changed its own query."""
+        """Update the browser's URL and refresh the page after the page has changed its query parameters."""
         if page is self._page and not self._client.is_deleted:
             self._client.run_javascript(f"history.replaceState(null, '', {json.dumps(page.here())})")
             self._restart(page)

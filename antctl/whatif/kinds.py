@@ -14,13 +14,14 @@ from computation.graph import Graph
 
 
 class Kind(NamedTuple):
-    """``words`` are what users call it. ``gate`` is the feature gate without which it decides nothing; a kind
-    without one is in every cluster."""
+    """A kind that what-if reads. ``words`` are its command-line names, and ``gate`` its feature
+    gate, if any.
+    """
 
     name: str
     resource: Resource
     codec: Codec[Any]
-    add: Callable[[Graph, Any], None]
+    add: Callable[[Graph, Any], object]
     words: tuple[str, ...]
     namespaced: bool = True
     gate: str = ""

@@ -1,58 +1,46 @@
-"""What would open and close, for people and for programs."""
+"""Format the connections that would open or close, as a table or as structured data."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import Any, Final
 
+import msgspec
+
 from antctl.output.terminal import wrapped
 from antctl.output.text import visible
-from computation.reachability import words
-from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPENS, Difference, Key, State
-from computation.reachability.ends import Traffic
+from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPENS, Difference, Key
+from computation.whatif.report import OUTSIDE, Change
+from computation.whatif.report import reason as reason
 
 SHOWN: Final = 3  # pods that are named in a line
 WORDS: Final = {OPENS: "opens", CLOSES: "closes", MAY_OPEN: "may open", MAY_CLOSE: "may close"}
 
 
-def reason(difference: Difference, before: State, after: State) -> str:
-    """Why connections are stopped: after the change, or where they open before it."""
-    closes = difference.change in (CLOSES, MAY_CLOSE)
-    outward, inward = (after if closes else before).explain(difference)
-    source, destination = ("/".join(key) for key in difference.example)
-    said = words.reason(inward, destination) if outward.allowed else words.reason(outward, source)
-    return said if closes else f"until now {said}"
-
-
 def document(differences: Iterable[tuple[Difference, str]], pods: int, notes: list[str]) -> dict[str, Any]:
-    changes = [
-        {
-            "change": each.change,
-            "sources": ["/".join(key) for key in each.sources],
-            "destinations": ["/".join(key) for key in each.destinations],
-            **({"protocol": each.traffic.protocol} if each.traffic.protocol else {}),
-            **({"port": each.traffic.port} if each.traffic.port else {}),
-            "ipFamilies": [f"IPv{version}" for version in each.versions],
-            "connections": each.connections,
-            "reason": why,
-        }
-        for each, why in differences
-    ]
-    return {"changes": changes, "pods": pods, **({"notes": notes} if notes else {})}
+    return changes_document([Change.of(*each) for each in differences], pods, notes)
 
 
 def table(differences: Iterable[tuple[Difference, str]], pods: int) -> str:
-    lines, counts = [], dict.fromkeys(WORDS, 0)
-    for each, why in differences:
-        counts[each.change] += each.connections
-        family = " over IPv6 alone" if each.versions == (6,) else ""
-        ends = f"{some_pods(each.sources)} → {some_pods(each.destinations)}"
-        lines += [f"{WORDS[each.change]}: {ends}, {_port(each.traffic)}{family}", f"    {why}"]
-    if not lines:
+    return changes_table([Change.of(*each) for each in differences], pods)
+
+
+def changes_document(changes: list[Change], pods: int, notes: list[str]) -> dict[str, Any]:
+    return {"changes": msgspec.to_builtins(changes), "pods": pods, **({"notes": notes} if notes else {})}
+
+
+def changes_table(changes: list[Change], pods: int) -> str:
+    if not changes:
         return f"nothing opens or closes between the {pods} Pods\n"
+    lines, counts = [], dict.fromkeys(WORDS, 0)
+    for each in changes:
+        counts[each.change] += each.connections
+        family = " over IPv6 alone" if each.ip_families == ["IPv6"] else ""
+        lines += [f"{WORDS[each.change]}: {peers(each)}, {_port(each)}{family}", f"    {each.reason}"]
     found = ", ".join(f"{count} {_verb(change, count)}" for change, count in counts.items() if count)
+    scope = "of" if any(each.port_ranges for each in changes) else "between"
     return (
-        visible("\n".join([*map(wrapped, lines), "", f"connections between the {pods} Pods: {found}"])) + "\n"
+        visible("\n".join([*map(wrapped, lines), "", f"connections {scope} the {pods} Pods: {found}"])) + "\n"
     )
 
 
@@ -60,12 +48,20 @@ def _verb(change: str, count: int) -> str:
     return WORDS[change] if count == 1 else WORDS[change].removesuffix("s")
 
 
+def peers(change: Change) -> str:
+    return f"{_some(change.sources)} → {_some(change.destinations)}"
+
+
 def some_pods(pods: tuple[Key, ...]) -> str:
-    named = ", ".join("/".join(key) for key in pods[:SHOWN])
-    return f"{named} and {len(pods) - SHOWN} more" if len(pods) > SHOWN else named
+    return _some(["/".join(key) for key in pods])
 
 
-def _port(traffic: Traffic) -> str:
-    if traffic.port is None:
-        return "any port (none is declared)"
-    return f"{traffic.protocol} port {traffic.port}"
+def _some(names: list[str]) -> str:
+    named = "outside the Namespace" if names == [OUTSIDE] else ", ".join(names[:SHOWN])
+    return f"{named} and {len(names) - SHOWN} more" if len(names) > SHOWN else named
+
+
+def _port(change: Change) -> str:
+    if change.port is None:
+        return change.port_ranges or "any port (none is declared)"
+    return f"{change.protocol} port {change.port}"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from agent.localapi.paths import POLICY_TYPES, policy_type
+from agent.features.localapi.paths import POLICY_TYPES, policy_type
 from antctl import main
 from antctl.commands.networkpolicy import TYPES
 from runtime.version import FULL
@@ -114,6 +114,10 @@ def test_output_is_as_recorded(
     monkeypatch.setenv("ANTREA_RUN_DIR", str(tmp_path))
     monkeypatch.setenv("ANTREA_API_SERVER", agent.url)
 
+    if command.endswith("get networkpolicy nope"):  # upstream prints an empty list and exits with 0
+        assert main.run(command.split()) == 1
+        assert 'networkpolicy "nope" not found' in capsys.readouterr().err
+        return
     assert main.run(command.split()) == exit_code
 
     printed = capsys.readouterr()

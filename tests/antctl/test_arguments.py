@@ -7,7 +7,7 @@ import yaml
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from antctl.cli import arrange, duration
+from antctl.cli import arrange, duration, go_duration
 from antctl.errors import CommandError
 from antctl.mode import Mode, current
 from antctl.output.table import render, summarize
@@ -113,3 +113,8 @@ def test_yaml_reads_back_as_what_was_written(value: object) -> None:
 def test_yaml_keys_are_in_natural_order_and_blocks_indented() -> None:
     value = {"t10": 1, "t2": [{"a": []}, "x"], "text": "one\ntwo\n", "yes": "no"}
     assert to_yaml(value) == 't2:\n  - a: []\n  - x\nt10: 1\ntext: |\n  one\n  two\n"yes": "no"\n'
+
+
+def test_days_are_accepted_and_reach_servers_as_seconds() -> None:
+    assert duration("1d12h") == 36 * 3600
+    assert (go_duration("1d"), go_duration("1h30m")) == ("86400s", "1h30m")

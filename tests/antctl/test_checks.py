@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from antctl import main
-from antctl.checks import cluster, gossip, playground
-from antctl.checks.playground import Ended
+from antctl.checks import check_namespace, cluster, gossip
+from antctl.checks.check_namespace import Ended
 from antctl.checks.results import Results, Unclear
 from antctl.errors import CommandError
 from antctl.mode import Mode
@@ -155,6 +155,7 @@ class Cluster:
 
     def __init__(self, silent: bool = False) -> None:
         self.waited_for = threading.Event()  # a Pod is there, and somebody looks after it
+        self.stalled = threading.Event()
         self._silent = silent
         self._end = threading.Event()
         self.server = FixedServer(self._respond)
@@ -168,6 +169,7 @@ class Cluster:
             self.waited_for.set()
             return 200, b'{"metadata": {}, "status": {"phase": "Pending"}}'
         if self._silent and self._of_the_namespace(path):
+            self.stalled.set()
             self._end.wait()
         return 200, b'{"metadata": {"name": "x"}, "items": [{}]}'
 
@@ -212,13 +214,14 @@ def test_checks_that_are_ended_leave_no_namespace(
 def test_an_end_does_not_wait_for_an_api_that_is_silent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(playground, "HURRY", 0.2)
+    monkeypatch.setattr(check_namespace, "HURRY", 0.2)
     cluster, said = Cluster(silent=True), list[str]()
     try:
         kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", cluster.server.url)
         session = Session(Mode("controller", False), kubeconfig=str(kubeconfig))
-        with pytest.raises(KeyboardInterrupt), playground.Playground(session, "image", said.append):
+        with pytest.raises(KeyboardInterrupt), check_namespace.CheckNamespace(session, "image", said.append):
             raise KeyboardInterrupt
+        assert cluster.stalled.wait(stretched(30))  # the server may read the request after the timeout
     finally:
         cluster.close()
     assert cluster.deletions == 1
@@ -232,7 +235,7 @@ def test_the_namespace_goes_when_nobody_reads_what_is_said(unending: Cluster, tm
 
     kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", unending.server.url)
     session = Session(Mode("controller", False), kubeconfig=str(kubeconfig))
-    with pytest.raises(KeyboardInterrupt), playground.Playground(session, "image", say):
+    with pytest.raises(KeyboardInterrupt), check_namespace.CheckNamespace(session, "image", say):
         raise KeyboardInterrupt
     assert unending.deletions == 1
 

@@ -9,7 +9,7 @@ import json
 import os
 import re
 from collections.abc import AsyncIterator
-from contextlib import redirect_stdout
+from contextlib import aclosing, redirect_stdout
 from pathlib import Path
 from typing import Any
 
@@ -20,8 +20,13 @@ from msgspec.structs import replace
 
 from antctl import main
 from antctl.flows.printing import Printer
-from apis.flow.query import GROUP, VERSION
+from apis.flow.query import GROUP, HIDDEN, VERSION, FlowQuery
+from apis.flow.record import Flow
+from apiserver.auth import Decision, RequestInfo, User
 from apiserver.request import Context
+from client import kubeconfig
+from client.flows import follow_flows
+from client.rest import RestClient
 from runtime.yamlwriting import dump
 from tests.aggregator.store.shop import HTTP, NASTY, Served, decided, flow, put, serving
 
@@ -244,12 +249,20 @@ async def test_an_output_that_is_full_or_has_no_reader_ends_it(antctl: Antctl) -
 async def test_refusals_say_what_to_do(antctl: Antctl) -> None:
     for words, said in {
         "--since 10": "missing unit",
-        "--since 1d": "as 90s, 10m or 24h",
+        "--since 1y": "as 90s, 10m, 2h or 1d",
         "--policy acnp:db": "write one of K8sNetworkPolicy, ",
         "--top size": "one of bytes, packets, connections",
         "--top bytes -f": "cannot be followed",
         "--to a/b/c": "service/NAMESPACE/NAME",
-        "--to shop/db:80": "not selected by port",
+        "--from shop/db:80": "cannot have a port",
+        "--port 70000": "not a port from 1 to 65535",
+        "--port 1)--": "not a port",
+        f"--port {'1,' * 33}": "1 to 32 values",
+        "--protocol http": "not a protocol",
+        "--exclude kube-system": "NAMESPACE/*",
+        "-l a='b": "unable to parse requirement",
+        "web": "either as SRC DST:PORT",
+        "web example.org:80": "no domain names",
         "-n shop,office": "is no Namespace",
         "--policy shop/": "has no name",
         "--from \udcff": "is not utf-8 text",
@@ -311,7 +324,7 @@ async def test_a_suggestion_names_tcp_that_nobody_has_answered(antctl: Antctl) -
         flow("shop/db", "192.0.2.9", 443, packet_delta_count=0, **silent),  # not counted
     )
     await antctl("flows -n shop --suggest-policy")
-    assert re.findall(r"(\d+) is allowed, though nobody seems to listen", antctl.told) == ["99"]
+    assert re.findall(r"(\d+) is allowed, though no server seems to listen", antctl.told) == ["99"]
 
 
 async def test_a_suggestion_names_addresses_and_tells_what_it_leaves_out(antctl: Antctl) -> None:
@@ -330,6 +343,226 @@ async def test_a_suggestion_names_addresses_and_tells_what_it_leaves_out(antctl:
         ingress: [{from: [{ipBlock: {cidr: "2001:db8::1/128"}}], ports: [{protocol: TCP, port: 5432}]}]
         egress: [{to: [{ipBlock: {cidr: 192.0.2.9/32}}], ports: [{protocol: TCP, port: 443}]}]
     """)
-    assert re.findall(r"(\d+) is allowed, though nobody seems to listen", antctl.told) == ["5432"]
+    assert re.findall(r"(\d+) is allowed, though no server seems to listen", antctl.told) == ["5432"]
     for said in ("ICMP was seen", "secret/vault are left out", "may not list pods in secret", "DNS"):
         assert said in antctl.told
+
+
+def placed(name: str, ip: str) -> dict[str, Any]:
+    return {**pod(f"shop/{name}", app=name), "status": {"podIPs": [{"ip": ip}]}}
+
+
+@pytest.fixture
+def service(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
+    """The spec of shop/s, which has no selector. Its endpoints are the Pods a and b, and a server."""
+    spec = {
+        "clusterIP": "10.96.0.5",
+        "externalIPs": ["192.0.2.5"],
+        "ports": [{"port": 80, "nodePort": 30080}],
+    }
+    part = thing("EndpointSlice", "shop/s", {}, **{"kubernetes.io/service-name": "s"})
+    endpoints = [{"addresses": [ip]} for ip in ("10.0.1.5", "10.0.2.5", "198.51.100.1")]
+    nodes = [
+        thing("Node", f"/node-{n}", {"podCIDR": f"10.0.{n}.0/24"})
+        | {"status": {"addresses": [{"type": "InternalIP", "address": f"172.16.0.{n}"}]}}
+        for n in (1, 2)
+    ]
+    for plural, items in {
+        "pods": [placed("a", "10.0.1.5"), placed("b", "10.0.2.5"), placed("client", "10.0.1.6")],
+        "services": [thing("Service", "shop/s", spec)],
+        "endpointslices": [{**part, "ports": [{"port": 8080}], "endpoints": endpoints}],
+        "nodes": nodes,
+    }.items():
+        monkeypatch.setitem(CLUSTER, plural, items)
+    return spec
+
+
+async def suggested(antctl: Antctl, app: str, direction: str) -> set[str]:
+    """Return the peers of one workload, each as PEER:PORT."""
+
+    def text(peer: dict[str, Any]) -> str:
+        if "ipBlock" in peer:
+            return str(peer["ipBlock"]["cidr"].removesuffix("/32"))
+        return "/".join(value for selector in peer.values() for value in selector["matchLabels"].values())
+
+    return {
+        f"{text(peer)}:{port['port']}"
+        for policy in yaml.safe_load_all(await antctl("flows -n shop --suggest-policy"))
+        if policy["spec"]["podSelector"] == {"matchLabels": {"app": app}}
+        for rule in policy["spec"].get(direction, ())
+        for peer in rule.get("from") or rule["to"]
+        for port in rule["ports"]
+    }
+
+
+def via(source: str, address: str, port: int) -> Flow:
+    frontend: dict[str, Any] = {"destination_service_ip": address, "destination_service_port": port}
+    return flow(source, "shop/a", 8080, destination_service_port_name="shop/s", **frontend)
+
+
+ENDPOINTS = {"a:8080", "b:8080", "198.51.100.1:8080"}
+NODES = {"10.0.1.1", "10.0.2.1", "172.16.0.1", "172.16.0.2"}
+CLIENT, VISITOR = "shop/client", "203.0.113.7"
+SERVICE_CASES = {
+    "ClusterIP": ({}, via(CLIENT, "10.96.0.5", 80), ENDPOINTS, {"client"}),
+    "ClusterIP, not balanced": ({}, flow(CLIENT, "10.96.0.5"), {*ENDPOINTS, "10.96.0.5:80"}, {"client"}),
+    "headless": ({"clusterIP": "None"}, flow(CLIENT, "shop/a", 8080), ENDPOINTS, {"client"}),
+    "no Service": ({}, flow(CLIENT, "shop/a", 8080), {"a:8080"}, set()),
+    "external IP": ({}, via(CLIENT, "192.0.2.5", 80), {*ENDPOINTS, "192.0.2.5:80"}, {"client", *NODES}),
+    "own NodePort": (
+        {},
+        via(CLIENT, "172.16.0.1", 30080),
+        {*ENDPOINTS, "172.16.0.1:30080"},
+        {"client", *NODES},
+    ),
+    "other NodePort": (
+        {},
+        flow(CLIENT, "172.16.0.2", 30080),
+        {*ENDPOINTS, "172.16.0.2:30080"},
+        {"client", *NODES},
+    ),
+    "not a Node": ({}, flow(CLIENT, VISITOR, 30080), {f"{VISITOR}:30080"}, set()),
+    "external client": ({}, via(VISITOR, "172.16.0.1", 30080), set(), {VISITOR, *NODES}),
+    "masqueraded client": ({}, flow("10.0.2.1", "shop/a", 8080), set(), NODES),
+    "policy Local": ({"externalTrafficPolicy": "Local"}, via(VISITOR, "192.0.2.5", 80), set(), {VISITOR}),
+}
+
+
+@pytest.mark.parametrize(("spec", "seen", "egress", "ingress"), SERVICE_CASES.values(), ids=SERVICE_CASES)
+async def test_a_suggestion_covers_the_endpoints_that_were_not_chosen(
+    antctl: Antctl,
+    service: dict[str, Any],
+    spec: dict[str, Any],
+    seen: Flow,
+    egress: set[str],
+    ingress: set[str],
+) -> None:
+    service.update(spec)
+    await put(antctl.store, seen)
+    assert await suggested(antctl, "client", "egress") == egress
+    assert await suggested(antctl, "b", "ingress") == {f"{peer}:8080" for peer in ingress}
+
+
+class ViewInShop:
+    async def authorize(self, user: User, info: RequestInfo) -> Decision:
+        return Decision(info.namespace == "shop" and not info.subresource)
+
+
+async def test_a_team_sees_its_flows_without_other_teams_objects(antctl: Antctl, tmp_path: Path) -> None:
+    secrets: dict[str, Any] = {"source_pod_labels": '{"a":"secret"}', "source_node_name": "secret"}
+    await put(
+        antctl.store,
+        flow(
+            "bank/secret",
+            "shop/db",
+            1,
+            egress_name="secret",
+            **secrets,
+            **decided("egress", 1, "bank/secret"),
+        ),
+        flow("shop/db", "bank/secret", 2, **decided("ingress", 2, "guard", 3, "secret")),
+        flow("bank/secret", "bank/other", 3),
+    )
+    guesses = ("--from bank/s*", "--to bank/secret", "--policy secret", "--egress secret")
+    assert all([await antctl(f"flows -n shop {guess}") for guess in guesses])
+
+    antctl.server.authorizer = ViewInShop()
+    config = tmp_path / "kubeconfig"
+    config.write_text(config.read_text().replace("user: a}", "user: a, namespace: shop}"))
+    first, second = (await antctl("flows")).splitlines()
+    assert "bank/(hidden) → shop/db TCP/1: allowed by K8sNetworkPolicy:bank/(hidden)" in first
+    assert "shop/db → bank/(hidden) TCP/2: dropped by AntreaClusterNetworkPolicy:guard," in second
+    for words in ("-o json", "-o csv --top bytes", "--suggest-policy"):
+        printed = await antctl(f"flows {words}")
+        assert "bank" in printed
+        assert "secret" not in printed + antctl.told
+    assert not any([await antctl(f"flows {guess}") for guess in guesses])
+    assert await suggested(antctl, "db", "ingress") == {"bank:1"}
+    for words in ("-A", "-n bank"):
+        await antctl(f"flows {words}", 1)
+
+    async with RestClient(await kubeconfig.load(str(config))) as rest:
+        watched = follow_flows(rest, FlowQuery(namespace="shop"), "0", print)
+        async with aclosing(watched):
+            assert (await anext(watched))[0].source_pod_name == HIDDEN
+            await put(antctl.store, flow("bank/secret", "shop/db", 4))
+            while (last := (await anext(watched))[-1]).destination_transport_port != 4:
+                pass
+            assert last.source_pod_name == HIDDEN
+
+
+@pytest.mark.parametrize("name", ["shop/db", "shop/a|shop/db"])
+async def test_node_port_local_flows_are_found_and_stay_allowed(
+    antctl: Antctl, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    spec = {"selector": {"app": "db"}, "ports": [{"name": "sql", "port": 5432}]}
+    monkeypatch.setitem(CLUSTER, "services", [thing("Service", "shop/db", spec)])
+    frontend = {"destination_service_ip": "192.0.2.1", "destination_service_port": 61000}
+    await put(
+        antctl.store, replace(flow(), source_pod_name="web-1", destination_service_port_name=name, **frontend)
+    )
+    assert name in await antctl("flows -n shop --to service/shop/db -o json")
+    suggested = await antctl("flows -n shop --suggest-policy")
+    assert "192.0.2.1/32" in suggested
+    assert "port: 61000" in suggested
+
+
+async def test_filters_by_port_protocol_label_and_workload(antctl: Antctl) -> None:
+    web = {"source_pod_labels": '{"app":"web","tier":"front"}'}
+    service = {"destination_service_port": 80, "destination_service_port_name": "shop/api:http"}
+    await put(
+        antctl.store,
+        flow("shop/web-7d4b9c8f5-x2x9k", "shop/api-0", 8080, 1, **web, **service),
+        flow("shop/web-7d4b9c8f5-b5zzq", "kube-system/dns", 53, 2, protocol_identifier=17, **web),
+        flow("shop/web-admin", "shop/db", 53, 3, destination_pod_labels='{"app":"db","myapp":"web"}'),
+        flow("office/pc", "fd00::1", 0, 4, protocol_identifier=58),
+    )
+    for words, expected in {
+        "--port 80 --since 1d": "1",
+        "--port 8000-9000 --port 53/udp": "12",
+        "--protocol UDP,icmp": "24",
+        "-l app=web": "12",
+        "-l app!=web": "3",
+        "-l app -l !tier": "3",
+        "--exclude dns": "14",
+        "--exclude kube-system/*,icmp,svc/shop/api": "3",
+        "--exclude fd00::/64,8080": "23",
+        "--from deploy/shop/web": "12",
+        "--to shop/db:53": "3",
+        "-n shop deploy/web svc/api:80": "1",
+        "shop/web kube-system/dns:53/udp": "2",
+        "shop/web kube-system/dns:53": "",
+        "pod/office/pc fd00::1/icmp": "4",
+    }.items():
+        assert re.findall(r"(\d) B sent", await antctl(f"flows {words}")) == list(expected), words
+
+
+async def test_sums_of_connections_and_of_replicas(antctl: Antctl) -> None:
+    labels = {"source_pod_labels": '{"app":"web"}'}
+    first = flow("shop/web-x2x9k", **labels)
+    replica = flow("shop/web-b5zzq", source_transport_port=first.source_transport_port, **labels)
+    await put(antctl.store, first, flow("shop/web-x2x9k", **labels), replica)
+    assert re.findall(r"(\d) connection", await antctl("flows --sum")) == ["2", "1"]
+    ((_, total),) = (await antctl.store.ask(FlowQuery(top="bytes", workloads=True))).rows
+    assert (total.connections, total.octet_total_count) == (3, 3600)
+
+
+async def test_filters_do_not_reveal_hidden_pods(antctl: Antctl) -> None:
+    await put(antctl.store, flow("office/pc-0", source_pod_labels='{"app":"pc"}'))
+    for key, value, visible in (
+        ("labels", "app=pc", 1),
+        ("source", "workload/office/pc", 1),
+        ("exclude", "office/pc-0", 0),
+    ):
+        query = FlowQuery(namespace="shop", **{key: value})
+        assert len((await antctl.store.ask(query)).rows) == visible
+        assert len((await antctl.store.ask(query, redacted=True)).rows) == 1 - visible
+
+
+async def test_a_filter_that_an_older_aggregator_ignores_is_an_error(
+    antctl: Antctl, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("aggregator.store.endpoint.QUERY_VERSION", 1)
+    await antctl("flows --sum")
+    await antctl("flows --port 80", 1)
+    assert "too old for the filter 'port'" in antctl.told

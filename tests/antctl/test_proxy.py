@@ -292,7 +292,7 @@ async def test_a_unix_socket_is_for_its_owner_and_goes_away(agent: Agent, tmp_pa
         assert stat.S_IMODE(os.stat(path).st_mode) == 0o700
         async with session.get("/loglevel") as answer:
             assert answer.status == 200
-        with pytest.raises(CommandError, match="somebody listens there"):
+        with pytest.raises(CommandError, match="another process listens there"):
             async with proxied(agent, settings):
                 pass
     assert not path.exists()

@@ -19,7 +19,7 @@ import pytest
 from antctl import main
 from runtime.version import FULL
 from tests.antctl.server import Answer, FixedServer, status, write_kubeconfig
-from tests.kubernetes.antctl_cases import ELSEWHERE, with_a_closed_port
+from tests.kubernetes.antctl_cases import ELSEWHERE, LIKE_KUBECTL, with_a_closed_port
 
 DATA = Path(__file__).parents[1] / "data" / "antctl"
 CASES: list[dict[str, Any]] = [
@@ -147,6 +147,11 @@ def test_output_is_as_recorded(
 
     printed = capsys.readouterr()
     stderr = ELSEWHERE.sub("", printed.err.replace(str(tmp_path), "HOME"))
+    if case["name"] in LIKE_KUBECTL:
+        expected_code, pattern = LIKE_KUBECTL[case["name"]]
+        assert code == expected_code
+        assert re.search(pattern, printed.out + stderr)
+        return
     assert code == case["exitCode"], stderr
     assert bool(re.fullmatch(r"No \w+ found.\n", printed.err)) == (printed.out == "\n\n")
     if case.get("stdoutIsHelpText"):

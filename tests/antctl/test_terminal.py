@@ -43,7 +43,9 @@ def test_sentences_are_broken_between_names() -> None:
         assert max(map(len, wrapped(sentence).splitlines())) <= 80
 
 
-@pytest.mark.parametrize("words", ["explain a", "traceflow", "traceflow -S a", "what-if", "completion"])
+@pytest.mark.parametrize(
+    "words", ["explain a", "traceflow -D web", "traceflow -S a", "what-if", "completion"]
+)
 def test_a_missing_argument_is_an_error(words: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main.run(["antctl", *words.split()]) == 1
     assert capsys.readouterr().err.startswith("Error: ")

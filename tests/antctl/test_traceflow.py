@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
+import yaml
 
 from antctl import main
 from antctl.errors import CommandError
@@ -28,8 +29,13 @@ CASES: dict[str, Case] = {case["name"]: case for case in json.loads(DATA.read_te
 ADMISSION = "tf-source-pod-unknown"
 WAITING = [name for name in CASES if name.startswith("tf-wait-")]
 AT_ONCE = [name for name in CASES if name not in (ADMISSION, *WAITING)]
-# Upstream tells these on stdout and ends with status 0, as if there had been a trace.
-MISTAKES = ("tf-no-dest", "tf-nothing", "tf-timeout-too-long")
+# These fail with their own messages. Upstream exits with 0 for the first three.
+MISTAKES = {
+    "tf-nothing": "Please provide source: antctl traceflow SRC DST:PORT",
+    "tf-no-dest": "Please provide destination: antctl traceflow SRC DST:PORT",
+    "tf-timeout-too-long": "Timeout cannot be longer than 12 hours",
+    "tf-extra-argument": "name the connection either as SRC DST:PORT or with -S and -D",
+}
 RANDOM = re.compile(r"-[a-z0-9]{8}(?=\W)")
 
 
@@ -41,6 +47,8 @@ async def plane(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Contr
         await started.start_api()
         await started.bootstrap()
         await started.create(pods.namespace("shop"), pods.pod("shop/front-1"), pods.pod("shop/api-1"))
+        service = {"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "shop", "name": "api-1"}}
+        await started.create(service | {"spec": {"ports": [{"name": "http", "port": 8080}]}})
         yield started
     finally:
         await started.end()
@@ -66,7 +74,7 @@ async def test_what_it_makes(
     printed = capsys.readouterr()
     expected = (case["exitCode"], case["stdout"], case["stderr"])
     if name in MISTAKES:
-        expected = (1, "", f"Error: {case['stdout']}\n")
+        expected = (1, "", f"Error: {MISTAKES[name]}\n")
     assert (code, printed.out, printed.err) == expected
     made = await there(plane)
     for item in made:
@@ -81,6 +89,9 @@ async def test_what_it_prints_at_the_end(
     name: str, plane: ControlPlane, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     case = CASES[name]
+    if name == "tf-wait-failed":  # upstream exits with 0
+        error = f"Error: the Traceflow failed: {case['statusWritten']['reason']}\n"
+        case = case | {"exitCode": 1, "stderr": error}
     running = asyncio.create_task(run(plane, case["argv"], monkeypatch))
     (made,) = await eventually(lambda: there(plane), "it is made")
     path = TRACEFLOWS.path(made["metadata"]["name"], subresource="status")
@@ -170,3 +181,56 @@ def test_a_step_is_drawn(step: dict[str, str], line: str) -> None:
     received = {"component": "Forwarding", "action": "Received"}
     status = {"phase": "Running", "results": [{"node": "n", "observations": [received, step]}]}
     assert drawn({"status": status}).splitlines()[3:] == [f"     {line}", "", "Running"]
+
+
+POD, SERVICE = ({"namespace": "shop", kind: "api-1"} for kind in ("pod", "service"))
+
+
+@MODULE
+@pytest.mark.parametrize(
+    ("words", "destination", "transport"),
+    [
+        ("front-1 api-1:80", POD, {"tcp": {"dstPort": 80}}),
+        ("-S front-1 -D api-1", POD, {}),
+        ("-S pod/shop/front-1 -D api-1:53/udp", POD, {"udp": {"dstPort": 53}}),
+        ("pod/front-1 svc/api-1:http -f tcp_src=7", SERVICE, {"tcp": {"srcPort": 7, "dstPort": 8080}}),
+        ("-n other shop/front-1 api-1.shop.svc:8080", SERVICE, {"tcp": {"dstPort": 8080}}),
+        ("front-1 [2001:db8::1]:53/udp", {"ip": "2001:db8::1"}, {"udp": {"dstPort": 53}}),
+    ],
+)
+async def test_the_syntax_of_explain_works_in_the_namespace_of_the_context(
+    words: str, destination: Case, transport: Case, plane: ControlPlane, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config = yaml.safe_load((plane.directory / "api" / "kubeconfig").read_text())
+    config["contexts"][0]["context"]["namespace"] = "shop"
+    path = plane.directory / "api" / "shop.kubeconfig"
+    path.write_text(json.dumps(config))
+    assert await run(plane, f"antctl traceflow --nowait -k {path} {words}".split(), monkeypatch) == 0
+    (made,) = await there(plane)
+    await plane.kube.delete(TRACEFLOWS.path(made["metadata"]["name"]))
+    spec = made["spec"]
+    assert (spec["source"], spec["destination"]) == ({"namespace": "shop", "pod": "front-1"}, destination)
+    assert ("ipv6Header" in spec["packet"]) == ("ip" in destination)
+    assert spec["packet"]["transportHeader"] == transport
+
+
+@MODULE
+@pytest.mark.parametrize(
+    ("words", "error"),
+    [
+        ("front-1 example.org:80", "example.org is a domain name: use one of its IP addresses"),
+        ("svc/api-1 front-1:80", "the source shop/api-1 is a Service"),
+        ("front-1 api-1:80 -f tcp_dst=81", "the destination port is given twice"),
+        ("front-1 svc/api-1:grpc", "Service shop/api-1 has no port named grpc"),
+        ("front-1 api-1:80 -D api-1", "either as SRC DST:PORT or with -S and -D"),
+    ],
+)
+async def test_an_invalid_connection_is_rejected(
+    words: str,
+    error: str,
+    plane: ControlPlane,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert await run(plane, f"antctl traceflow -n shop {words}".split(), monkeypatch) == 1
+    assert error in capsys.readouterr().err

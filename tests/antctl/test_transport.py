@@ -161,3 +161,19 @@ def test_antctl_acts_as_whom_the_kubeconfig_says(
         "dev",
         "ops",
     ]
+
+
+def test_the_context_flag_selects_the_cluster(
+    server: FixedServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    document = {
+        "current-context": "east",
+        "contexts": [{"name": name, "context": {"cluster": name}} for name in ("east", "west")],
+        "clusters": [{"name": "west", "cluster": {"server": server.url}}],
+    }
+    (tmp_path / "config").write_text(json.dumps(document))
+    command = ["version", "-k", str(tmp_path / "config")]
+    assert main.run(["antctl", "--context", "west", *command]) == 0
+    assert f"controllerVersion: {FULL}" in capsys.readouterr().out
+    assert main.run(["antctl", *command, "--context=north"]) == 1
+    assert "north" in capsys.readouterr().err

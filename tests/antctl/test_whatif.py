@@ -218,11 +218,14 @@ def test_manifests_from_several_places_and_from_stdin(
 def test_what_is_not_compared_is_said(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     spec = {
         "priority": 1,
-        "appliedTo": [{"podSelector": {"matchLabels": {"fqdn": "label"}}}],
+        "appliedTo": [{"podSelector": {"matchLabels": {"fqdn": "label"}}}, {"podSelector": {}}],
         "ingress": [{"action": "Allow", "from": [{"nodeSelector": {}}], "l7Protocols": [{"http": {}}]}],
     }
     path = manifest(folder, {**CLOSED, "apiVersion": "crd.antrea.io/v1beta1", "spec": spec})
     note = "(NetworkPolicy closed is about HTTP and TLS, Nodes: only connections between Pods are compared)\n"
-    assert asked(folder, capsys, "-f", path)[2] == note
-    assert asked(folder, capsys, "--from", path, "--delete", "annp/office/closed")[2] == note
+    for words in (("-f", path), ("--from", path, "--delete", "annp/office/closed")):
+        assert asked(folder, capsys, *words, "--pods-only")[::2] == (0, note)
+        code, out, err = asked(folder, capsys, *words)
+        assert (code, out) == (1, "")
+        assert f"{note[1:-2]}; check the rest with `antctl explain`, then add --pods-only" in err
     assert asked(folder, capsys, "--from", path, "-f", path)[2] == ""

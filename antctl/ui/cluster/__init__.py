@@ -1,1 +1,1 @@
-"""What is known of the cluster, once for all tabs."""
+"""The cached cluster state, shared by all browser tabs."""

@@ -1,4 +1,4 @@
-"""The controller's computation, on the objects that the user sees. One thread owns it."""
+"""Run the controller's policy computation locally, in one thread, on the objects that the user can read."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _DELETE_BY_NAME = {"Namespace": Graph.delete_namespace, "Node": Graph.delete_nod
 
 
 class Reach(NamedTuple):
-    """To whom a policy applies, and the nodes that enforce it."""
+    """A policy's targets, and the nodes that enforce it."""
 
     members: list[str]
     nodes: frozenset[str]
@@ -43,7 +43,7 @@ class Reach(NamedTuple):
 
 class Model:
     def __init__(self) -> None:
-        self.graph = Graph()
+        self.graph = Graph(fail_closed=True)
         self.state = State(self.graph)
         self.objects: Objects = {kind: {} for kind in KINDS}
         self.records: dict[str, PolicyRecord] = {}  # by uid
@@ -51,7 +51,7 @@ class Model:
         self._members: dict[str, set[str]] = {}  # by group
 
     def become(self, objects: Objects) -> None:
-        """Only the difference is computed."""
+        """Update the model to these objects, computing only the difference."""
         if objects is self.objects:
             return
         for kind, now in objects.items():
@@ -100,7 +100,7 @@ class Model:
 
 
 def _member(member: GroupMember) -> str:
-    """As ``antctl explain`` takes it."""
+    """Format a group member as an argument for ``antctl explain``."""
     if member.HasField("node"):
         return f"node/{member.node.name}"
     if member.HasField("service"):
@@ -111,7 +111,7 @@ def _member(member: GroupMember) -> str:
 
 
 class Computed:
-    """``off`` are the feature gates that are known to be off: their kinds decide nothing."""
+    """Runs the computation for the UI, ignoring kinds whose feature gates are in ``off``."""
 
     def __init__(self, inputs: Mapping[Kind, Watched]) -> None:
         self.off: frozenset[str] = frozenset()
@@ -134,7 +134,7 @@ class Computed:
         return await asyncio.get_running_loop().run_in_executor(self._thread, answer)
 
     def snapshot(self) -> state.State:
-        """As ``antctl what-if`` would read it."""
+        """Return the cluster state in the form that ``antctl what-if`` uses."""
         objects = {
             (kind, *key): value for kind, some in self._objects().items() for key, value in some.items()
         }

@@ -1,4 +1,4 @@
-"""Everything that is watched, and what follows from it."""
+"""The UI's watches, and the state derived from them."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ SYSTEM = ("kube-system",)
 
 
 class Cluster:
-    """``session`` is for what antctl's commands do, in a thread; ``namespaces`` are the user's own."""
+    """The watched cluster. ``session`` runs antctl's commands in a thread; ``namespaces`` are the user's."""
 
     def __init__(
         self, name: str, session: Session, rest: RestClient, namespaces: Sequence[str], tasks: Supervisor
@@ -84,7 +84,7 @@ class Cluster:
 
     @property
     def loaded(self) -> bool:
-        """Whether no first list is awaited any more. One kind that fails does not hold up the pages."""
+        """Whether every initial list has completed or failed."""
         return self.pods.loaded and all(each.loaded or each.problem for each in self._watched)
 
     @property
@@ -101,7 +101,7 @@ class Cluster:
 
     @property
     def blind_spots(self) -> str:
-        """A sentence for a user who does not see all that decides about connections."""
+        """A warning if the user cannot read all objects that affect connections."""
         hidden = {kind.resource.plural for kind, each in self.inputs.items() if each.restricted}
         if not hidden:
             return ""
@@ -111,13 +111,13 @@ class Cluster:
         return f"You may not read all {', '.join(sorted(hidden))}. They can decide otherwise."
 
     async def _compute(self) -> None:
-        """Before a page has to wait for it."""
+        """Compute the model in the background, before a page needs it."""
         while not self.loaded:
             await self.changes.next().wait()
         await self.computed.ask(lambda model: None)
 
     async def _follow_gates(self) -> None:
-        """Gates change when the controller starts anew."""
+        """Keep the feature gates current, which can change when the controller restarts."""
         while True:
             seen = self.leaders.version, self.api_services.version
             try:
@@ -133,7 +133,7 @@ class Cluster:
 
 
 def _holder(raw: bytes) -> str | None:
-    """The leader's Pod; so a renewal is no change."""
+    """Extract the leader's Pod from the Lease, so that a renewal does not count as a change."""
     identity = msgspec.json.decode(raw).get("spec", {}).get("holderIdentity") or ""
     return identity.partition("_")[0] or None
 

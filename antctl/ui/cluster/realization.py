@@ -1,6 +1,6 @@
-"""Whether policies are in force on their nodes.
+"""Determine whether policies are realized on their nodes.
 
-Most kinds say it in their status. A Kubernetes NetworkPolicy has none, so its PolicyState does.
+Most kinds report that in their status. A Kubernetes NetworkPolicy has none, so its PolicyState is used.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The controller's policystates: where each policy is in force, and what it has counted."""
+"""Watch the controller's PolicyStates: each policy's realization and counters."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ LIFE = 600  # seconds of a watch; also after which rights are tried again
 _SILENT = "The controller does not answer."
 _PROBLEMS = {
     403: f"You may not watch {STATES.full_name}.",
+    429: "The controller has reached its limit of watches: close another antctl ui.",
     404: f"The controller has no {STATES.full_name}: upgrade it.",
 }
 
@@ -29,7 +30,7 @@ State = dict[str, Any]
 
 
 class States:
-    """``namespaces`` are followed if the user may not follow the whole cluster."""
+    """Watches PolicyStates cluster-wide, or in ``namespaces`` if that is forbidden."""
 
     def __init__(self, rest: RestClient, namespaces: Sequence[str], changes: Changes) -> None:
         self._rest = rest
@@ -38,7 +39,7 @@ class States:
         self._scopes: dict[str, dict[str, State] | str] = {}  # by Namespace; "": all
 
     def within(self, namespace: str) -> dict[str, State] | str:
-        """States by uid, or why there are none; "" while they are on their way."""
+        """Return a Namespace's states by uid, an error message, or "" while they load."""
         whole = self._scopes.get("", "")
         return self._scopes.get(namespace, whole) if whole == _PROBLEMS[403] else whole
 
@@ -52,7 +53,7 @@ class States:
                     await asyncio.sleep(LIFE)
 
     async def _follow(self, namespace: str) -> None:
-        """Until it is forbidden."""
+        """Watch one Namespace's states until access is forbidden."""
         backoff = Backoff(initial=0.5, maximum=5, reset_after=30)
         while True:
             try:

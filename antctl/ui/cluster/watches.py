@@ -1,4 +1,4 @@
-"""The objects of one resource as far as the user may see them, and why there are not more."""
+"""Cache the objects of one resource that the user may read, and the reason if some are missing."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ OVERDUE = 3.0  # seconds without a watch after which what is known no longer cou
 
 
 class Changes:
-    """Wakes all who wait for the next change."""
+    """Notifies all waiting tasks of the next change."""
 
     def __init__(self) -> None:
         self._next = asyncio.Event()
@@ -40,7 +40,7 @@ class Changes:
 
 
 class Watched:
-    """``namespaces`` are followed for as long as the user may not follow the whole cluster."""
+    """Watches a resource cluster-wide, or in ``namespaces`` while that is forbidden."""
 
     def __init__(
         self,
@@ -71,7 +71,7 @@ class Watched:
 
     @property
     def forbidden(self) -> bool:
-        """Whether the user may see none."""
+        """Whether the user is forbidden to read this resource in every watched Namespace."""
         return self.loaded and all(scope.forbidden for scope in self._scopes)
 
     @property
@@ -82,7 +82,7 @@ class Watched:
         return [self.objects[key] for key in sorted(self.objects)]
 
     def put(self, key: Key, value: Any) -> None:
-        """None: it is gone."""
+        """Store an object, or delete it if the value is None."""
         if self.objects.get(key) == value:
             return
         if value is None:
@@ -109,7 +109,7 @@ class Watched:
 
 
 class _Forbidden(Exception):
-    """Ends a reflector, which would ask again too soon."""
+    """Stops a reflector after a 403, which it would otherwise retry too soon."""
 
 
 class _Named(msgspec.Struct):
@@ -120,7 +120,7 @@ _named = msgspec.json.Decoder(_Named).decode
 
 
 class _Scope(RestClient):
-    """One Namespace, or all (""). It is its reflector's handler, and its client: so it sees each failure."""
+    """The watch of one Namespace, or all (""). It also wraps the reflector's client, to see each failure."""
 
     def __init__(self, watched: Watched, rest: RestClient, namespace: str) -> None:
         super().__init__(rest.endpoint)

@@ -1,1 +1,1 @@
-"""External addresses: who has them, where they are, and where they have been."""
+"""The page for external IPs: their owners, their nodes and their history."""

@@ -1,4 +1,4 @@
-"""Addresses, pools, and the history of moves."""
+"""The page that shows external IPs, their pools, and how they have moved between nodes."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ class EgressPage(Page):
             for each in shown
         ]
         none = nothing(
-            self.cluster.moves,
+            self.cluster.egresses if self.cluster.egresses.forbidden else self.cluster.moves,
             "No recent moves",
             "Moves are Events, which Kubernetes keeps for an hour by default.",
         )
@@ -116,4 +116,4 @@ class EgressPage(Page):
 
 
 def _time(event: dict[str, Any]) -> str:
-    return event.get("eventTime") or event.get("lastTimestamp") or event["metadata"]["creationTimestamp"]
+    return str(event.get("eventTime") or event.get("lastTimestamp") or event["metadata"]["creationTimestamp"])

@@ -1,1 +1,1 @@
-"""Who talked to whom, from the flow aggregator's store."""
+"""The UI for the connections that the flow aggregator has recorded."""

@@ -1,4 +1,4 @@
-"""The flows of one question, again whenever there are new ones."""
+"""Query flows for the UI, and refresh the result when new ones arrive."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from operator import attrgetter
 import msgspec
 from msgspec.structs import replace
 
+from antctl.errors import CommandError
 from antctl.flows.cluster import Cluster as Lookup
 from antctl.flows.isolation import Isolation
 from antctl.ui.cluster.mirror import Cluster
@@ -30,16 +31,25 @@ _CONNECTION = attrgetter(
 )
 
 
+async def read(cluster: Cluster, query: FlowQuery) -> FlowList:
+    """Run one query. Raises ApiError, ConnectionFailed and CommandError."""
+    found = msgspec.json.decode(await cluster.rest.get(query.path(), query.parameters()), type=FlowList)
+    if problem := found.unsupported(query):
+        raise CommandError(problem)
+    return found
+
+
 async def flows(
     cluster: Cluster, query: FlowQuery, live: bool, tell: Callable[[str], None]
 ) -> AsyncGenerator[list[Flow], None]:
-    """The newest first, or the largest. ``tell`` hears why some may be missing, and "" when that is over.
-    Raises ApiError, ConnectionFailed, CommandError."""
+    """Yield lists of flows, the newest or largest first. ``tell`` receives a warning while some may be
+    missing, and then "". Raises ApiError, ConnectionFailed and CommandError.
+    """
     limit = query.limit
     isolation = await asyncio.to_thread(Isolation, Lookup(cluster.session), query)
     if isolation.policies:
         query = replace(query, isolation=True, limit=MAX_LIMIT)
-    past = msgspec.json.decode(await cluster.rest.get(query.path(), query.parameters()), type=FlowList)
+    past = await read(cluster, query)
     tell(past.problem)
     found = await asyncio.to_thread(isolation.sift, past.items if query.top else _newest(past.items))
     yield found[:limit]
@@ -53,6 +63,6 @@ async def flows(
 
 
 def _newest(records: Iterable[Flow]) -> list[Flow]:
-    """Of a connection's records the last, which has the totals; those with requests of their own stay."""
+    """Keep each connection's last record, which has the totals, and all records with HTTP requests."""
     last = {_CONNECTION(each): each for each in records}
     return sorted(last.values(), key=attrgetter("flow_end_seconds"))[::-1]

@@ -1,1 +1,1 @@
-"""Whether all is well, and what is not."""
+"""The overview page, which shows the cluster's health."""

@@ -1,4 +1,4 @@
-"""What needs attention, and why."""
+"""Find the cluster problems to show on the overview page, each with its cause."""
 
 from __future__ import annotations
 
@@ -8,18 +8,14 @@ from typing import Any, NamedTuple
 
 from antctl.checks import encryption
 from antctl.checks.results import Unclear
+from antctl.conditions import ENCRYPTED as ENCRYPTED
+from antctl.conditions import ailment as ailment
+from antctl.conditions import heartbeat as heartbeat
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.egress.holders import holders
-from antctl.ui.widgets.parts import address, seconds_since
+from antctl.ui.widgets.parts import address
 
 Document = dict[str, Any]
-
-ENCRYPTED = "TrafficEncrypted"
-_DOWN = {
-    "ControllerConnectionUp": "It has no connection to the controller, so changes of policies wait.",
-    "OVSDBConnectionUp": "It has no connection to ovsdb-server.",
-    "OpenflowConnectionUp": "It has no connection to ovs-vswitchd.",
-}
 
 
 class Finding(NamedTuple):
@@ -30,25 +26,8 @@ class Finding(NamedTuple):
     href: str = ""
 
 
-def heartbeat(conditions: list[Document]) -> str:
-    return max((each.get("lastHeartbeatTime") or "" for each in conditions), default="")
-
-
-def ailment(conditions: list[Document]) -> str:
-    """Of a controller or an agent; empty where it is healthy."""
-    if not (heard := heartbeat(conditions)):
-        return "It has never reported: see whether its Pod runs."
-    if (silence := seconds_since(heard)) > encryption.SILENT.total_seconds():
-        return f"It has not reported for {silence // 60:.0f} minutes: it does not run, or a clock is off."
-    return " ".join(
-        each.get("message") or _DOWN.get(each["type"], f"{each['type']} is {each['status']}.")
-        for each in conditions
-        if each["status"] != "True" and each["type"] != ENCRYPTED
-    )
-
-
 def agents(cluster: Cluster) -> dict[str, Document]:
-    """What each node's agent reports; nothing, of a Node without one."""
+    """Return each Node's AntreaAgentInfo, which is empty if its agent has not reported."""
     if cluster.agents.forbidden:
         return {}
     keys = cluster.nodes.objects.keys() | cluster.agents.objects.keys()
@@ -61,7 +40,7 @@ def replicas(cluster: Cluster) -> list[Document]:
 
 
 def replica_name(endpoint: Document) -> str:
-    return endpoint.get("targetRef", {}).get("name") or endpoint["addresses"][0]
+    return str(endpoint.get("targetRef", {}).get("name") or endpoint["addresses"][0])
 
 
 def is_ready(endpoint: Document) -> bool:

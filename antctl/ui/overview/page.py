@@ -1,4 +1,4 @@
-"""The first page: a verdict, what needs attention, controllers and agents."""
+"""The overview page: overall health, current problems, controllers and agents."""
 
 from __future__ import annotations
 
@@ -81,7 +81,9 @@ class OverviewPage(Page):
         return card("Needs attention", table(("Object", "State", "Why"), rows), aside=pager) if rows else None
 
     def _controllers(self) -> Node:
-        """Only the leader reports; the others are known as endpoints of the Service."""
+        """Render the controllers. Only the leader reports; the others are known from the Service's
+        endpoints.
+        """
         cluster = self.cluster
         listed = table(
             ("Pod", "Health", "Version", "Node", "Agents connected.number", "Last report"),

@@ -1,1 +1,1 @@
-"""Policies of all kinds, in the order in which they decide."""
+"""The UI that lists policies of all kinds in evaluation order."""

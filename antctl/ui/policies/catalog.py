@@ -1,4 +1,4 @@
-"""All policies in one order. Each is put into words when it changes, so a search only compares text."""
+"""An ordered index of all policies. Each is described once per change, so a search only compares text."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ KUBERNETES = Tier(BUILT_IN["baseline"] - 0.5, "Kubernetes NetworkPolicies")
 
 
 def reference(short: str, namespace: str, name: str) -> str:
-    """KIND/[NAMESPACE/]NAME, as ``antctl what-if`` takes it."""
+    """Format a policy reference as KIND/[NAMESPACE/]NAME, the form that ``antctl what-if`` takes."""
     return "/".join(filter(None, (short, namespace, name)))
 
 
 def referred(source: Mapping[str, str]) -> str:
-    """The same, of a policy that the controller names."""
+    """Format a policy's sourceRef from the controller as KIND/[NAMESPACE/]NAME."""
     return reference(SHORT.get(source["type"], source["type"]), source.get("namespace", ""), source["name"])
 
 
@@ -85,7 +85,7 @@ class Catalog:
         self._ordered.clear()
 
     def search(self, text: str = "") -> list[Policy]:
-        """Those that have each word of the text, in the order in which they are asked."""
+        """Return the policies that contain every word of the text, in evaluation order."""
         if not self._ordered:
             policies = self.by_reference.values()
             for policy in policies:

@@ -1,4 +1,4 @@
-"""What policies have let through and stopped."""
+"""The counts of traffic that each policy has allowed and denied."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ STOPPING = ("Drop", "Reject", "Deny")
 
 
 class Counters(NamedTuple):
-    """Packets; of a staged policy, connections. What Kubernetes' policies drop is not counted (None)."""
+    """A policy's packet counts (connections if it is staged). Drops by Kubernetes policies are None."""
 
     allowed: int
     dropped: int | None

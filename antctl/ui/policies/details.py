@@ -1,4 +1,4 @@
-"""One policy: its rules in words, and whom it applies to."""
+"""Render one policy's rules and targets."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def details(
     if reach is None:
         return
     if not reach.members:
-        yield notice("warn", "It applies to nobody.", "Nothing that runs matches its selectors.")
+        yield notice("warn", "It applies to nothing.", "Nothing that runs matches its selectors.")
         return
     yield tag("h3", f"Applied to ({len(reach.members):,})")
     yield some([_member(name) for name in sorted(reach.members)[:NAMED]], len(reach.members))

@@ -1,4 +1,4 @@
-"""The list of policies, and one of them beside it."""
+"""The policies page: a list, and a panel for the selected policy."""
 
 from __future__ import annotations
 
@@ -122,6 +122,9 @@ class PoliciesPage(Page):
     def _panel(self, policy: Policy | None) -> Node:
         close = self.here(policy="")
         if policy is None:
+            short = self["policy"].partition("/")[0]
+            if short in NAMES and (watched := self.cluster.inputs[WORDS[short]]).forbidden:
+                return panel(self["policy"], close, nothing(watched, "No such policy"))
             return panel(
                 self["policy"], close, empty("No such policy", "It was deleted, or you may not read it.")
             )

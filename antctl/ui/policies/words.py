@@ -1,4 +1,4 @@
-"""A policy's spec in words. The kinds call the same things alike, so one reader serves them all."""
+"""Describe a policy's spec in English. All kinds use similar field names, so they share this code."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ Document = dict[str, Any]
 
 
 class Rule(NamedTuple):
-    """``name`` is that of statistics and logs; empty for what Kubernetes drops without a rule."""
+    """A rule described in words. ``name`` is as in statistics and logs, or "" for a default drop."""
 
     direction: str
     name: str
@@ -20,7 +20,7 @@ class Rule(NamedTuple):
 
 
 def selector(written: Document | None) -> str:
-    """Empty where it selects everything."""
+    """Describe a label selector. Return "" if it selects everything."""
     written = written or {}
     parts = [f"{key}={value}" for key, value in (written.get("matchLabels") or {}).items()]
     for each in written.get("matchExpressions") or ():
@@ -35,14 +35,14 @@ def selected(noun: str, written: Document | None) -> str:
 
 
 def peer(written: Document, home: str = "") -> str:
-    """``home`` is the policy's Namespace, if it has one."""
+    """Describe a peer. ``home`` is the policy's Namespace, if it has one."""
     said = {key: value for key, value in (written.get("pods") or written).items() if value is not None}
     if block := said.get("ipBlock"):
-        return block["cidr"] + (f" except {', '.join(block['except'])}" if block.get("except") else "")
+        return str(block["cidr"]) + (f" except {', '.join(block['except'])}" if block.get("except") else "")
     if names := said.get("networks") or said.get("domainNames"):
         return ", ".join(names)
     if "fqdn" in said:
-        return said["fqdn"]
+        return str(said["fqdn"])
     if "group" in said:
         return f"{'Group' if home else 'ClusterGroup'} {said['group']}"
     for field, noun in (("serviceAccount", "Pods of ServiceAccount"), ("service", "Service")):

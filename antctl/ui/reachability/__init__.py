@@ -1,1 +1,1 @@
-"""Who reaches whom, and why."""
+"""The UI that shows which Pods can connect to each other, and why."""

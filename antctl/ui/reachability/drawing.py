@@ -1,4 +1,4 @@
-"""A grid as a matrix, and as a graph."""
+"""Draw reachability results as a matrix or as a graph."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def legend() -> Node:
 
 
 def matrix(grid: Grid, target: Target, chosen: tuple[str, str]) -> Node:
-    """It is one stop of the Tab key; arrows move inside."""
+    """Render the grid as a matrix. It is one tab stop, and the arrow keys move inside it."""
     stops = iter([0])
 
     def drawn(source: str, destination: str, cell: Cell) -> Node:
@@ -83,7 +83,7 @@ def _heading(name: str, scope: str) -> Node:
 
 
 def graph(grid: Grid, target: Target, own: Callable[[str], str]) -> dict[str, Any]:
-    """Options of ECharts. ``own``: where a click on a name leads."""
+    """Return ECharts options that draw the grid as a graph. ``own`` gives the link for a node."""
     styles = {OPEN: {"color": "#3a9e68"}, PARTLY: {"color": "#cf9422", "type": "dashed"}}
     names = sorted({each.name for each in (*grid.sources, *grid.destinations)})
     arrows = [
@@ -122,7 +122,7 @@ def graph(grid: Grid, target: Target, own: Callable[[str], str]) -> dict[str, An
 
 
 def _on_circle(place: int, count: int) -> dict[str, Any]:
-    """With its name on the outside."""
+    """Position a graph node on a circle, with its label on the outside."""
     angle = math.tau * (place - 0.5) / count
     x, y = math.sin(angle), -math.cos(angle)
     side = ("right" if x > 0 else "left") if count > 4 and abs(y) < 0.92 else "bottom" if y > 0 else "top"

@@ -1,4 +1,4 @@
-"""What ``antctl explain`` says about one connection, and the ways to change it."""
+"""Show the result of ``antctl explain`` for one connection, with ways to change the verdict."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from antctl.errors import CommandError
 from antctl.explain import question
-from antctl.explain.printing import ANSWERS, STATES
+from antctl.explain.printing import ANSWERS, STATES, differing_paths, mismatches, notes, written_rules
 from antctl.ui.cluster.computed import Model
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.policies.catalog import referred
@@ -42,7 +42,8 @@ async def explanation(cluster: Cluster, source: str, destination: str, port: str
     staged = status.get("staged", status)["verdict"]
     return [
         notice(TONES[status["verdict"]], status["verdict"], f"on {about}", caveat and tag("small", caveat)),
-        [tag("small", note) for note in sender.notes + receiver.notes],
+        [tag("small", note) for note in notes(sender, receiver, status) + differing_paths(status)],
+        [notice("warn", "Warning:", warning) for warning in status.get("warnings", ())],
         notice("info", staged, "if the staged policies were enforced")
         if staged != status["verdict"]
         else None,
@@ -59,9 +60,10 @@ async def explanation(cluster: Cluster, source: str, destination: str, port: str
 
 
 async def _answer(cluster: Cluster, spec: Document) -> tuple[Document, str]:
-    """The controller's; where it is away or may not be asked, our own with a caveat. Raises CommandError."""
+    """Get the controller's explanation, or else a local one with a caveat. Raises CommandError."""
     try:
-        return (await asyncio.to_thread(question.ask, cluster.session, spec))["status"], ""
+        review = await asyncio.to_thread(question.ask, cluster.session, spec, _own_namespace(cluster, spec))
+        return review["status"], ""
     except CommandError as error:
         own = await cluster.computed.ask(lambda model: _own_answer(model, spec))
         if own is None:
@@ -74,8 +76,13 @@ async def _answer(cluster: Cluster, spec: Document) -> tuple[Document, str]:
         return own, f"Computed from the policies that you see, because {why}."
 
 
+def _own_namespace(cluster: Cluster, spec: Document) -> str:
+    """Return the user's Namespace for a LocalConnectionReview, or "" if a Pod in the spec implies one."""
+    return "" if "pod" in spec["source"] or "pod" in spec["destination"] else cluster.namespaces[0]
+
+
 def _own_answer(model: Model, spec: Document) -> Document | None:
-    """Between two running pods."""
+    """Explain a connection locally. Return None unless it is between two running Pods."""
     sides, names = [], []
     for end in (spec["source"], spec["destination"]):
         endpoint = model.graph.pod(**end["pod"]) if "pod" in end else None
@@ -97,7 +104,8 @@ def _remedies(cluster: Cluster, spec: Document, status: Document) -> Iterator[Co
     for policy in dict.fromkeys(
         referred(each["decisive"]["policy"]) for each in denied.values() if "decisive" in each
     ):
-        yield button(f"Edit {policy.partition('/')[2]}…", address("/what-if", edit=policy), True)
+        if policy in cluster.policies.by_reference:  # a team learns only the name of a cluster policy
+            yield button(f"Edit {policy.partition('/')[2]}…", address("/what-if", edit=policy), True)
     isolated = [way for way, each in denied.items() if "isolating" in each]
     ends = [spec[end].get("pod", {}) for end in ("source", "destination")]
     source, destination = (cluster.pods.objects.get((end.get("namespace"), end.get("name"))) for end in ends)
@@ -109,10 +117,13 @@ def _remedies(cluster: Cluster, spec: Document, status: Document) -> Iterator[Co
 def _direction(title: str, answer: Document) -> Iterator[Content]:
     yield tag("h3", title, " ", badge(TONES[answer["verdict"]], answer["verdict"]))
     yield tag("p", answer["reason"])
-    rules = answer.get("rules") or []
+    rules = written_rules(answer)
     if len(rules) > RULES:
         yield tag("small", f"The last {RULES} of {len(rules):,} rules that were asked:")
     yield table(("Policy", "Rule", "Action", "Answer"), map(_rule, rules[-RULES:]))
+    yield [tag("small", line) for line in mismatches(rules[-RULES:])]
+    if "remedy" in answer:
+        yield tag("p", tag("b", "To allow it: "), answer["remedy"])
     if enforcement := answer.get("enforcement"):
         where = f" on Node {enforcement['node']}" if enforcement.get("node") else ""
         yield tag(

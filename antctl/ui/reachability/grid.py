@@ -1,4 +1,4 @@
-"""Which Namespaces or pods a view has, and what passes between them. It runs in the computation's thread."""
+"""Select the Namespaces or Pods to display, and compute their reachability, in the computation's thread."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from computation.reachability.matrix import Cell, matrix
 
 
 class Party(NamedTuple):
-    """A row or a column."""
+    """A row or column of the reachability matrix: a Namespace or a single Pod."""
 
     name: str
     pods: list[Key]
@@ -30,12 +30,15 @@ class Grid(NamedTuple):
 
 
 def parties(model: Model, wanted: str, single: bool) -> list[Party]:
-    """Namespaces, or ``single`` pods, that match any word: ``shop/`` is a Namespace, ``shop/w`` the beginning
-    of a name in it, ``app=web`` a label, anything else a part of a name."""
+    """Return the Namespaces, or with ``single`` the Pods, that match any word of a search.
+
+    ``shop/`` is a Namespace, ``shop/w`` a name prefix in it, ``app=web`` a label, and anything else a part of
+    a name.
+    """
     return _parties(model, model.state, wanted, single)
 
 
-@lru_cache(4)  # while somebody types into one field, the other side stays
+@lru_cache(4)  # the other filter is unchanged while the user types
 def _parties(model: Model, _version: object, wanted: str, single: bool) -> list[Party]:
     pods = model.objects[PODS]
     words = wanted.replace(",", " ").split()
@@ -60,7 +63,7 @@ def _matching(pods: dict[Key, Pod], word: str) -> list[Key]:
 def grid(
     model: Model, sources: Sequence[Party], destinations: Sequence[Party], traffic: Traffic | None
 ) -> Grid:
-    """Without ``traffic``: on the ports that the destinations declare."""
+    """Compute the reachability grid, by default for the ports that the destinations declare."""
     pods = model.objects[PODS]
     ports: dict[Key, tuple[Traffic, ...]] = {key: () for party in sources for key in party.pods}
     for key in (key for party in destinations for key in party.pods if key in pods):
@@ -74,7 +77,7 @@ def declared(pod: Pod) -> tuple[Traffic, ...]:
 
 
 def traffic_of(text: str) -> Traffic | None:
-    """Of ``80``, ``53/udp`` or ``icmp``; None of nothing. Raises CommandError."""
+    """Parse ``80``, ``53/udp`` or ``icmp``. Return None for empty text. Raises CommandError."""
     if not text:
         return None
     if text.lower() == "icmp":
@@ -89,7 +92,7 @@ def traffic_of(text: str) -> Traffic | None:
 
 
 def port_word(traffic: Traffic) -> str:
-    """What `traffic_of` reads."""
+    """Format a port and protocol as ``80``, ``53/udp`` or ``icmp``."""
     protocol = "" if traffic.protocol in ("TCP", None) else str(traffic.protocol).lower()
     return "/".join(filter(None, (str(traffic.port or ""), protocol)))
 

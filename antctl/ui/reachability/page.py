@@ -1,4 +1,4 @@
-"""Namespaces, then pods, then one connection."""
+"""The reachability page, which drills down from Namespaces to Pods to one connection."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ class ReachabilityPage(Page):
         self._show_graph(found if self["view"] == "graph" and sources and destinations else None)
 
     def _show_graph(self, found: Grid | None) -> None:
-        """ECharts is loaded by who looks at a graph."""
+        """Show the graph, loading ECharts on first use."""
         if found is None:
             if self._chart is not None:
                 self._chart.delete()
@@ -118,7 +118,7 @@ class ReachabilityPage(Page):
                 port=self["port"],
                 view=self["view"],
             )
-        # Who clicks wants to know about what is stopped.
+        # A user who clicks is most interested in the denied traffic.
         port = "" if self["port"] else next(iter(port_words(cell.stops or cell.passes)), "")
         return self.here(source=source, destination=destination, on=port)
 

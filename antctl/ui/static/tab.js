@@ -29,7 +29,7 @@ function clicked(event) {
   const link = event.target.closest("a[href^='/']");
   if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
-  follow(link.href);
+  follow(link.getAttribute("href"));
 }
 addEventListener("click", clicked, { capture: true });
 
@@ -58,3 +58,12 @@ addEventListener("keydown", (event) => {
   else return;
   event.preventDefault();
 });
+
+// Pointing at a box or an edge of the map fades the unrelated edges.
+function highlight({ type, target }) {
+  const names = (element) => element?.dataset.boxes.split(" ") ?? [];
+  const chosen = type === "click" ? [] : names(target.closest?.("[data-boxes]"));
+  for (const edge of document.querySelectorAll(".map .edge"))
+    edge.toggleAttribute("data-faded", !chosen.every((name) => names(edge).includes(name)));
+}
+for (const type of ["mouseover", "focusin", "click"]) addEventListener(type, highlight);

@@ -1,4 +1,4 @@
-"""The way of a packet: a box for each node, with a line through its steps."""
+"""Draw a packet's path: a box for each node, with a line through its steps."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from antctl.traceflow.drawing import ARRIVED, MARKS, STOPPED, Document, packet_text, step_text
 from antctl.traceflow.ends import end_text
+from antctl.traceflow.steps import steps_of
 from antctl.ui.policies.catalog import SHORT
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.parts import address, card, link, notice
@@ -23,14 +24,14 @@ def title(trace: Document) -> str:
 
 
 def outcome(trace: Document) -> tuple[str, str]:
-    """A tone and a word."""
+    """Return the color tone and the label for a Traceflow's outcome."""
     status = trace.get("status", {})
     if status.get("phase") == "Failed":
         return "warn", "Failed"
     if status.get("phase") != "Succeeded":
         return "info", "Waiting for a packet" if trace.get("spec", {}).get("liveTraffic") else "Running"
     for result in status.get("results") or ():
-        for step in result.get("observations") or ():
+        for step in steps_of(result):
             if mark := MARKS.get(step.get("action", "")):
                 return TONES[mark], step["action"].replace("ForwardedOutOfNetwork", "Left the pod network")
     return "good", "Succeeded"
@@ -45,7 +46,7 @@ def drawn(trace: Document) -> Iterator[Content]:
     source = end_text(trace.get("spec", {}).get("source", {})) or "any"
     boxes: list[Node] = []
     for result in status.get("results") or ():
-        steps = tag("q-timeline", [_step(step, source) for step in result.get("observations") or ()])
+        steps = tag("q-timeline", [_step(step, source) for step in steps_of(result)])
         boxes += tag("span.arrow", "→", aria_hidden="true"), card(result.get("node", ""), steps)
     yield tag("div.path", boxes[1:])
 

@@ -1,4 +1,4 @@
-"""The form of a Traceflow, its path, and earlier ones."""
+"""The Traceflow page: a form to start a trace, the packet's path, and earlier traces."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from antctl.errors import CommandError
 from antctl.ui.trace import drawing, running
 from antctl.ui.widgets.display import Content, tag
 from antctl.ui.widgets.page import Page, command
-from antctl.ui.widgets.parts import ago, card, empty, link, nothing, notice, status, table
+from antctl.ui.widgets.parts import ago, card, empty, link, notice, status, table
 from client.errors import ApiError, ConnectionFailed
 
 
@@ -56,10 +56,13 @@ class TracePage(Page):
         else:
             result = card(
                 "Path",
-                nothing(
-                    self.cluster.traces,
+                empty(
                     "Follow a packet",
                     "Name its two ends. You see each Node that it passes, and the rule that stops it.",
+                    " Without cluster-wide rights, trace a Pod of your Namespace, and name a peer in another "
+                    "Namespace by its Service or IP address."
+                    if self.cluster.traces.forbidden
+                    else None,
                 ),
             )
         ordered = sorted(traces.values(), key=lambda each: each["metadata"]["creationTimestamp"])

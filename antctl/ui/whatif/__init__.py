@@ -1,1 +1,1 @@
-"""A change of policies: what it would open and close, and then the change itself."""
+"""The UI for previewing which connections a policy change opens and closes, and then applying it."""

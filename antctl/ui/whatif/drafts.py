@@ -1,4 +1,4 @@
-"""What the editor begins with."""
+"""Initial manifests for the what-if editor."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def example(namespace: str) -> str:
 
 
 def editable(stored: Document, enforce: bool) -> str:
-    """What decides about connections. The rest of the metadata stays as it is when this is applied."""
+    """Return a policy's manifest with only the fields that affect connections. Applying it keeps the rest."""
     meta = stored["metadata"]
     metadata = {key: meta[key] for key in ("name", "namespace") if key in meta}
     if not enforce and ANNOTATION in (meta.get("annotations") or {}):
@@ -39,7 +39,7 @@ def editable(stored: Document, enforce: bool) -> str:
 
 
 def allowing(source: Pod, destination: Pod, traffic: Traffic, directions: Iterable[str]) -> str:
-    """A NetworkPolicy for each direction in which a connection meets isolation."""
+    """Draft a NetworkPolicy that allows the connection, for each direction in which it is isolated."""
     documents = []
     for direction in directions:
         own, other, side = (

@@ -1,9 +1,10 @@
-"""The editor, and beside it what its text would change."""
+"""The what-if page: an editor, and a preview of what its manifests would change."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from functools import partial
 
 from nicegui import ui
 
@@ -15,9 +16,10 @@ from antctl.ui.whatif.plan import Plan
 from antctl.ui.widgets.display import Content, Display, tag
 from antctl.ui.widgets.page import Page, command
 from antctl.ui.widgets.parts import address, badge, card, counted, empty, link, loading, notice, table
-from antctl.whatif import printing
+from antctl.whatif import preview, printing
 from client.errors import ApiError, ConnectionFailed
-from computation.reachability.comparing import CLOSES, OPENS, Difference
+from computation.reachability.comparing import CLOSES, OPENS
+from computation.whatif.report import Change
 
 FAILURES = (CommandError, ApiError, ConnectionFailed)
 IN_ADDRESS = 6000  # characters of a draft that a link carries
@@ -25,7 +27,10 @@ TONES = {OPENS: "good", CLOSES: "bad"}
 
 
 class WhatIfPage(Page):
-    """The query names a policy to ``edit``, ``enforce`` or ``delete``, or has a draft as ``yaml``."""
+    """A policy editor with a preview of the affected connections.
+
+    The URL query names a policy to ``edit``, ``enforce`` or ``delete``, or has a draft as ``yaml``.
+    """
 
     path, title = "/what-if", "What if"
 
@@ -52,7 +57,7 @@ class WhatIfPage(Page):
         self._tell(loading())
 
     def _tell(self, *content: Content, ready: Plan | None = None) -> None:
-        """Only what is on the screen can be applied."""
+        """Show the preview. Only the change that is on screen can be applied."""
         self._plan = ready
         self._button.set_enabled(ready is not None)
         self.body.show(content)
@@ -112,6 +117,9 @@ class WhatIfPage(Page):
         cluster, text = self.cluster, self._editor.value
         self._tell(card("What would change", loading()))
         now = cluster.computed.snapshot()
+        compare: plan.Compare = preview.compare
+        if cluster.blind_spots:
+            compare = partial(plan.compare_for_team, cluster.session, cluster.blind_spots)
         if self["delete"]:
             policy = self._named()
             found = await asyncio.to_thread(
@@ -119,9 +127,10 @@ class WhatIfPage(Page):
                 now,
                 (policy.kind, policy.namespace, policy.value.metadata.name),
                 policy.reference,
+                compare,
             )
         else:
-            found = await asyncio.to_thread(plan.applying, now, text, cluster.namespaces[0])
+            found = await asyncio.to_thread(plan.applying, now, text, cluster.namespaces[0], compare)
         refusals = []
         for write in found.writes:
             try:
@@ -137,8 +146,6 @@ class WhatIfPage(Page):
             )
 
     def _warnings(self) -> Iterator[Content]:
-        if self.cluster.blind_spots:
-            yield notice("info", "Partial view.", self.cluster.blind_spots)
         if old := self._original:
             new = self.cluster.policies.by_reference.get(old.reference)
             if new is None or plan.version(new.value) != plan.version(old.value):
@@ -173,19 +180,18 @@ def _effects(found: Plan) -> Iterator[Content]:
         f"{printing.WORDS[change]} {counted(number, 'connection')}"
         for change, number in found.connections.items()
     ]
+    nothing = "Nothing opens or closes." if found.conclusive else "The effect is not known: see the notes."
     yield tag(
         "div.body",
         [tag("p", badge("info", write.verb), f" {write}") for write in found.writes],
-        tag("b", f"It {', '.join(sums)}." if sums else "Nothing opens or closes."),
-        [
-            tag("small", note)
-            for note in ("Between today's Pods, on the ports that they declare.", *found.notes)
-        ],
+        tag("b", f"It {', '.join(sums)}." if sums else nothing),
+        [tag("small", note) for note in ("Between Pods, on the ports that they declare.", *found.notes)],
     )
-    yield table(("Change", "Connections", "Port"), [_difference(*each) for each in found.differences])
+    yield table(("Change", "Connections", "Port"), [_row(each) for each in found.changes])
 
 
-def _difference(each: Difference, why: str) -> list[Content]:
+def _row(change: Change) -> list[Content]:
+    each, peers = change.difference(), printing.peers(change)
     source, destination = map("/".join, each.example)
     href = address(
         "/reachability", level="pods", source=source, destination=destination, on=port_word(each.traffic)
@@ -193,8 +199,9 @@ def _difference(each: Difference, why: str) -> list[Content]:
     return [
         badge(TONES.get(each.change, "warn"), printing.WORDS[each.change]),
         [
-            link(f"{printing.some_pods(each.sources)} → {printing.some_pods(each.destinations)}", href),
-            tag("small", why),
+            peers if change.port_ranges else link(peers, href),
+            tag("small", change.reason),
         ],
-        (port_word(each.traffic) or "any") + (", IPv6 only" if each.versions == (6,) else ""),
+        (change.port_ranges or port_word(each.traffic) or "any")
+        + (", IPv6 only" if each.versions == (6,) else ""),
     ]

@@ -1,17 +1,22 @@
-"""A change as it was previewed. Exactly that is written, or nothing."""
+"""Plan and perform the API writes for a previewed change, so that only what was previewed is applied."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from antctl.errors import CommandError
-from antctl.whatif import printing
+from antctl.session import Session
+from antctl.whatif import local, preview
 from antctl.whatif.change import changed
 from antctl.whatif.kinds import BY_NAME, TIERS, Kind
 from antctl.whatif.state import Document, Key, State
 from apis.kubernetes.enforcement import ANNOTATION
 from client.rest import RestClient
 from computation.reachability import comparing
+from computation.whatif.findings import NOTE, UNCERTAIN, Finding
+from computation.whatif.report import Change, Report
 from runtime import manifestfiles
 from runtime.userfiles import UserFileError
 
@@ -19,9 +24,11 @@ SOURCE = "the editor"
 LONGEST = 500_000  # characters
 SHOWN = 200  # differences
 
+Compare = Callable[[State, State], Report]
+
 
 class Write(NamedTuple):
-    """``document`` is None where the object is deleted; ``basis`` is the object that the preview saw."""
+    """One planned write. ``document`` is None for a deletion; ``basis`` is the object that was previewed."""
 
     kind: Kind
     namespace: str
@@ -42,10 +49,12 @@ class Plan(NamedTuple):
     differences: list[tuple[comparing.Difference, str]]  # the first ones, each with its reason
     connections: dict[str, int]  # of all, by the kind of change
     notes: list[str]
+    changes: Sequence[Change] = ()  # the same as ``differences``, with their port ranges
+    conclusive: bool = True  # False if the change may affect more than is listed
 
 
-def applying(now: State, text: str, namespace: str) -> Plan:
-    """``namespace`` is for objects that name none. Raises CommandError."""
+def applying(now: State, text: str, namespace: str, compare: Compare = preview.compare) -> Plan:
+    """Plan applying manifests, with ``namespace`` as their default. Raises CommandError."""
     if len(text) > LONGEST:
         raise CommandError(f"The editor takes {LONGEST:,} characters: use `antctl what-if -f` for more.")
     try:
@@ -57,13 +66,13 @@ def applying(now: State, text: str, namespace: str) -> Plan:
     if len({each[:3] for each in writes}) < len(writes):
         raise CommandError("The editor has one object twice: remove or rename one.")
     documents = [(SOURCE, each.document) for each in writes if each.document]
-    return _plan(writes, now, changed(now, (), (), (), offline=False, documents=documents))
+    return _plan(writes, now, changed(now, (), (), (), offline=False, documents=documents), compare)
 
 
-def deleting(now: State, key: Key, reference: str) -> Plan:
-    """Raises CommandError."""
+def deleting(now: State, key: Key, reference: str, compare: Compare = preview.compare) -> Plan:
+    """Plan deleting an object. Raises CommandError."""
     then = changed(now, (), [reference], (), offline=False)
-    return _plan([Write(*key, None, now.objects[key])], now, then)
+    return _plan([Write(*key, None, now.objects[key])], now, then, compare)
 
 
 def _write(now: State, document: Document, namespace: str) -> Write:
@@ -82,28 +91,45 @@ def _write(now: State, document: Document, namespace: str) -> Write:
     return Write(*key, {**document, "metadata": metadata}, now.objects.get(key))
 
 
-def _plan(writes: list[Write], now: State, then: State) -> Plan:
-    before, after = comparing.State(now.graph()), comparing.State(then.graph())
-    found = comparing.compare(before, after, now.ports())
+def compare_for_team(session: Session, blind_spots: str, now: State, then: State) -> Report:
+    """Compare two states for a user without cluster-wide access.
+
+    Uses a LocalChangeReview if possible. Otherwise it compares only what the user can read, and adds a
+    warning.
+    """
+    namespaces = {key[1] for key in (*then.sources, *now.objects.keys() - then.objects.keys())}
+    if len(namespaces) == 1 and "" not in namespaces:
+        with suppress(local.Unavailable):
+            return local.review(session, namespaces.pop(), now, then)
+    found = preview.compare(now, then)
+    found.findings.append(Finding(UNCERTAIN, "", "", f"Partial view. {blind_spots}"))
+    return found
+
+
+def _plan(writes: list[Write], now: State, then: State, compare: Compare) -> Plan:
+    found = compare(now, then)
     connections: dict[str, int] = {}
-    for each in found:
+    for each in found.changes:
         connections[each.change] = connections.get(each.change, 0) + each.connections
     notes = [note.removesuffix(": see --enforce") for note in then.notes if note not in now.notes]
-    if len(found) > SHOWN:
-        notes.append(f"These are {SHOWN} of {len(found):,} differences: `antctl what-if` prints all.")
+    notes += [each.message for each in found.findings]
+    if len(found.changes) > SHOWN:
+        notes.append(f"These are {SHOWN} of {len(found.changes):,} differences: `antctl what-if` prints all.")
+    shown = found.changes[:SHOWN]
+    conclusive = all(each.type == NOTE for each in found.findings)
     return Plan(
-        writes, [(each, printing.reason(each, before, after)) for each in found[:SHOWN]], connections, notes
+        writes, [(each.difference(), each.reason) for each in shown], connections, notes, shown, conclusive
     )
 
 
 def version(value: Any) -> object:
-    """What changes when somebody edits an object, and not when its status does."""
+    """Return a value that changes when the object is edited, but not when its status changes."""
     meta = value.metadata
     return meta.uid, meta.generation, getattr(meta, "staged", False)
 
 
 async def carry_out(rest: RestClient, write: Write, *, dry: bool = False) -> None:
-    """Raises ApiError, ConnectionFailed, and CommandError where the object is no longer the previewed one."""
+    """Send one write. Raises ApiError, ConnectionFailed, or CommandError if the object changed meanwhile."""
     query = {"fieldValidation": "Strict"} | ({"dryRun": "All"} if dry else {})
     if write.basis is None:
         await rest.create(write.kind.resource.path(namespace=write.namespace), write.document, query)
@@ -111,7 +137,7 @@ async def carry_out(rest: RestClient, write: Write, *, dry: bool = False) -> Non
     path = write.kind.resource.path(write.name, write.namespace)
     stored = await rest.request("GET", path)
     if version(write.kind.codec.object(stored.body)) != version(write.basis):
-        raise CommandError("Somebody has changed it since the preview: preview again.")
+        raise CommandError("It has changed since the preview: preview again.")
     meta = stored.json()["metadata"]
     if write.document is None:
         options = {

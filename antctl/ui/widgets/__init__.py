@@ -1,1 +1,1 @@
-"""What pages are made of."""
+"""The widgets that the UI's pages share."""

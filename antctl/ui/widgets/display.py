@@ -1,8 +1,7 @@
-"""A part of a page that is described anew at each change.
+"""A page region that is rendered again on each change.
 
-NiceGUI's own way is to delete elements and make new ones, which takes focus and selection from who reads a
-live table. Here the description goes to Vue as data, and Vue changes what differs. A string in it is always
-text, never markup.
+NiceGUI would recreate the elements, which loses focus and selection in a live table. Here Vue receives the
+content as data and patches the difference. Strings are always text, never markup.
 """
 
 from __future__ import annotations
@@ -32,7 +31,9 @@ Content: TypeAlias = "Node | str | Iterable[Content] | None"
 
 
 def tag(name: str, /, *content: Content, **attributes: Any) -> Node:
-    """``name`` is an element of HTML or a component of Quasar, with its classes: ``td.number``."""
+    """Build a virtual DOM node. ``name`` is an HTML element or Quasar component with classes:
+    ``td.number``.
+    """
     name, *classes = name.split(".")
     named = {key.replace("_", "-"): value for key, value in attributes.items() if value is not None}
     if classes:

@@ -1,4 +1,4 @@
-"""What all pages have: a query, which is the state of the view, and controls that stand for its keys."""
+"""The base of all pages: a URL query that holds the view's state, and controls bound to its keys."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LOOK = "dense outlined stack-label"
 class Page:
     path: ClassVar[str]
     title: ClassVar[str]
-    ages_after: ClassVar[float] = 3600  # seconds after which it is shown anew without a change
+    ages_after: ClassVar[float] = 3600  # seconds until it is rendered again without a change
 
     def __init__(self, cluster: Cluster, query: dict[str, str], moved: Callable[[Page], None]) -> None:
         self.cluster = cluster
@@ -31,21 +31,21 @@ class Page:
         self.build()
 
     def build(self) -> None:
-        """Make the controls and displays."""
+        """Create the page's input controls and output regions."""
         self.body = Display()
 
     async def show(self) -> None:
-        """Fill the displays, after each change of cluster or query. A new query cancels it."""
+        """Render the page after the cluster or the URL query changes. A newer query cancels the call."""
         raise NotImplementedError
 
     async def feed(self) -> None:
-        """Follow what only this view needs. A new query starts it anew."""
+        """Watch data that only this view needs. A new query restarts it."""
 
     def __getitem__(self, key: str) -> str:
         return self.query.get(key, "").strip()
 
     def here(self, **changes: object) -> str:
-        """The address of this view, or of one that differs so."""
+        """Return this view's URL, with the given query keys changed."""
         return address(self.path, **(self.query | changes))
 
     def take(self, query: dict[str, str]) -> None:
@@ -66,7 +66,7 @@ class Page:
         return made
 
     def pod_field(self, key: str, label: str, example: str) -> ui.input:
-        """A field that suggests Pods."""
+        """Add an input field that autocompletes Pod names."""
         made, suggestions = self.field(key, label, example), Display()
 
         def suggest() -> None:
@@ -77,7 +77,7 @@ class Page:
         return made.props(f"list=pods-{key}").on_value_change(suggest).on("focus", suggest, args=[])
 
     def choice(self, key: str, label: str, options: dict[str, str]) -> None:
-        """The option "" is the default."""
+        """Add a selector that is bound to a query key. The option "" is the default."""
         if self.query.get(key, "") not in options:
             del self.query[key]
         self._bind(
@@ -103,7 +103,7 @@ class Page:
     def paged(
         self, items: Sequence[T], key: str = "page", size: int = 25, what: str = ""
     ) -> tuple[Sequence[T], Node | None]:
-        """The items of the page that the query asks for, and the links to its neighbours."""
+        """Paginate items: return those on the page that the URL selects, and links to the adjacent pages."""
         self._pagers.add(key)
         if len(items) <= size:
             return items, None
@@ -119,7 +119,8 @@ class Page:
             )
             for sign, word, to in (("‹", "Previous", number - 1), ("›", "Next", number + 1))
         )
-        return items[start:end], tag("div.pager", f"{what} {start + 1:,}–{end:,} of {len(items):,}", links)
+        shown = f"{start + 1:,}–{end:,}" if size > 1 else f"{end:,}"
+        return items[start:end], tag("div.pager", f"{what} {shown} of {len(items):,}", links)
 
 
 def command(text: str, run: Callable[[], Any], primary: bool = False) -> ui.button:

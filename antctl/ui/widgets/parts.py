@@ -1,4 +1,4 @@
-"""The few shapes that all pages use. A tone is good, warn, bad, info or off."""
+"""Small UI elements that all pages use. A tone is a color: good, warn, bad, info or off."""
 
 from __future__ import annotations
 
@@ -51,9 +51,11 @@ def loading() -> Node:
 
 
 def nothing(watched: Watched, head: str, *content: Content) -> Node:
-    """In the place of an empty list: that there is nothing is said only by who may look."""
+    """Render the placeholder for an empty list, which distinguishes no objects from no permission."""
     if watched.forbidden:
-        return empty("No access", "You may not list and watch ", tag("code", watched.resource.full_name), ".")
+        scope = f"rights in {', '.join(watched.namespaces)}" if watched.namespaces else "cluster-wide rights"
+        name = tag("code", watched.resource.full_name)
+        return empty("No access", f"This needs {scope}: you may not list and watch ", name, ".")
     return empty(head, content) if watched.loaded else loading()
 
 
@@ -63,14 +65,17 @@ def card(title: str, *content: Content, aside: Content = None) -> Node:
 
 
 def panel(title: str, close: str, *content: Content) -> Node:
-    """Details beside a list. Escape follows the link ``close``."""
+    """Render a details panel. Escape follows the link ``close``."""
     head = tag("div.head", tag("h2", title), tag("a.close", "✕", href=close, aria_label="Close"))
     return tag("aside.card", head, tag("div.body", content), aria_label="Details", tabindex=-1, key="panel")
 
 
 def table(columns: Sequence[str], rows: Iterable[Sequence[Content] | Node]) -> Node | None:
-    """None without rows. A column is its title and classes: ``number`` aligns it right, ``minor`` leaves it
-    out beside a panel. A Node in the place of a row is a heading across all columns."""
+    """Render a table, or return None without rows. A row that is a Node spans all columns.
+
+    A column has a title and classes: ``number`` aligns it right, and ``minor`` hides it while a panel is
+    open.
+    """
     parts = [column.partition(".") for column in columns]
 
     def line(row: Sequence[Content] | Node) -> Node:

@@ -23,6 +23,7 @@ VIEWS = {
     "what-if": ("/what-if?enforce=netpol/office/default-deny", "text=It closes"),
     "egress": ("/egress", "text=Assigned Egress"),
     "trace": ("/trace?source=office/client&destination=shop/web&port=80", ".notice.bad"),
+    "map": ("/map", ".map:has(.edge.warn):has([aria-label=Outside])"),
     "flows": ("/flows", "text=Dropped"),
 }
 DARK = ("graph", "trace")

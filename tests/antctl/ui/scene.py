@@ -89,7 +89,7 @@ class Scene:
 
 @contextmanager
 def shop() -> Iterator[Scene]:
-    with running_lab("ui", flows=True) as lab:
+    with running_lab("ui", flows=True, feature_gates={"NodeLatencyMonitor": True}) as lab:
         scene = Scene(lab)
         scene.fill()
         yield scene

@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import os
 import re
+import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import yaml
 
+from antctl.flows.staged import StagedMarker
+from antctl.mode import Mode
+from antctl.session import Session
 from client import resources
+from tests.aggregator.store.shop import flow
 from tests.antctl.ui.browser import DESK, PHONE, Served, chromium, served, why_not
 from tests.antctl.ui.scene import Scene, shop
+from tests.antctl.ui.traffic import application, ui_with
+from tests.docs.pages import blocks
+from tests.e2e.latencylab import ignoring_pings
+from tests.support.lab import command
 
 if (reason := why_not()) and not os.environ.get("CI"):
     pytest.skip(reason, allow_module_level=True)
@@ -180,7 +191,7 @@ def test_only_what_was_previewed_is_applied(page: Page, scene: Scene) -> None:
         expect(button(page, "Apply")).to_be_enabled()
         scene.apply(policy("mine", ports=[{"port": 2}]))
         button(page, "Apply").click()
-        says(page, "Somebody has changed it since the preview")
+        says(page, "It has changed since the preview")
 
 
 def test_a_staged_policy_is_enforced_and_keeps_its_other_annotations(page: Page, scene: Scene) -> None:
@@ -194,6 +205,19 @@ def test_a_staged_policy_is_enforced_and_keeps_its_other_annotations(page: Page,
     says(page, "Updated")
     assert scene.get(path)["metadata"]["annotations"] == {"owner": "helpdesk"}
     scene.api(lambda client: client.patch(path, {"metadata": {"annotations": before}}))
+
+
+def test_the_latency_mesh_shows_an_unreachable_node(page: Page, scene: Scene) -> None:
+    go(page, "Latency")
+    expect(card(page, "Round-trip times")).to_contain_text("Latency is not monitored")
+    with (
+        ignoring_pings(scene.lab, "node-2"),
+        scene.having(blocks("node-latency.md")[0].text.replace("60", "1")),
+    ):
+        expect(page.get_by_title("node-1 to node-2")).to_have_text("unreachable")
+        expect(page.get_by_title("node-2 to node-1")).to_have_text(re.compile(r"\d ms"))
+        field(page, "From").fill("node-2")
+        expect(page.locator(".matrix tbody th")).to_have_text(["node-2"])
 
 
 def test_an_egress_is_seen_to_lose_its_node_and_to_move(page: Page, scene: Scene) -> None:
@@ -249,6 +273,75 @@ def test_flows_are_past_and_live_and_filtered_by_a_click(page: Page, scene: Scen
     expect(row(page, "TCP/8444")).to_contain_text("Rejected by protect-payments rule others")
     link(row(page, "TCP/8444"), "Why?").click()
     says(page, "Denied on TCP port 8444")
+
+
+def edge(page: Page, ends: str) -> Locator:
+    return page.locator(f".map .edge[data-boxes='{ends}']")
+
+
+def test_the_map_shows_real_traffic_with_its_verdicts(page: Page) -> None:
+    go(page, "Map")
+    expect(edge(page, "shop/web shop/db")).to_contain_text(re.compile(r"TCP/5432; \d+ allowed; [1-9]"))
+    expect(edge(page, "office/client payments/gateway")).to_have_class("edge bad")
+    expect(edge(page, "shop/web office/client")).to_have_class("edge warn")
+    link(page, "Would drop").click()
+    expect(page.locator(".map .edge")).to_have_count(1)
+    link(page, "List flows").click()
+    expect(card(page, "Flows")).to_contain_text(
+        "would be dropped by staged K8sNetworkPolicy:office/default-deny"
+    )
+    expect(link(page, "Summed")).to_have_attribute("aria-current", "true")
+    link(page, "Clear filters").click()
+    expect(row(page, "TCP/8443")).to_be_visible()
+    field(page, "Labels").fill("app=db")
+    expect(row(page, "TCP/8443")).to_have_count(0)
+    expect(row(page, "TCP/5432")).to_be_visible()
+    field(page, "Port").fill("http")
+    says(page, "'http' is not a port")
+
+
+UNREADABLE = """async () => {
+    await document.fonts.ready;
+    const boxes = [...document.querySelectorAll(".map .box")];
+    const area = (box) => box.querySelector("rect").getBoundingClientRect();
+    const meet = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+    return boxes.filter((box) => {
+        const own = area(box), text = box.querySelector("text").getBoundingClientRect();
+        const covered = boxes.some((other) => other !== box && meet(own, area(other)));
+        return covered || text.height < 12 || text.right > own.right || own.right > innerWidth;
+    }).map((box) => box.dataset.boxes);
+}"""
+
+
+def test_the_map_stays_readable_at_200_workloads(page: Page, tmp_path: Path) -> None:
+    def shows(boxes: int) -> None:
+        expect(page.locator(".map .box")).to_have_count(boxes)
+        assert page.evaluate(UNREADABLE) == []
+
+    with ui_with(tmp_path, *application(20), *application(20, one_namespace=True)) as large:
+        try:
+            page.goto(large.address)
+            page.goto(f"{large.origin}/map?exclude=all/*")
+            says(page, "All traffic (200 workloads)")
+            shows(21)
+            link(page, "Hide DNS").click()
+            shows(20)
+            link(page, "team-7").hover()
+            expect(page.locator(".map .edge:not([data-faded])")).to_have_count(2)
+            link(page, "team-7").click()
+            shows(12)
+            expect(edge(page, "team-7/frontend team-0/postgres")).to_have_class("edge bad")
+            link(page, "team-7/redis").click()
+            shows(2)
+            expect(row(page, "TCP/6379")).to_contain_text("2 allowed 1.15 MB")
+            page.goto(f"{large.origin}/map?namespace=all")
+            says(page, "All traffic (200 workloads)Part 1 of")
+            shows(24)
+            expect(page.locator(".map .edge.bad")).to_have_count(3)
+            field(page, "Focus").fill("all/cart19")
+            shows(4)
+        finally:
+            page.goto("/")
 
 
 def test_text_from_the_cluster_stays_text(page: Page, scene: Scene) -> None:
@@ -331,6 +424,134 @@ def test_who_may_read_one_namespace_sees_that(page: Page, scene: Scene, tmp_path
             says(page, 'User "keeper" cannot create')
         finally:
             page.goto("/")
+
+
+VIEWER = """
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: viewer, namespace: shop}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: viewer, namespace: shop}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: view}
+subjects: [{kind: ServiceAccount, name: viewer, namespace: shop}]
+"""
+
+
+@pytest.fixture(scope="module")
+def viewer(scene: Scene, tmp_path_factory: pytest.TempPathFactory) -> str:
+    """The kubeconfig of a user who has only the standard role view in Namespace shop."""
+    scene.apply(VIEWER)
+    path = resources.SERVICE_ACCOUNTS.path("viewer", "shop", "token")
+    request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"audiences": []}}
+    token = json.loads(scene.api(lambda client: client.create(path, request)))["status"]["token"]
+    config = yaml.safe_load(scene.lab.kubeconfig.read_text())
+    config["users"][0]["user"] = {"token": token}
+    config["contexts"][0]["context"]["namespace"] = "shop"
+    file = tmp_path_factory.mktemp("viewer") / "config"
+    file.write_text(json.dumps(config))
+    return str(file)
+
+
+def test_a_team_uses_every_page_or_learns_what_it_needs(page: Page, scene: Scene, viewer: str) -> None:
+    def trace(source: str, destination: str, port: str) -> None:
+        for name, text in ("Source", source), ("Destination", destination), ("Port", port):
+            field(page, name).fill(text)
+        button(page, "Start trace").click()
+
+    gateway = scene.get(resources.PODS.path("gateway", "payments"))["status"]["podIP"]
+    with served("antctl", "-k", viewer) as own:
+        try:
+            page.goto(own.address)
+            for title, cards in {
+                "Overview": "Controllers Agents",
+                "Egress": "Addresses Pools History",
+                "Latency": "Round-trip",
+            }.items():
+                go(page, title)
+                for name in cards.split():
+                    expect(card(page, name)).to_contain_text("This needs cluster-wide rights")
+            go(page, "Policies")
+            expect(page.locator("td a")).to_have_text(["shop/db-stays-inside", "shop/db", "shop/web"])
+            link(page, "shop/db").click()
+            expect(page.locator("aside")).to_contain_text(re.compile(r"Realized.*TCP 5432[1-9]"))
+            go(page, "Flows")
+            expect(card(page, "Flows of shop")).to_contain_text("TCP/5432")
+            link(row(page, "TCP/5432"), "Why?").click()
+            says(page, "Allowed on TCP port 5432")
+            says(page, "In force on Node node-1")  # only the controller knows this
+            page.goto(f"{own.origin}/reachability?source=shop/web&destination={gateway}&on=8444")
+            says(page, "protect-payments in tier securityops")
+            expect(page.locator("aside")).not_to_contain_text(re.compile("gateway|Edit"))
+            go(page, "What if")
+            says(page, "same-namespace-only")
+            paste(page, policy("mine").replace("monitoring", "shop").replace("ingress", "egress"))
+            expect(card(page, "What would change")).to_contain_text("It closes")
+            says(page, "closesshop/web → shop/db")
+            says(page, "may closeshop/web → outside the Namespace")
+            expect(button(page, "Apply")).to_be_disabled()
+
+            go(page, "Trace")
+            trace("office/client", "shop/web", "80")
+            says(page, 'cannot create resource "localtraceflows"')
+            trace("web", gateway, "8444")
+            says(page, "rejected by AntreaClusterNetworkPolicy:protect-payments in tier securityops")
+            card(page, "node-2").get_by_role("link").click()
+            expect(page.locator("aside")).to_contain_text("This needs cluster-wide rights")
+            go(page, "Trace")
+            page.get_by_role("combobox", name="Packet").click()
+            page.get_by_role("option", name="Next real one").click()
+            trace("", "db", "5432")
+            says(page, "Waiting for a packet")
+            while page.get_by_text("Waiting for a packet").count():  # until the trace ends or times out
+                scene.reaches("shop/web", "shop/db:5432")
+            says(page, "delivered to shop/db")
+            says(page, "Captured: TCP")
+        finally:
+            page.goto("/")
+
+
+def test_a_team_traces_and_counts_on_the_command_line(scene: Scene, viewer: str) -> None:
+    def antctl(line: str, code: int = 0, config: str = viewer) -> str:
+        words = [command("antctl"), *line.split(), "-k", config]
+        done = subprocess.run(words, capture_output=True, text=True, timeout=120)
+        assert done.returncode == code, done.stderr
+        return done.stdout + done.stderr
+
+    assert "pod: shop/db" in antctl("traceflow -S web -D db -f tcp,tcp_dst=5432 -t 1m")
+    assert "forbidden" in antctl("traceflow -S office/client -D shop/web", 1)
+    rows = json.loads(antctl("get networkpolicystats -o json"))
+    assert {each["name"] for each in rows} == {"db", "web", "db-stays-inside"}
+    assert "forbidden" in antctl("get networkpolicystats -n office", 1)
+    everything = antctl("get networkpolicystats", config=str(scene.lab.kubeconfig))
+    assert re.search(r"AntreaClusterNetworkPolicy .* protect-payments +others +[1-9]", everything)
+
+
+def test_a_team_sees_what_its_own_staged_policy_would_drop(scene: Scene, viewer: str) -> None:
+    def marks(config: object) -> set[tuple[str, str]]:
+        words = [command("antctl"), "flows", "--would-drop", "--sum", "-o", "csv", "-k", str(config)]
+        rows = csv.DictReader(subprocess.check_output(words, text=True, timeout=120).splitlines())
+        return {(each["stagedVerdict"], each["stagedPolicy"]) for each in rows}
+
+    draft = json.loads(policy("draft", ports=[{"port": 5432}]))
+    draft["metadata"] |= {"namespace": "shop", "annotations": {"policy.antrea.io/enforcement": "audit"}}
+    draft["spec"]["egress"] = [{"action": "Drop", "to": [{"fqdn": "example.org"}], "ports": [{"port": 44}]}]
+    own = ("WouldDrop", "AntreaNetworkPolicy:shop/draft")
+    with scene.having(json.dumps(draft)):
+        deadline = time.monotonic() + 90
+        while not (found := marks(viewer)):
+            assert time.monotonic() < deadline
+        assert found == {own}
+        assert marks(scene.lab.kubeconfig) == {own, ("WouldDrop", "K8sNetworkPolicy:office/default-deny")}
+
+        marker = StagedMarker(
+            Session(Mode("controller", False), viewer, timeout=90, timeout_text="90s"), "shop"
+        )
+        replaced, deleted = flow("shop/web-x2x9k", port=5432), flow("shop/gone", port=5432)
+        marked = marker.mark([replaced, deleted, flow(to="192.0.2.9", port=44)], seconds=300)
+        assert [each.staged_verdict for each in marked.flows] == ["WouldDrop", "Unchecked", "MayDrop"]
+        assert "there is no Pod shop/gone" in marked.problem
 
 
 def test_a_policy_that_a_node_has_not_realized_is_named(page: Page, scene: Scene) -> None:

@@ -34,14 +34,18 @@ UPGRADE = {
 def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Its folder ``installed`` has what the wheel has of antctl."""
     home = tmp_path_factory.mktemp("ui")
-    for name in ("antctl", "agent/cni/bin", "agent/container/bin"):
+    for name in ("antctl", "agent/core/cni/bin", "agent/container/bin"):
         shutil.copytree(PROJECT / name, home / "source" / name, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("pyproject.toml", "README.md"):
         shutil.copy(PROJECT / name, home / "source")
+    (home / "source/runtime").mkdir()
+    shutil.copy(PROJECT / "runtime/version.py", home / "source/runtime")
     build = "from setuptools.build_meta import build_wheel; build_wheel('..')"
     subprocess.run([sys.executable, "-c", build], cwd=home / "source", check=True, stdout=subprocess.DEVNULL)
     with zipfile.ZipFile(next(home.glob("*.whl"))) as wheel:
-        wheel.extractall(home / "installed")
+        wheel.extractall(
+            home / "installed", [name for name in wheel.namelist() if name != "runtime/version.py"]
+        )
     return home
 
 

@@ -1,9 +1,7 @@
-"""A Namespace of its own, gone at the end, with Pods that try things.
+"""A temporary Namespace with Pods that run checks.
 
-What a Pod has found out is the exit status of its command and, where that is not 0, what it has printed: so
-much the Kubernetes API shows of every Pod. No right to execute commands in Pods, or to read logs, is needed.
-
-The Namespace also goes when somebody ends the checks: Ctrl-C, SIGTERM, a terminal that is closed.
+A check's result is its Pod's exit status and, on failure, its output. Both are in the Pod's status, so no
+right to exec or to read logs is needed. The Namespace is also deleted on Ctrl-C, SIGTERM and SIGHUP.
 """
 
 from __future__ import annotations
@@ -24,7 +22,7 @@ from antctl.session import Session, status_message
 
 PATIENCE = 60.0  # seconds for a Pod to get ready, or to end, and for the Namespace to go
 PERIOD = 0.3
-HURRY = 5.0  # seconds for the request to delete the Namespace, once somebody wants an end
+HURRY = 5.0  # seconds for deleting the Namespace after an interrupt
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 _ENDS = (signal.SIGTERM, signal.SIGHUP)
 _LABELS = {"app": "antrea", "component": "installation-checker"}
@@ -34,12 +32,13 @@ Object = dict[str, Any]
 
 @contextmanager
 def ending_in_order() -> Iterator[None]:
-    """SIGTERM and SIGHUP end what is inside as Ctrl-C does, with everything that has to be cleaned up."""
+    """Treat SIGTERM and SIGHUP like Ctrl-C inside this block, so that clean-up code runs."""
 
     def end(number: int, _frame: object) -> None:
         raise SystemExit(128 + number)
 
-    before = {number: signal.signal(number, end) for number in _ENDS}
+    handled = [number for number in _ENDS if signal.getsignal(number) != signal.SIG_IGN]  # respect nohup
+    before = {number: signal.signal(number, end) for number in handled}
     try:
         yield
     finally:
@@ -49,15 +48,15 @@ def ending_in_order() -> Iterator[None]:
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """``output`` is known where the status is not 0."""
+    """A command's result. ``output`` is available only if the status is not 0."""
 
     status: int
     output: str
 
 
 @dataclass(slots=True)
-class Playground:
-    """``with Playground(…) as place``. Raises CommandError where the Namespace cannot be made."""
+class CheckNamespace:
+    """A context manager that creates and deletes the Namespace. Raises CommandError if creation fails."""
 
     session: Session
     image: str
@@ -68,7 +67,7 @@ class Playground:
         )
     )
 
-    def __enter__(self) -> Playground:
+    def __enter__(self) -> CheckNamespace:
         self.say(f"Creating Namespace {self.name}")
         # The checks of Nodes use their network and files, which Pod security would refuse by default.
         labels = {**_LABELS, "pod-security.kubernetes.io/enforce": "privileged"}
@@ -90,7 +89,7 @@ class Playground:
         self._remove(error)
 
     def _remove(self, error: BaseException | None) -> None:
-        """What came of the checks counts, whatever comes of this."""
+        """Delete the Namespace. A failure to do so does not change the checks' result."""
         path = f"/api/v1/namespaces/{self.name}"
         self._say_if_possible(f"Deleting Namespace {self.name}")
         try:
@@ -107,8 +106,7 @@ class Playground:
             self._say_if_possible(f"The Namespace {self.name} is still there: {reason}")
 
     def _remove_in_haste(self, path: str) -> None:
-        """For who wants an end: Kubernetes sees to the rest. It takes seconds at most, so that another signal
-        would come too soon. Raises CommandError."""
+        """After an interrupt, request the deletion without waiting for it. Raises CommandError."""
         before = {number: signal.signal(number, signal.SIG_IGN) for number in (signal.SIGINT, *_ENDS)}
         try:
             self.session.timeout = HURRY
@@ -118,11 +116,11 @@ class Playground:
                 signal.signal(number, handler)
 
     def _say_if_possible(self, text: str) -> None:
-        with suppress(OSError):  # nobody reads any more
+        with suppress(OSError):  # the output may be closed
             self.say(text)
 
     def create(self, plural: str, document: Object, group: str = "/api/v1") -> Callable[[], None]:
-        """Makes an object here; the result deletes it. Raises CommandError."""
+        """Create an object in the Namespace, and return a function that deletes it. Raises CommandError."""
         path = f"{group}/namespaces/{self.name}/{plural}"
         made = self._ask("POST", path, document)["metadata"]["name"]
 
@@ -132,15 +130,17 @@ class Playground:
         return delete
 
     def serve(self, name: str, command: Sequence[str], port: int, **spec: Any) -> Object:
-        """A Pod that answers on a TCP port, once it does. Raises CommandError."""
+        """Start a Pod that listens on a TCP port, and return it once it is ready. Raises CommandError."""
         probe = {"tcpSocket": {"port": port}, "periodSeconds": 1}
         more = {"ports": [{"containerPort": port}], "readinessProbe": probe}
         self._start(name, name, command, more, spec)
         return self._until_pod(name, _is_ready, "is not ready")
 
     def run(self, name: str, command: Sequence[str], mounts: Sequence[str] = (), **spec: Any) -> Ended:
-        """Runs a command to its end, in a Pod of its own. ``mounts``: directories of the Node, to read.
-        Raises CommandError where it does not come to an end."""
+        """Run a command to completion in a new Pod. Raises CommandError if it does not finish.
+
+        ``mounts`` are directories of the Node that the command needs to read.
+        """
         volumes = [{"name": f"v{i}", "hostPath": {"path": path}} for i, path in enumerate(mounts)]
         places = [{"name": f"v{i}", "mountPath": path, "readOnly": True} for i, path in enumerate(mounts)]
         unique = f"{name}-{secrets.token_hex(3)}"
@@ -210,7 +210,7 @@ def _is_ready(pod: Object) -> bool:
 
 
 def _why(pod: Object) -> str:
-    """What keeps a Pod from starting: its place, or its image."""
+    """Return the scheduling or image problem that keeps a Pod from starting."""
     status = pod["status"]
     for one in status.get("containerStatuses") or ():
         if waiting := one.get("state", {}).get("waiting"):

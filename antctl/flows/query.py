@@ -1,4 +1,4 @@
-"""Past and live flows, from the Kubernetes API to stdout."""
+"""Query past and live flows through the Kubernetes API, and print them."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from antctl.errors import CommandError
 from antctl.flows.cluster import Cluster
 from antctl.flows.isolation import Isolation
 from antctl.flows.printing import Printer, note
+from antctl.flows.staged import StagedMarker, warning
 from antctl.session import Session, status_message
 from antctl.transport import finish
 from apis.flow.query import MAX_LIMIT, FlowList, FlowQuery, unserved
@@ -25,7 +26,7 @@ SILENCE = 60.0  # seconds
 
 
 def ask(session: Session, query: FlowQuery) -> FlowList:
-    """Raises CommandError."""
+    """Run a flow query. Raises CommandError."""
     answer = session.request(query.path(), query.parameters(), silence=SILENCE)
     if answer.status >= 400:
         raise CommandError(unserved(answer.status, status_message(answer)))
@@ -33,38 +34,65 @@ def ask(session: Session, query: FlowQuery) -> FlowList:
         found = msgspec.json.decode(answer.body, type=FlowList)
     except (msgspec.DecodeError, UnicodeError) as error:
         raise CommandError(f"the answer is no list of flows: {error}") from error
+    if problem := found.unsupported(query):
+        raise CommandError(problem)
     if found.problem:
         note(f"recent flows are missing: {found.problem}")
     return found
 
 
-def show(session: Session, query: FlowQuery, form: str, follow: bool) -> None:
-    """Raises CommandError."""
+def permitted(session: Session, query: FlowQuery) -> FlowQuery:
+    """Restrict a query to the context's Namespace if the user may not read all flows. Raises CommandError."""
+    if query.namespace or session.request(query.path(), {"limit": "1"}, silence=SILENCE).status != 403:
+        return query
+    namespace = session.context_namespace()
+    note(f"you may not read all flows: using the Namespace {namespace}")
+    return replace(query, namespace=namespace)
+
+
+def show(session: Session, query: FlowQuery, form: str, follow: bool, would_drop: bool = False) -> None:
+    """Print the matching flows, and with ``follow`` new ones as they arrive. Raises CommandError."""
     limit = query.limit
     if not 0 < limit <= MAX_LIMIT:
         raise CommandError(f"--limit must be from 1 to {MAX_LIMIT}")
     isolation = Isolation(Cluster(session), query)
     if isolation.policies:
         query = replace(query, isolation=True, limit=MAX_LIMIT)
+    if would_drop:
+        query = replace(query, allowed=True, limit=MAX_LIMIT)
+    marker = StagedMarker(session, query.namespace)
+
+    def prepare(records: Sequence[Flow]) -> list[Flow]:
+        marked = marker.mark(isolation.sift(records))
+        if would_drop and marker.forbidden:
+            raise CommandError("--would-drop needs the right to list stagedpolicies: ask for the role view")
+        if marked.problem:
+            note(marked.problem)
+        return [each for each in marked.flows if not would_drop or warning(each)]
+
     found = ask(session, query)
-    flows = isolation.sift(found.items)
+    flows = prepare(found.items)
     printer = Printer(form, sums=bool(query.top))
     printer.write(flows[:limit] if query.top else flows[-limit:])
     isolation.tell_if_gone(flows)
     if follow:
-        _follow(
-            session, query, found.metadata.resource_version, lambda new: printer.write(isolation.sift(new))
-        )
+        _follow(session, query, found.metadata.resource_version, lambda new: printer.write(prepare(new)))
+    elif would_drop and found.more:
+        note(f"only {len(found.items):,} records were checked: use --sum, or narrow the filter")
     elif found.more or len(flows) > limit:
         note(f"only the {'largest' if query.top else 'newest'}: there are more with a higher --limit")
+    elif would_drop and found.items and not flows:
+        note("no staged policy would drop the flows that were checked")
     elif not flows:
         note("no flows match: check the names; agents with the FlowExporter on report within a minute or two")
         if hint := _how_ends_are_read(query):
             note(hint)
+        if query.labels:
+            note("labels are recorded only if recordContents.podLabels is on in the aggregator")
 
 
 def _how_ends_are_read(query: FlowQuery) -> str:
-    """For an end that may be meant otherwise."""
+    """Return a hint about how an ambiguous source or destination filter was interpreted."""
     for end in query.source, query.destination:
         if re.fullmatch("(service|svc)/[^/]+", end):
             return f"{end} is taken for a Pod: a Service is service/NAMESPACE/NAME"
@@ -77,6 +105,7 @@ def _how_ends_are_read(query: FlowQuery) -> str:
 def _follow(session: Session, query: FlowQuery, after: str, write: Callable[[Sequence[Flow]], None]) -> None:
     import asyncio  # with aiohttp more than all the rest of the command
 
+    from client.endpoint import RenewableCredentials
     from client.errors import ApiError, ConnectionFailed
     from client.flows import follow_flows
     from client.rest import RestClient
@@ -84,10 +113,12 @@ def _follow(session: Session, query: FlowQuery, after: str, write: Callable[[Seq
     endpoint = session.endpoint()
 
     async def headers() -> dict[str, str]:
-        return await asyncio.to_thread(finish, endpoint.headers())  # a credential plugin blocks
+        return dict(await asyncio.to_thread(finish, endpoint.headers()))  # an auth provider blocks
 
     async def relay() -> None:
-        async with RestClient(dataclasses.replace(endpoint, headers=headers), "antctl") as rest:
+        may_block = not isinstance(endpoint.headers, RenewableCredentials)
+        target = dataclasses.replace(endpoint, headers=headers) if may_block else endpoint
+        async with RestClient(target, "antctl") as rest:
             with suppress(TimeoutError):
                 async with asyncio.timeout(session.timeout or None):
                     async for flows in follow_flows(rest, query, after, _tell):
@@ -114,7 +145,7 @@ def _tell(problem: str) -> None:
 
 
 def _reader_has_gone() -> bool:
-    """As after `| grep -m1`. A write would tell, but the next flow that matches may never come."""
+    """Return whether stdout's pipe is closed, as after `| grep -m1`, without writing to it."""
     try:
         output = select.poll()
         output.register(sys.stdout, 0)

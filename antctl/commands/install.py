@@ -1,0 +1,99 @@
+"""``antctl install``, ``antctl status`` and ``antctl uninstall``."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import sys
+from typing import Any
+
+import click
+
+from antctl import output
+from antctl.cli import duration, global_options, session_of
+from antctl.commands import Spec
+from antctl.errors import CommandError
+from antctl.mode import Mode
+from antctl.session import Session
+
+_progress = functools.partial(click.echo, err=True)
+
+
+def build(spec: Spec, mode: Mode) -> click.Command:
+    command = {"install": _install, "status": _status, "uninstall": _uninstall}[spec.name]
+
+    def invoke(wait: str, **values: Any) -> None:
+        assert command.callback is not None
+        session = session_of(mode, values)
+        command.callback(session, wait=duration(wait, "--wait"), **values)
+
+    return click.Command(
+        spec.name,
+        callback=invoke,
+        params=[*command.params, *global_options()],
+        help=command.help,
+        short_help=spec.help,
+        context_settings={"help_option_names": ["-h", "--help"]},
+    )
+
+
+@click.command()
+@click.option("--image", default="", metavar="IMAGE", help="antrea-py's image; default: the installed one")
+@click.option("--flows", is_flag=True, help="turn on flow records and install the flow aggregator")
+@click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help="change a setting; repeatable")
+@click.option("--dry-run", is_flag=True, help="print one manifest for kubectl apply, and change nothing")
+@click.option("--skip-node-checks", is_flag=True, help="do not run a checking Pod on each Node")
+@click.option("--take-ownership", is_flag=True, help="upgrade an installation that kustomize made")
+@click.option("--no-wait", is_flag=True, help="exit after applying the manifests")
+@click.option("--wait", default="10m", show_default=True, metavar="DURATION", help="time limit of each step")
+def _install(session: Session, **options: Any) -> None:
+    """Check the cluster, install antrea-py, and wait until it is healthy.
+
+    Run it again to upgrade or to change a setting. Your other settings are kept.
+    """
+    from antctl.install import installer
+
+    click.echo(installer.install(session, installer.Options(**options), _progress), nl=False)
+
+
+@click.command()
+@click.option("--wait", default="0", metavar="DURATION", help="wait this long for everything to be healthy")
+@click.option("-o", "--output", "form", default="table", type=click.Choice(["table", "json", "yaml"]))
+def _status(session: Session, wait: float, form: str) -> None:
+    """Show whether controllers, agents, APIServices and policies are healthy, and what to do if not.
+
+    The exit code is 0 if all are healthy, and 1 otherwise.
+    """
+    from antctl.install import status
+    from antctl.install.kube import Kube
+
+    report = status.wait(Kube(session), wait, _progress)
+    components = [{"name": name, **dataclasses.asdict(each)} for name, each in report.items()]
+    document = {"healthy": status.is_healthy(report), "components": components}
+    click.echo(output.write(document, form, lambda _: status.to_text(report)), nl=False)
+    if not status.is_healthy(report):
+        raise CommandError("antrea-py is not healthy")
+
+
+@click.command()
+@click.option("-y", "--yes", is_flag=True, help="do not ask for confirmation")
+@click.option(
+    "--delete-policies", is_flag=True, help="also delete Antrea policies and all other Antrea resources"
+)
+@click.option(
+    "--image", default="", metavar="IMAGE", help="image that cleans up Nodes; default: the installed one"
+)
+@click.option("--wait", default="5m", show_default=True, metavar="DURATION", help="time limit of each step")
+def _uninstall(session: Session, yes: bool, delete_policies: bool, image: str, wait: float) -> None:
+    """Remove antrea-py from the cluster and its Nodes. Your policies are kept by default."""
+    from antctl.install.kube import Kube
+    from antctl.install.uninstaller import Uninstaller
+
+    uninstaller = Uninstaller(Kube(session), image, delete_policies, wait, _progress)
+    _progress(uninstaller.consequences())
+    if not yes:
+        _progress("Continue? [y/N] ", nl=False)
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise CommandError("nothing was removed: answer y, or add --yes")
+    uninstaller.run()
+    click.echo("antrea-py is removed. Recreate your Pods once the cluster has another CNI plugin.")

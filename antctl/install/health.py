@@ -1,0 +1,214 @@
+"""Check each component of an installation. All checks raise CommandError."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass
+
+from antctl.checks.encryption import INFOS
+from antctl.commands.featuregates import AGGREGATED
+from antctl.conditions import ENCRYPTED, ailment
+from antctl.controller import CONTROLLER_INFO
+from antctl.errors import CommandError, Forbidden
+from antctl.install import manifests
+from antctl.install.kube import (
+    AGENT,
+    AGGREGATOR,
+    CONTROLLER,
+    REQUEST_TIMEOUT,
+    Kube,
+    Object,
+    condition,
+    containers,
+    name_of,
+)
+from antctl.install.pods import diagnose, is_unreachable
+from antctl.lookup import in_lab
+from antctl.output import decode
+from antctl.session import status_message
+from apis.antrea.traceflows import NAMESPACE_LABEL
+from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
+
+CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
+REINSTALL = "Run antctl install again, or reapply your manifests."
+_STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
+_COMPUTED = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
+_NAMED_POLICIES = 20  # each name takes a request
+# Kinds that are admitted even if the agents' feature gate of the same name is off.
+_AGENT_KINDS = {
+    "BGPPolicy": BGP_POLICIES,
+    "NodeLatencyMonitor": NODE_LATENCY_MONITORS,
+    "PacketCapture": PACKET_CAPTURES,
+    "TrafficControl": TRAFFIC_CONTROLS,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    subject: str
+    reason: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True)
+class Component:
+    summary: str
+    problems: list[Problem]
+
+
+def workload(kube: Kube, path: str, *, rolls: bool = True) -> Component | None:
+    """Check the Pods and the rollout of a Deployment or DaemonSet. Return None if it does not exist.
+
+    If ``rolls`` is false, an upgrade leaves the Pods running, so outdated ones are healthy.
+    """
+    if not (found := kube.get(path)):
+        return None
+    name, namespace, status = name_of(found), found["metadata"]["namespace"], found.get("status", {})
+    selector = ",".join(f"{key}={value}" for key, value in found["spec"]["selector"]["matchLabels"].items())
+    pods = kube.items(f"/api/v1/namespaces/{namespace}/pods", labelSelector=selector)
+    pods = [pod for pod in pods if pod["status"].get("phase") not in ("Failed", "Succeeded")]
+    problems = [
+        Problem(f"{name} on {pod['spec'].get('nodeName') or 'no Node'}", *diagnose(pod))
+        for pod in pods
+        if condition(pod, "Ready").get("status") != "True" or pod["metadata"].get("deletionTimestamp")
+    ]
+    ready = len(pods) - len(problems)
+    desired = found["spec"].get("replicas", status.get("desiredNumberScheduled", 0))
+    updated = status.get("updatedReplicas", status.get("updatedNumberScheduled", 0))
+    if status.get("observedGeneration") != found["metadata"]["generation"]:
+        updated = 0
+    summary = f"{min(ready, desired)}/{desired} ready" + (
+        f", {updated} up to date" if updated < desired else ""
+    )
+    if not problems and not (ready == desired > 0 and (updated == desired or not rolls)):
+        reason = "the rollout has not finished" if desired else "it has no Pods"
+        problems.append(
+            Problem(name, reason, f"kubectl -n {namespace} describe {found['kind'].lower()} {name}")
+        )
+    return Component(summary if problems else f"{summary}, {containers(found)[0]['image']}", problems)
+
+
+def _required_workload(kube: Kube, path: str) -> Component:
+    if in_lab(kube.session):
+        return Component("run by antrea-lab", [])
+    missing = Problem(path.rpartition("/")[2], "it is not installed", REINSTALL)
+    return workload(kube, path) or Component("missing", [missing])
+
+
+def controllers(kube: Kube) -> Component:
+    component = _required_workload(kube, CONTROLLER)
+    reason = ailment(kube.get(CONTROLLER_INFO).get("controllerConditions") or [])
+    if reason and not component.problems:
+        component.problems.append(Problem("antrea-controller", reason, CONTROLLER_LOG))
+    return component
+
+
+def agents(kube: Kube) -> Component:
+    """Report one problem per Node: that it is down, else its Pod's state, else its agent's own report."""
+    component = _required_workload(kube, AGENT)
+    problems = {problem.subject: problem for problem in component.problems}
+    infos = {name_of(info): info for info in kube.items(INFOS)}
+    for node in kube.linux_nodes():
+        subject, info = f"antrea-agent on {name_of(node)}", infos.get(name_of(node), {})
+        describe = f"kubectl describe node {name_of(node)}"
+        conditions = info.get("agentConditions") or []
+        unencrypted = [each for each in conditions if each["type"] == ENCRYPTED and each["status"] != "True"]
+        ready = condition(node, "Ready")
+        if is_unreachable(node):
+            problems[subject] = Problem(subject, "the Node is unreachable", describe)
+        elif reason := ailment(conditions) or " ".join(each.get("message", "") for each in unencrypted):
+            pod = info.get("podRef", {}).get("name")
+            remedy = f"kubectl -n kube-system logs {pod} -c antrea-agent" if pod else describe
+            problems.setdefault(subject, Problem(subject, reason, remedy))
+        elif ready.get("status") == "False":
+            reason = f"the Node is not ready: {ready.get('message', '')}"
+            problems.setdefault(subject, Problem(subject, reason, describe))
+    return Component(component.summary, list(problems.values()))
+
+
+def api_services(kube: Kube) -> Component:
+    parts = [manifests.BASE, *([manifests.FLOWS] if kube.get(AGGREGATOR) else [])]
+    expected = [name_of(obj) for obj in manifests.own_objects(parts).values() if obj["kind"] == "APIService"]
+    services = kube.items("/apis/apiregistration.k8s.io/v1/apiservices")
+    found = {name_of(each): each for each in services if each["spec"].get("service")}
+    names = sorted({*expected, *(name for name in found if name.endswith(".antrea.io"))})
+    problems = []
+    for name in names:
+        if name not in found:
+            problems.append(Problem(name, "the APIService is missing", REINSTALL))
+        elif (available := condition(found[name], "Available")).get("status") != "True":
+            service = "{namespace}/{name}".format(**found[name]["spec"]["service"])
+            remedy = f"Check that the Service {service} has ready Pods that kube-apiserver can reach."
+            problems.append(Problem(name, available.get("message") or "it is not available", remedy))
+    return Component(f"{len(names) - len(problems)}/{len(names)} available", problems)
+
+
+def feature_gates(kube: Kube) -> Component | None:
+    """Report objects that the agents ignore because their gate is off. Return None if there are none."""
+    used = []
+    for kind, resource in _AGENT_KINDS.items():
+        with suppress(Forbidden):
+            # A team's LocalPacketCapture must not make the cluster unhealthy.
+            if kube.items(resource.path(), labelSelector=f"!{NAMESPACE_LABEL}"):
+                used.append(kind)
+    problems = [
+        Problem(
+            gate["name"],
+            "its objects have no effect, because the feature gate is off",
+            f"Set featureGates.{gate['name']} to true in antrea-agent.conf, or delete the objects.",
+        )
+        for gate in (decode(kube.session.resource(AGGREGATED)) if used else ())
+        if gate["component"] == "agent" and gate["name"] in used and gate["status"] == "Disabled"
+    ]
+    return Component(f"{len(problems)} needed but off", problems) if problems else None
+
+
+def policies(kube: Kube) -> Component:
+    states = _policy_states(kube)
+    problems: dict[str, Problem] = {}
+    for uid, state in sorted(states.items(), key=lambda item: not item[1]["failures"]):
+        if not state["failures"] and not state["pendingNodes"]:
+            continue
+        subject = f"Policy {uid}"
+        if len(problems) < _NAMED_POLICIES and (source := kube.get(f"{_COMPUTED}/{uid}").get("sourceRef")):
+            subject = f"{source['type']} {_qualified_name(source)}"
+        if state["failures"]:
+            problems[uid] = Problem(
+                subject, "; ".join(state["failures"]), "Correct the policy (docs/limits.md)."
+            )
+        else:
+            reason = f"not yet realized on {', '.join(state['pendingNodes'])}"
+            problems[uid] = Problem(subject, reason, "Check the agents on those Nodes.")
+    # Only the status shows a policy that the controller could not compute.
+    for short, plural in (("acnp", "clusternetworkpolicies"), ("annp", "networkpolicies")):
+        for policy in kube.items(f"/apis/crd.antrea.io/v1beta1/{plural}"):
+            metadata, phase = policy["metadata"], policy.get("status", {}).get("phase") or "Pending"
+            if phase != "Realized":
+                scope = f" -n {metadata['namespace']}" if short == "annp" else ""
+                subject = f"Antrea{policy['kind']} {_qualified_name(metadata)}"
+                remedy = f"kubectl describe {short} {name_of(policy)}{scope}"
+                problems.setdefault(metadata["uid"], Problem(subject, f"its phase is {phase}", remedy))
+    total = len(states.keys() | problems.keys())
+    return Component(f"{total - len(problems)}/{total} realized", list(problems.values()))
+
+
+def _qualified_name(reference: Object) -> str:
+    return "/".join(filter(None, (reference.get("namespace"), reference["name"])))
+
+
+def _policy_states(kube: Kube) -> dict[str, Object]:
+    """Return the PolicyStates by uid. They can only be watched; a bookmark follows the initial list."""
+    for seconds in ("1", "5", "30"):
+        query = {"watch": "1", "timeoutSeconds": seconds}
+        response = kube.session.request(_STATES, query, silence=REQUEST_TIMEOUT)
+        if response.status == 403:
+            raise Forbidden(status_message(response))
+        if response.status >= 400:
+            raise CommandError(f"the controller does not report their state: {status_message(response)}")
+        states: dict[str, Object] = {}
+        for event in map(decode, response.body.splitlines()):
+            if event["type"] == "BOOKMARK":
+                return states
+            if event["type"] == "ADDED":
+                states[name_of(event["object"])] = event["object"]
+    raise CommandError("the controller did not report all policies within 30 s")

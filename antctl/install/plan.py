@@ -1,0 +1,121 @@
+"""Compute the objects of an installation from its settings, and write them to the cluster."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+
+from antctl.errors import CommandError
+from antctl.install import manifests
+from antctl.install.existing import INSTALLED_SPEC, Existing, is_managed
+from antctl.install.kube import (
+    AGENT,
+    AGGREGATOR,
+    AGGREGATOR_CONFIG,
+    CONFIG,
+    CONTROLLER,
+    WORKLOADS,
+    Kube,
+    Object,
+    annotation,
+    containers,
+    name_of,
+    path_of,
+)
+from antctl.install.merge import merge
+from antctl.install.settings import FILES, Settings
+
+CHECKSUM = "antrea.io/config-checksum"  # on a Pod template, so that a changed file restarts the Pods
+
+
+def build(
+    image: str, settings: Settings, existing: Existing, *, flows: bool, admission_policies: bool = True
+) -> dict[str, Object]:
+    """Return the objects by API path, in the order in which to apply them. Raises CommandError."""
+    settings.validate()
+    replicas = {
+        path: existing[path]["spec"]["replicas"] for path in (CONTROLLER, AGGREGATOR) if path in existing
+    }
+    enabled = {
+        manifests.HIGH_AVAILABILITY: replicas.get(CONTROLLER, 1) > 1,
+        manifests.EGRESS_AWS: bool(settings.get("egressAWS.enable", "controller")),
+        manifests.NODE_IPAM: settings.allocates_pod_cidrs,
+        manifests.SECONDARY_NETWORK: settings.alpha_gate("SecondaryNetwork"),
+        manifests.POD_RANGES: settings.encryption != "none",
+        manifests.NFT_OWNER: bool(settings.get("protectNFTables")),
+        manifests.SURICATA: settings.alpha_gate("L7NetworkPolicy"),
+        manifests.BGP_SPEAKER: settings.alpha_gate("BGPPolicy"),
+        manifests.IPSEC: settings.encryption == "ipsec",
+        manifests.CERTIFICATES: settings.signs_certificates,
+        manifests.WIREGUARD: settings.encryption == "wireguard",
+        manifests.CHAINING: settings.chained,
+        manifests.USERSPACE: settings.userspace,
+        manifests.FLOWS: flows or AGGREGATOR in existing,
+    }
+    objects = manifests.load([manifests.CRDS, manifests.BASE, *(p for p in manifests.OPTIONAL if enabled[p])])
+    files = objects[CONFIG]["data"] = settings.data()
+    if AGGREGATOR_CONFIG in objects:
+        objects[AGGREGATOR_CONFIG]["data"] |= existing.get(AGGREGATOR_CONFIG, {}).get("data", {})
+    configuration = {
+        AGENT: files[FILES["agent"]] + files["antrea-cni.conflist"],
+        CONTROLLER: files[FILES["controller"]],
+    }
+    for path in objects.keys() & WORKLOADS:
+        workload = objects[path]
+        own = {container["name"] for container in containers(workload)}
+        _keep_edits(workload, existing.get(path))
+        for container in containers(workload):
+            if container["name"] in own:
+                _configure_container(container, image, settings)
+        if path in replicas:
+            workload["spec"]["replicas"] = max(1, replicas[path])
+        if path in configuration:
+            annotations = workload["spec"]["template"]["metadata"].setdefault("annotations", {})
+            annotations[CHECKSUM] = hashlib.sha256(configuration[path].encode()).hexdigest()
+    return {
+        path: objects[path]
+        for path in sorted(objects, key=lambda path: path in WORKLOADS)
+        if admission_policies or not objects[path]["kind"].startswith("ValidatingAdmissionPolicy")
+    }
+
+
+def _configure_container(container: Object, image: str, settings: Settings) -> None:
+    container["image"] = image
+    component = container["name"].removeprefix("antrea-")
+    for port in container.get("ports", ()):
+        if component in FILES and port.get("name") == "api":
+            port["containerPort"] = settings.effective("apiPort", component) or port["containerPort"]
+            if "hostPort" in port:  # a default of Kubernetes before 1.28
+                port["hostPort"] = port["containerPort"]
+
+
+def _keep_edits(workload: Object, live: Object | None) -> None:
+    """Record the workload's packaged spec, and carry over the user's edits of the live one."""
+    metadata, packaged = workload["metadata"], json.dumps(workload["spec"], separators=(",", ":"))
+    if live and is_managed(live):
+        try:
+            previous = json.loads(annotation(live, INSTALLED_SPEC))
+        except ValueError as error:
+            raise CommandError(
+                f"the annotation {INSTALLED_SPEC} of {name_of(live)} is not JSON: "
+                "remove it, and add --take-ownership"
+            ) from error
+        workload["spec"] = merge(previous, workload["spec"], live["spec"])
+        for field in ("labels", "annotations"):
+            metadata[field] = live["metadata"].get(field, {}) | metadata.get(field, {})
+    metadata.setdefault("annotations", {})[INSTALLED_SPEC] = packaged
+
+
+def apply(kube: Kube, objects: dict[str, Object], existing: Existing) -> None:
+    """Write the objects, and delete those of parts that are no longer enabled. Raises CommandError."""
+    merged = [objects[path] for path in WORKLOADS if path in objects and path in existing]
+    for workload in merged:  # if edits make a workload invalid, fail before the first change
+        kube.replace(workload, dryRun="All")
+    for obj in objects.values():
+        if obj in merged:
+            kube.replace(obj)
+        else:
+            kube.apply(obj)
+    for obj in manifests.own_objects(set(manifests.OPTIONAL) - {manifests.FLOWS}).values():
+        if path_of(obj) not in objects:
+            kube.delete(path_of(obj))

@@ -1,0 +1,179 @@
+"""The steps of ``antctl uninstall``. An interrupted run can be repeated."""
+
+from __future__ import annotations
+
+from antctl.errors import CommandError
+from antctl.install import existing, manifests, preflight
+from antctl.install.kube import (
+    AGENT,
+    AGGREGATOR,
+    BGP,
+    CONFIG,
+    CONTROLLER,
+    CORE,
+    NAMESPACE,
+    NFT_OWNER,
+    OVS,
+    SURICATA,
+    Kube,
+    Object,
+    Progress,
+    abbreviate,
+    name_of,
+    poll,
+)
+from antctl.install.pods import NodeCommand, is_unreachable
+from antctl.install.settings import Settings
+
+# Without a controller, these would block writes and the deletion of Namespaces.
+_FIRST = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration", "APIService")
+# Custom resources that hold no user configuration.
+_TRANSIENT = ("antreaagentinfos", "antreacontrollerinfos", "traceflows")
+_CREATED_BY_CONTROLLER = (
+    f"{CORE}/configmaps/antrea-ca",
+    f"{CORE}/configmaps/antrea-cluster-identity",
+    f"{CORE}/configmaps/antrea-ipsec-ca",
+    f"{CORE}/configmaps/antrea-policy-subjects",
+    f"{CORE}/secrets/antrea-memberlist-keys",
+    f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/antrea-controller",
+)
+# The controller generates these Secrets if the key is true. Otherwise they are the user's.
+_GENERATED_IF = {"antrea-controller-tls": "selfSignedCert", "antrea-ipsec-ca": "ipsecCSRSigner.selfSignedCA"}
+_HOST_PATHS = {
+    "host-cni-conf": "/etc/cni/net.d",
+    "host-cni-bin": "/opt/cni/bin",
+    "host-var-run-antrea": "/var/run/antrea",
+}
+_AGGREGATOR_NAMESPACE = "/api/v1/namespaces/flow-aggregator"
+_AGGREGATOR_TIMEOUT = 60.0  # seconds
+
+
+class Uninstaller:
+    """The constructor only reads the cluster. ``timeout`` is in seconds per step. Raises CommandError."""
+
+    def __init__(
+        self, kube: Kube, image: str, delete_policies: bool, timeout: float, progress: Progress
+    ) -> None:
+        preflight.check_version(kube)
+        preflight.check_access(kube)
+        self._kube, self._delete_policies = kube, delete_policies
+        self._timeout, self._progress = timeout, progress
+        self._existing = existing.read(kube)
+        self._image = image or existing.image(self._existing)
+        self._settings = Settings(self._existing.get(CONFIG, {}).get("data", {}))
+        parts = [manifests.CRDS, manifests.BASE, *manifests.OPTIONAL, "components/namespace-label"]
+        self._objects = manifests.own_objects(parts)
+        labels = kube.get(_AGGREGATOR_NAMESPACE).get("metadata", {}).get("labels", {})
+        if labels.get("app") != "flow-aggregator":  # the Namespace is absent, or the user's own
+            del self._objects[_AGGREGATOR_NAMESPACE]
+
+    def consequences(self) -> str:
+        lines = [
+            f"This removes antrea-py and its settings from {self._kube.session.endpoint().url}.",
+            "Pods lose their network, and network policies are no longer enforced.",
+            "All Antrea policies and other Antrea resources are DELETED."
+            if self._delete_policies
+            else "Your policies and other Antrea resources are kept.",
+        ]
+        if _AGGREGATOR_NAMESPACE in self._objects:
+            lines.append("The Namespace flow-aggregator is deleted, with its Secrets and stored flows.")
+        if self._settings.get("antreaProxy.proxyAll"):
+            lines.append("Antrea handles all Services: the next CNI plugin may need kube-proxy.")
+        return "\n".join(lines)
+
+    def run(self) -> None:
+        kube = self._kube
+        nodes = kube.linux_nodes()
+        reachable = {name_of(node) for node in nodes if not is_unreachable(node)}
+        self._progress("Deleting webhooks and APIServices")
+        for path, obj in self._objects.items():
+            if obj["kind"] in _FIRST:
+                kube.delete(path)
+        self._stop_aggregator()
+        self._stop([AGENT, OVS, BGP, NFT_OWNER, SURICATA], reachable)
+        errors = {}
+        if self._image:
+            errors = {name_of(node): "the Node is unreachable" for node in nodes if is_unreachable(node)}
+            errors |= self._clean_nodes(sorted(reachable))
+        else:
+            self._progress("No agent is installed. To clean up the Nodes anyway, add --image.")
+        self._stop([CONTROLLER], reachable)  # last, because a repeated run takes the image from it
+        self._delete_objects()
+        if errors:  # the ConfigMap stays, because it names the devices to delete
+            raise CommandError(
+                f"antrea-py is removed, but the cleanup failed on {abbreviate(list(errors))}: "
+                f"{next(iter(errors.values()))}. Run antctl uninstall --image {self._image} again, "
+                "or clean up by hand (docs/uninstall.md)."
+            )
+        kube.delete(CONFIG)
+
+    def _stop_aggregator(self) -> None:
+        """Stop it before the agents: kubelet cannot finish removing a Pod without its CNI plugin."""
+        pods, selector = f"{_AGGREGATOR_NAMESPACE}/pods", "component=flow-aggregator"
+        if self._kube.delete(AGGREGATOR):
+            self._progress("Stopping flow-aggregator")
+        timeout = min(self._timeout, _AGGREGATOR_TIMEOUT)
+        if not poll(lambda: not self._kube.items(pods, labelSelector=selector), timeout):
+            self._kube.delete(pods, labelSelector=selector, gracePeriodSeconds="0")  # its agent may be down
+
+    def _stop(self, paths: list[str], nodes: set[str]) -> None:
+        """Delete workloads, and wait until their Pods on these Nodes are gone."""
+        for path in paths:
+            if self._kube.delete(path):
+                self._progress(f"Stopping {name_of(self._objects[path])}")
+
+        def remaining() -> list[str]:
+            components = ",".join(name_of(self._objects[path]) for path in paths)
+            pods = self._kube.items(f"{CORE}/pods", labelSelector=f"app=antrea,component in ({components})")
+            return [name_of(pod) for pod in pods if pod["spec"].get("nodeName") in nodes]
+
+        if not poll(lambda: not remaining(), self._timeout):
+            raise CommandError(
+                f"these Pods have not stopped after {self._timeout:g} s: {abbreviate(remaining())}. "
+                "Check their Nodes or delete them with --force, then run antctl uninstall again."
+            )
+
+    def _clean_nodes(self, nodes: list[str]) -> dict[str, str]:
+        """Run clean_node on the Nodes, and return their errors."""
+        self._progress(f"Cleaning up {len(nodes)} Node(s)")
+        pod = existing.agent_pod_spec(self._existing)
+        paths = {
+            each["name"]: each["hostPath"]["path"] for each in pod.get("volumes", ()) if "hostPath" in each
+        }
+        mounts = {f"/host{default}": paths.get(name, default) for name, default in _HOST_PATHS.items()}
+        devices = [f"--device={self._settings.effective(key)}" for key in ("hostGateway", "ovsBridge")]
+        command = NodeCommand(
+            self._image,
+            ["clean_node", *devices],
+            mounts,
+            modifies_host=True,
+            pull_secrets=pod.get("imagePullSecrets", ()),
+        )
+        return command.run(self._kube, nodes, self._timeout).errors
+
+    def _delete_objects(self) -> None:
+        self._progress("Deleting roles, certificates and CRDs")
+        kept = []
+        for path, obj in reversed(self._objects.items()):
+            if obj["kind"] == "CustomResourceDefinition" and self._keeps(path):
+                kept.append(obj["spec"]["names"]["plural"])
+            elif path != CONFIG:
+                self._kube.delete(path)
+        for path in _CREATED_BY_CONTROLLER:
+            self._kube.delete(path)
+        for secret, key in _GENERATED_IF.items():
+            if CONFIG in self._existing and self._settings.effective(key, "controller"):
+                self._kube.delete(f"{CORE}/secrets/{secret}")
+        if kept:
+            self._progress(f"Kept {', '.join(sorted(kept))} and their CRDs; --delete-policies deletes them.")
+
+    def _keeps(self, path: str) -> bool:
+        """Whether a CRD stays, because deleting it would delete the user's objects."""
+        spec: Object = {} if self._delete_policies else self._kube.get(path).get("spec", {})
+        if not spec or (plural := spec["names"]["plural"]) in _TRANSIENT:
+            return False
+        version = next(each["name"] for each in spec["versions"] if each["storage"])
+        try:
+            return self._kube.get(f"/apis/{spec['group']}/{version}/{plural}", limit="1").get("items") != []
+        except CommandError:  # objects that are stored in an older version need the conversion webhook
+            return True

@@ -1,0 +1,115 @@
+"""Apply manifests to a state, as kubectl and the cluster's controllers would."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from difflib import get_close_matches
+
+from msgspec.structs import replace
+
+from antctl.errors import CommandError
+from antctl.whatif import cluster, manifests, merge, workloads
+from antctl.whatif.kinds import NAMESPACES, PODS, Kind
+from antctl.whatif.manifests import Entry
+from antctl.whatif.state import Document, State
+from computation.pods import ENDED
+
+
+def check_namespaces(state: State, entries: Sequence[Entry], offline: bool) -> None:
+    """Raise CommandError for an object in a Namespace that neither the state nor the change has."""
+    known = {name if kind is NAMESPACES else namespace for kind, namespace, name in state.objects}
+    known.update(each.identity[2] for each in entries if each.kind is NAMESPACES)
+    if offline:  # repositories often lack Namespace manifests
+        known.update(each.identity[1] for each in entries if each.kind in (None, PODS))
+    for entry in entries:
+        if (namespace := entry.identity[1]) and namespace not in known:
+            hint = "".join(f" (did you mean {each}?)" for each in get_close_matches(namespace, known, 1))
+            raise CommandError(
+                f"{entry} is in the unknown Namespace {namespace}{hint}: "
+                "set metadata.namespace or -n, or add the Namespace's manifest"
+            )
+
+
+def apply(state: State, entries: Sequence[Entry], *, replacing: bool, dry_run: bool) -> None:
+    """Apply manifests to the in-memory cluster state. Raises CommandError.
+
+    ``replacing`` ignores stored fields; ``dry_run`` has the cluster validate policies.
+    """
+    for entry in entries:
+        if entry.kind is not None and entry.kind.gate in state.off:
+            state.notes.append(
+                f"{entry.kind.name} {entry.identity[2]} decides nothing: {entry.kind.gate} is off"
+            )
+            continue
+        first = entry.identity not in state.applied
+        previous, stored = _stored(state, entry)
+        document = written = merge.with_defaults(entry.document)
+        if stored is not None and not replacing:
+            document = merge.merged(previous, entry.document, stored)
+        state.applied[entry.identity] = entry.document, document
+        if entry.kind is None:
+            _roll_out(state, entry, document, stored)
+            continue
+        _store(state, entry, entry.kind, document)
+        if entry.kind.strict:
+            spec = written.get("spec", {})
+            kept = [
+                f"spec.{name}" for name, value in document.get("spec", {}).items() if value != spec.get(name)
+            ]
+            if kept:
+                state.notes.append(f"{entry} keeps stored values in {', '.join(kept)}: see --replace")
+            if dry_run and first and state.session is not None:
+                cluster.check_admission(state.session, entry, document, stored)
+
+
+def prune(state: State, entries: Sequence[Entry]) -> None:
+    """Delete the objects and workloads that were read from manifests and are not among ``entries``."""
+    removed = state.applied.keys() - {each.identity for each in entries}
+    pods = {key for identity in removed for key in state.replicas.get(identity, ())}
+    for key in list(state.objects):
+        if key not in state.sources and (key in pods or (key[0].resource, *key[1:]) in removed):
+            del state.objects[key]
+
+
+def _stored(state: State, entry: Entry) -> tuple[Document, Document | None]:
+    if entry.identity in state.applied:
+        return state.applied[entry.identity]
+    stored = cluster.stored_object(state.session, entry) if state.session is not None else None
+    return merge.last_applied(stored) if stored else {}, stored
+
+
+def _store(state: State, entry: Entry, kind: Kind, document: Document) -> None:
+    value = manifests.decode(entry, kind, document)
+    known = state.objects.get((kind, *entry.identity[1:]))
+    # The UID orders policies of equal priority. That of a copied manifest belongs to another object.
+    value = replace(value, metadata=replace(value.metadata, uid=known.metadata.uid if known else ""))
+    if kind is PODS and known is not None:
+        value = replace(value, status=known.status, spec=replace(value.spec, node_name=known.spec.node_name))
+    if kind is PODS and value.spec.host_network:
+        state.notes.append(f"{entry} uses hostNetwork and is not compared")
+    state.put(kind, value, entry.source)
+
+
+def _roll_out(state: State, entry: Entry, document: Document, stored: Document | None) -> None:
+    new = workloads.read(entry, document)
+    if new.template.spec.host_network:
+        state.notes.append(f"{entry} uses hostNetwork and is not compared")
+    elif not new.replicas:
+        state.notes.append(f"{entry} has no replicas")
+    if stored is None:
+        state.set_replicas(entry, new.pods())
+        return
+    old = workloads.read(entry, merge.with_defaults(stored))
+    if entry.identity not in state.replicas:
+        state.replicas[entry.identity] = [
+            (PODS, *key)
+            for key, pod in state.pods().items()
+            if pod.status.phase not in ENDED and old.owns(pod)
+        ]
+    pods = [state.objects[key] for key in state.replicas[entry.identity]]
+    if pods and new.replicas:
+        state.set_replicas(entry, [workloads.rolled_out(pod, old.template, new.template) for pod in pods])
+    elif old != new:
+        state.set_replicas(entry, new.pods())
+    elif new.replicas:
+        state.notes.append(f"{entry} has no running Pod and is not compared")

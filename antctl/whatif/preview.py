@@ -1,0 +1,129 @@
+"""Run what-if: read the present state, apply the change, and compare here or in the controller."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from antctl.errors import CommandError
+from antctl.session import Session
+from antctl.whatif import cluster, local, manifests, repository, state
+from antctl.whatif.apply import check_namespaces, prune
+from antctl.whatif.change import changed
+from antctl.whatif.manifests import Entry
+from antctl.whatif.state import State
+from client import kubeconfig, kubeconfigfile
+from computation.whatif.findings import OUT_OF_SCOPE, UNCERTAIN, title
+from computation.whatif.report import Report, report
+from computation.whatif.snapshot import key_of
+from computation.whatif.validation import NAMESPACE
+
+
+class Request(NamedTuple):
+    """The options of the command."""
+
+    files: Sequence[str]
+    deleted: Sequence[str]
+    labels: Sequence[tuple[str, str]]
+    enforced: Sequence[str]
+    origin: Sequence[str]
+    namespace: str
+    replacing: bool
+    pods_only: bool
+    pruning: bool = False
+
+
+def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
+    """Return the comparison and the notes. Raises CommandError, also if "no change" might be wrong."""
+    if request.pruning and not (request.origin and request.files):
+        raise CommandError("--prune needs --from and -f: for an object in a cluster, use --delete")
+    notes: list[str] = []
+    namespace = request.namespace or default_namespace(session, bool(request.origin))
+    if not NAMESPACE.fullmatch(namespace):
+        raise CommandError(f"{namespace!r} is not a valid Namespace name: correct -n")
+    entries = [
+        each
+        for path in request.files
+        for each in manifests.entries(repository.read(path, notes), namespace, notes)
+    ]
+    for entry in entries:
+        if request.namespace and entry.identity[1] not in ("", namespace):
+            raise CommandError(f"{entry} is in Namespace {entry.identity[1]}, not {namespace}: leave out -n")
+    scope = ""
+    try:
+        now = (
+            state.of_files(*request.origin, namespace=namespace)
+            if request.origin
+            else state.of_cluster(session)
+        )
+        check_namespaces(now, entries, bool(request.origin))
+    except cluster.Forbidden as error:
+        scope = _only_namespace(request, entries, namespace, error)
+        now = local.of_namespace(session, scope)
+    then = changed(
+        now,
+        (),
+        request.deleted,
+        request.labels,
+        offline=bool(request.origin),
+        enforced=request.enforced,
+        entries=entries,
+        namespace=namespace,
+        replacing=request.replacing,
+    )
+    if request.pruning:
+        prune(then, entries)
+    found = local.review(session, scope, now, then) if scope else compare(now, then)
+    if not found.changes:
+        _check_conclusive(found, then, request.pods_only)
+    notes += now.notes + then.notes + [each.message for each in found.findings]
+    return found, list(dict.fromkeys(notes))
+
+
+def compare(now: State, then: State) -> Report:
+    """Compare two states in this process. Raises CommandError."""
+    submitted = {key_of(then.objects[key]) for key in then.sources if key in then.objects}
+    return report(now.snapshot(), then.snapshot(), submitted)
+
+
+def default_namespace(session: Session, offline: bool) -> str:
+    """Return the Namespace that kubectl uses: the context's or, in a Pod without a kubeconfig, the Pod's."""
+    if not offline and not kubeconfigfile.present(session.kubeconfig_path):
+        with suppress(OSError):
+            return (kubeconfig.SERVICE_ACCOUNT / "namespace").read_text().strip()
+    try:
+        return session.context_namespace()
+    except CommandError:
+        if offline:  # needs no working kubeconfig
+            return "default"
+        raise
+
+
+def _only_namespace(request: Request, entries: Sequence[Entry], default: str, cause: Exception) -> str:
+    """Return the one Namespace that the change is in."""
+    named = [text.partition("/") for text in (*request.deleted, *request.enforced) if text != "all"]
+    for word, _, name in named:
+        if name and not state.kind_of(word).namespaced:
+            raise CommandError(f"{word}/{name} is cluster-scoped: ask a cluster administrator to preview it")
+    names = [name for _, _, name in named]
+    names += [pod for pod, _ in request.labels]
+    found = {name.rpartition("/")[0] or default for name in names}
+    found.update(each.identity[1] for each in entries if each.identity[1])
+    if len(found) > 1:
+        raise CommandError(f"{cause}; preview the Namespaces {', '.join(sorted(found))} one at a time")
+    return found.pop() if found else default
+
+
+def _check_conclusive(found: Report, then: State, pods_only: bool) -> None:
+    sources = {
+        (title(then.objects[key]), key[1]): file for key, file in then.sources.items() if key in then.objects
+    }
+    for each in found.findings:
+        if each.type == UNCERTAIN or (each.type == OUT_OF_SCOPE and not pods_only):
+            source = sources.get((each.subject, each.namespace), "the change")
+            remedy = "; check the rest with `antctl explain`, then add --pods-only"
+            raise CommandError(
+                f"cannot tell whether {source} opens or closes anything: {each.message}"
+                + (remedy if each.type == OUT_OF_SCOPE else "")
+            )
