@@ -1,4 +1,5 @@
-# What antrea-agent may do, and nothing that it does not do: each rule is used by a test.
+# Minimal permissions for antrea-agent. A test exercises each rule.
+# agent-own-node.yaml limits each write to the agent's own Node: a new write needs a rule there too.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: antrea-agent, namespace: kube-system, labels: {app: antrea}}
@@ -7,43 +8,58 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: antrea-agent, labels: {app: antrea}}
 rules:
-  # Its own Node's addresses and pod CIDRs, the other Nodes', and the Pods that live on its Node.
+  # Read all Nodes' addresses and Pod CIDRs, and the local Pods.
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
-  # By which addresses other nodes reach it (transportInterface), as an annotation.
+  # Annotate its Node with the transport addresses (transportInterface).
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
-  # At which ports of its Node they are reachable (NodePortLocal), as an annotation.
+  # Annotate Pods with their NodePortLocal ports.
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
-  # Which Services it balances, and to whom; which of them have an external IP of an ExternalIPPool, or want their Pods
-  # to be reachable at their Nodes. `antctl trace-packet` names Services too, and antrea-controller is behind one.
+  # Services and endpoints, for load balancing, external IPs from ExternalIPPools, NodePortLocal, `antctl
+  # trace-packet` and finding antrea-controller.
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [list, watch]}
-  # Whose certificate antrea-controller shows.
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-ca], verbs: [get]}
-  # What it reports of itself; antrea-controller makes the object.
+  # Read antrea-controller's CA, and which new Pods must wait while it is unreachable.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-ca, antrea-policy-subjects], verbs: [get]}
+  # Report the agent's status. antrea-controller creates the object.
   - {apiGroups: [crd.antrea.io], resources: [antreaagentinfos], verbs: [patch]}
-  # With which addresses pods leave the cluster, on which nodes these may be, and what has come of it.
+  # Watch Egress IPs and their eligible nodes, and report Egress status.
   - {apiGroups: [crd.antrea.io], resources: [egresses, externalippools], verbs: [list, watch]}
   - {apiGroups: [crd.antrea.io], resources: [egresses/status], verbs: [patch]}
-  # Which packets are traced, and what this node has seen of them.
+  # Allocate Pod addresses from IPPools.
+  - {apiGroups: [crd.antrea.io], resources: [ippools], verbs: [get, list, watch]}
+  - {apiGroups: [crd.antrea.io], resources: [ippools/status], verbs: [patch]}
+  # Watch Traceflows and report this node's observations.
   - {apiGroups: [crd.antrea.io], resources: [traceflows], verbs: [list, watch]}
   - {apiGroups: [crd.antrea.io], resources: [traceflows/status], verbs: [patch]}
-  # `antctl traceflow` in its Pod makes one, looks at it and deletes it.
+  # For `antctl traceflow` in the agent's Pod.
   - {apiGroups: [crd.antrea.io], resources: [traceflows], verbs: [create, get, delete]}
-  # Where records of connections go, and in which Namespaces they have HTTP requests.
+  # Watch PacketCaptures, look up the address of the peer Pod, and report progress.
+  - {apiGroups: [crd.antrea.io], resources: [packetcaptures], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [pods], verbs: [get]}
+  - {apiGroups: [crd.antrea.io], resources: [packetcaptures/status], verbs: [patch]}
+  # Watch flow export destinations, and the Namespaces that enable HTTP flow export.
   - {apiGroups: [crd.antrea.io], resources: [flowexporterdestinations], verbs: [list, watch]}
   - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
-  # Who asks its own API, and may they.
+  # Watch TrafficControls and the NodeLatencyMonitor. antrea-controller accepts only a Node's own latency report.
+  - {apiGroups: [crd.antrea.io], resources: [trafficcontrols, nodelatencymonitors], verbs: [list, watch]}
+  - {apiGroups: [stats.antrea.io], resources: [nodelatencystats], verbs: [create]}
+  # Watch the gateways of this and other clusters, and publish a gateway's WireGuard key and report.
+  - {apiGroups: [multicluster.crd.antrea.io], resources: [gateways, clusterinfoimports], verbs: [list, watch]}
+  - {apiGroups: [multicluster.crd.antrea.io], resources: [gateways], verbs: [patch]}
+  # The identities that Pods send to other clusters.
+  - {apiGroups: [multicluster.crd.antrea.io], resources: [labelidentities], verbs: [list, watch]}
+  # Authenticate and authorize clients of the agent's API.
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
   - {apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create]}
-  # What antrea-controller has computed for its Node, as one watch, or as agents of Antrea follow it, which are
-  # still there while this takes their place; and what has come of it.
+  # Watch the Node's computed policies and report their status. antrea-py uses a single watch; upstream agents, which
+  # still run during a migration, use the controlplane resources.
   - {nonResourceURLs: [/agentwatch], verbs: [get]}
   - {nonResourceURLs: [/agentreports], verbs: [post]}
   - {apiGroups: [controlplane.antrea.io], resources: [networkpolicies, appliedtogroups, addressgroups, egressgroups], verbs: [watch]}
   - {apiGroups: [controlplane.antrea.io], resources: [networkpolicies/status, nodestatssummaries], verbs: [create]}
-  # Who wants a support bundle of its Node, with the password of the file server for it; and whether that has it.
+  # Receive support bundle requests, including the file server's password, and report the upload status.
   - {apiGroups: [controlplane.antrea.io], resources: [supportbundlecollections], verbs: [watch]}
   - {apiGroups: [controlplane.antrea.io], resources: [supportbundlecollections/status], verbs: [create]}
 ---
@@ -57,8 +73,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: antrea-agent, namespace: kube-system, labels: {app: antrea}}
 rules:
-  # The key with which agents tell one another that they are alive.
+  # Read the memberlist gossip key.
   - {apiGroups: [""], resources: [secrets], resourceNames: [antrea-memberlist-keys], verbs: [list, watch]}
+  # Log in to the file server of a PacketCapture.
+  - {apiGroups: [""], resources: [secrets], resourceNames: [antrea-packetcapture-fileserver-auth], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -70,7 +88,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: antrea-agent, namespace: default, labels: {app: antrea}}
 rules:
-  # Events about Egresses, which have no namespace: those of such objects are in this one.
+  # Events about cluster-scoped objects such as Egresses go to this Namespace.
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

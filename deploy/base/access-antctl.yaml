@@ -1,4 +1,4 @@
-# For whoever runs antctl in a Pod of their own: what its commands read.
+# Permissions for running antctl in your own Pod.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: antctl, namespace: kube-system, labels: {app: antrea}}
@@ -15,7 +15,7 @@ rules:
   - {apiGroups: [system.antrea.io], resources: [controllerinfos, controllerinfos/featuregates], verbs: [get]}
   - {apiGroups: [system.antrea.io], resources: [supportbundles], verbs: [create, get]}
   - {apiGroups: [system.antrea.io], resources: [supportbundles/download], verbs: [get]}
-  # The servers' paths that are no resources.
+  # Non-resource paths of the agent and controller APIs.
   - nonResourceURLs:
       - /agentinfo
       - /addressgroups
@@ -34,22 +34,30 @@ rules:
       - /bgproutes
       - /fqdncache
       - /metrics
+      - /debug/pprof
+      - /debug/pprof/*
     verbs: [get]
-  # Where the servers are, and whose certificates they show.
+  # Find the servers and verify their certificates.
   - {apiGroups: [crd.antrea.io], resources: [antreacontrollerinfos, antreaagentinfos], verbs: [get, list]}
   - {apiGroups: [""], resources: [nodes], verbs: [get, list]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-config, antrea-ca], verbs: [get]}
-  # Who is meant, for antctl explain, and everything that decides about connections, for antctl what-if.
+  # Resolve the arguments of antctl explain, and read the objects that affect connectivity for antctl what-if.
   - {apiGroups: [""], resources: [pods, services], verbs: [get]}
   - {apiGroups: [""], resources: [namespaces, services], verbs: [list]}
   - {apiGroups: [apps], resources: [deployments], verbs: [get]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [list]}
+  - {apiGroups: [batch], resources: [jobs, cronjobs], verbs: [list]}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list]}
   - {apiGroups: [crd.antrea.io], resources: [clusternetworkpolicies, networkpolicies, tiers, clustergroups, groups, externalentities], verbs: [list]}
   - {apiGroups: [crd.antrea.io], resources: [externalnodes, externalentities], verbs: [get]}
   - {apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies], verbs: [list]}
-  # What runs, for antctl supportbundle; the DaemonSet also shows in which Namespace Antrea is.
+  # antctl status.
+  - {apiGroups: [apps], resources: [daemonsets], verbs: [get]}
+  - {apiGroups: [apiregistration.k8s.io], resources: [apiservices], verbs: [list]}
+  - {apiGroups: [reachability.antrea.io], resources: [policystates], verbs: [watch]}
+  # List workloads for antctl supportbundle. The DaemonSet also identifies Antrea's Namespace.
   - {apiGroups: [apps], resources: [daemonsets, deployments, replicasets], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

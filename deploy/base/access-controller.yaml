@@ -1,4 +1,4 @@
-# What antrea-controller may do, and nothing that it does not do: each rule is used by a test.
+# Minimal permissions for antrea-controller. A test exercises each rule.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: antrea-controller, namespace: kube-system, labels: {app: antrea}}
@@ -7,17 +7,20 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: antrea-controller, labels: {app: antrea}}
 rules:
-  # What policies and the groups of Egresses are computed from.
+  # Inputs for computing policies and Egress groups.
   - {apiGroups: [""], resources: [namespaces, nodes, pods, services], verbs: [list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
   - {apiGroups: [crd.antrea.io], resources: [clusternetworkpolicies, networkpolicies, clustergroups, groups, tiers, externalentities, egresses], verbs: [list, watch]}
-  # What became of Antrea's own policies and groups.
+  - {apiGroups: [multicluster.crd.antrea.io], resources: [labelidentities, clusterinfoimports], verbs: [list, watch]}
+  # The endpoints of a Service, for ConnectionReviews.
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list]}
+  # Report the status of Antrea-native policies and groups.
   - {apiGroups: [crd.antrea.io], resources: [clusternetworkpolicies/status, networkpolicies/status, clustergroups/status, groups/status], verbs: [patch]}
-  # The same for whole clusters, where its definitions are installed.
+  # Watch Kubernetes' cluster-wide policies and report their status, if their CRDs are installed.
   - {apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies], verbs: [list, watch]}
   - {apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status], verbs: [patch]}
-  # What is admitted: an address must be in its pool, a Traceflow's Pod must be there, and a
-  # SupportBundleCollection stays as it is once it has started.
+  # Admission checks: an IP must be in its pool, a Traceflow's Pod must exist, and a started SupportBundleCollection
+  # is immutable.
   - {apiGroups: [crd.antrea.io], resources: [externalippools], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [get]}
   - {apiGroups: [crd.antrea.io], resources: [supportbundlecollections], verbs: [list, watch]}
@@ -25,31 +28,47 @@ rules:
   - {apiGroups: [crd.antrea.io], resources: [externalnodes], verbs: [list, watch]}
   - {apiGroups: [crd.antrea.io], resources: [externalnodes/status], verbs: [patch]}
   - {apiGroups: [crd.antrea.io], resources: [externalentities], verbs: [create, patch, delete]}
-  # What became of a SupportBundleCollection. Its Secret has to be opened to the controller by name.
+  # Report SupportBundleCollection status. Access to a collection's Secret must be granted separately, by name.
   - {apiGroups: [crd.antrea.io], resources: [supportbundlecollections/status], verbs: [patch]}
-  # Addresses of ExternalIPPools: an Egress's is in its spec, a Service's in its status.
+  # Write IPs allocated from ExternalIPPools to an Egress's spec or a Service's status.
   - {apiGroups: [crd.antrea.io], resources: [egresses], verbs: [patch]}
   - {apiGroups: [crd.antrea.io], resources: [egresses/status, externalippools/status], verbs: [patch]}
   - {apiGroups: [""], resources: [services/status], verbs: [patch]}
-  # Which packets are traced, and what has become of them.
+  # Reserve IPPool addresses for StatefulSets, release leaked ones and report usage.
+  - {apiGroups: [crd.antrea.io], resources: [ippools], verbs: [list, watch]}
+  - {apiGroups: [crd.antrea.io], resources: [ippools/status], verbs: [patch]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch]}
+  # Watch Traceflows and report their status.
   - {apiGroups: [crd.antrea.io], resources: [traceflows], verbs: [list, watch]}
   - {apiGroups: [crd.antrea.io], resources: [traceflows/status], verbs: [patch]}
-  # `antctl traceflow` in its Pod makes one, looks at it and deletes it.
+  # LocalTraceflows are stored as Traceflows. `antctl traceflow` in its Pod needs the same rights.
   - {apiGroups: [crd.antrea.io], resources: [traceflows], verbs: [create, get, delete]}
-  # Why a Service has none, in its own Namespace.
+  # LocalPacketCaptures are stored as PacketCaptures.
+  - {apiGroups: [crd.antrea.io], resources: [packetcaptures], verbs: [list, watch, create, get, delete]}
+  # Find an agent and relay a capture's file from it.
+  - {apiGroups: [""], resources: [nodes], verbs: [get]}
+  - {apiGroups: [crd.antrea.io], resources: [antreaagentinfos], verbs: [get]}
+  - {nonResourceURLs: [/packetcapturefile], verbs: [get]}
+  # For `antctl packetcapture` in the controller's Pod.
+  - {apiGroups: [reachability.antrea.io], resources: [packetcapturefiles/download], verbs: [get]}
+  # Report a failed Service IP allocation or policy as an Event in the object's Namespace.
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
-  # The Tiers that every cluster has.
+  # Maintain the default Tiers.
   - {apiGroups: [crd.antrea.io], resources: [tiers], verbs: [get, create, patch]}
-  # Who asks its API, and may they.
+  # Authenticate and authorize clients of the controller's API.
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
   - {apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create]}
-  # Whom the cluster shall trust when it asks that API, a webhook or a conversion.
+  # Set the caBundle of APIServices, admission webhooks and conversion webhooks.
   - {apiGroups: [apiregistration.k8s.io], resources: [apiservices], verbs: [list, watch, patch]}
+  # Without its Namespace, the flow aggregator's APIService would block the deletion of every Namespace.
+  - {apiGroups: [apiregistration.k8s.io], resources: [apiservices], resourceNames: [v1alpha1.flow.antrea.io], verbs: [delete]}
   - {apiGroups: [admissionregistration.k8s.io], resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations], verbs: [list, watch, patch]}
   - {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], verbs: [list, watch, patch]}
-  # What agents have told the other replicas.
+  # To warn at startup if agents' writes are not limited to their own Nodes.
+  - {apiGroups: [admissionregistration.k8s.io], resources: [validatingadmissionpolicybindings], resourceNames: [antrea-agent-own-node], verbs: [get]}
+  # Read the agent reports that other replicas received.
   - {nonResourceURLs: [/replicas], verbs: [get]}
-  # What it reports of itself, and the reports of agents: made for a new Node, deleted with it.
+  # Report the controller's status, and create and delete each Node's AntreaAgentInfo.
   - {apiGroups: [crd.antrea.io], resources: [antreacontrollerinfos], verbs: [create, patch]}
   - {apiGroups: [crd.antrea.io], resources: [antreaagentinfos], verbs: [list, create, delete]}
 ---
@@ -63,19 +82,23 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: antrea-controller, namespace: kube-system, labels: {app: antrea}}
 rules:
-  # Whose word kube-apiserver's is: the CA of the front proxy, and that of client certificates.
+  # Read kube-apiserver's front proxy CA and client CA.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [extension-apiserver-authentication], verbs: [list, watch]}
-  # Its own certificate, shared by replicas, and the CA that agents and antctl look for.
+  # Maintain the serving certificate that replicas share, and publish the CA for agents and antctl.
   - {apiGroups: [""], resources: [secrets], resourceNames: [antrea-controller-tls], verbs: [get, list, watch, update]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-ca], verbs: [get, list, watch, patch]}
-  # Who of several replicas writes.
+  # Which Pods policies select, for agents that cannot reach a controller.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-policy-subjects], verbs: [patch]}
+  # Request tokens that only one agent accepts, to download capture files.
+  - {apiGroups: [""], resources: [serviceaccounts/token], resourceNames: [antrea-controller], verbs: [create]}
+  # Leader election.
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [antrea-controller], verbs: [list, watch, patch]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
-  # Where the others are.
+  # Discover the other replicas.
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
-  # The key with which agents tell one another who is alive. It is made and never changed.
+  # The agents' memberlist gossip key, which is created once and never changed.
   - {apiGroups: [""], resources: [secrets], resourceNames: [antrea-memberlist-keys], verbs: [list, watch]}
-  # A name cannot be asked for when something is created.
+  # RBAC cannot restrict create by resource name.
   - {apiGroups: [""], resources: [configmaps, secrets], verbs: [create]}
   # The feature gates of all components, as `antctl get featuregates` shows them.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-config], verbs: [get]}
@@ -86,3 +109,10 @@ kind: RoleBinding
 metadata: {name: antrea-controller, namespace: kube-system, labels: {app: antrea}}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: antrea-controller}
 subjects: [{kind: ServiceAccount, name: antrea-controller, namespace: kube-system}]
+---
+# For other tools that read the cluster's UUID. Nothing is bound to it here.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: antrea-cluster-identity-reader, labels: {app: antrea}}
+rules:
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-cluster-identity], verbs: [get]}

@@ -21,17 +21,17 @@ spec:
         - {effect: NoSchedule, operator: Exists}
         - {effect: NoExecute, operator: Exists}
       initContainers:
-        # The plugin that the container runtime starts, and its configuration; the kernel's module.
+        # Installs the CNI plugin and its configuration, and loads the kernel module.
         - name: install-cni
           image: antrea-py
           imagePullPolicy: IfNotPresent
           command: [install_cni]
           env:
-            - {name: SKIP_CNI_BINARIES} # loopback, portmap, bandwidth: those that are never to be installed
+            - {name: SKIP_CNI_BINARIES} # plugins not to install: loopback, portmap, bandwidth
             - {name: CONFIG_FILE_MODE, value: "644"}
           resources: {requests: {cpu: 100m}}
           securityContext:
-            capabilities: {add: [SYS_MODULE]}
+            capabilities: {drop: [ALL], add: [SYS_MODULE, DAC_OVERRIDE]}
           volumeMounts:
             - {name: antrea-config, mountPath: /etc/antrea/antrea-cni.conflist, subPath: antrea-cni.conflist, readOnly: true}
             - {name: host-cni-conf, mountPath: /host/etc/cni/net.d}
@@ -55,7 +55,7 @@ spec:
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           ports: [{name: api, containerPort: 10350, protocol: TCP}]
-          resources: {requests: {cpu: 200m, memory: 100Mi}}
+          resources: {requests: {cpu: 200m, memory: 128Mi}}
           livenessProbe:
             httpGet: {host: localhost, path: /livez, port: api, scheme: HTTPS}
             initialDelaySeconds: 10
@@ -73,20 +73,22 @@ spec:
             - {name: antrea-config, mountPath: /etc/antrea/antrea-agent.conf, subPath: antrea-agent.conf, readOnly: true}
             - {name: host-var-run-antrea, mountPath: /var/run/antrea}
             - {name: host-var-run-antrea, mountPath: /var/run/openvswitch, subPath: openvswitch}
-            # The addresses that host-local has given out.
+            # host-local's IP allocations.
             - {name: host-var-run-antrea, mountPath: /var/lib/cni, subPath: cni}
             - {name: host-var-log-antrea, mountPath: /var/log/antrea}
             - {name: host-proc, mountPath: /host/proc, readOnly: true}
             - {name: host-var-run-netns, mountPath: /host/var/run/netns, readOnly: true, mountPropagation: HostToContainer}
             - {name: xtables-lock, mountPath: /run/xtables.lock}
+            # Capture files outlive a restart of the container.
+            - {name: packet-captures, mountPath: /tmp/antrea/packetcapture}
         - name: antrea-ovs
           image: antrea-py
           imagePullPolicy: IfNotPresent
           command: [start_ovs]
           args: [--log_file_max_size=100, --log_file_max_num=4]
-          resources: {requests: {cpu: 200m}}
+          resources: {requests: {cpu: 200m, memory: 128Mi}}
           securityContext:
-            capabilities: {add: [SYS_NICE, NET_ADMIN, SYS_ADMIN, IPC_LOCK]}
+            capabilities: {drop: [ALL], add: [NET_ADMIN, NET_RAW, SYS_NICE, IPC_LOCK]}
           livenessProbe:
             exec: {command: [timeout, "10", container_liveness_probe, ovs]}
             initialDelaySeconds: 5
@@ -106,3 +108,4 @@ spec:
         - {name: host-var-log-antrea, hostPath: {path: /var/log/antrea, type: DirectoryOrCreate}}
         - {name: host-lib-modules, hostPath: {path: /lib/modules}}
         - {name: xtables-lock, hostPath: {path: /run/xtables.lock, type: FileOrCreate}}
+        - {name: packet-captures, emptyDir: {}}

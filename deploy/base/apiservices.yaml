@@ -1,4 +1,4 @@
-# The groups that antrea-controller serves. It puts its CA into each as caBundle (label served-by).
+# The API groups that antrea-controller serves. It sets the caBundle of each (label served-by).
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata:

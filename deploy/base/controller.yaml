@@ -6,7 +6,7 @@ metadata:
   labels: {app: antrea, component: antrea-controller}
 spec:
   replicas: 1
-  # On the host's network two of them would want the same port.
+  # With hostNetwork, the old and new Pod would conflict on the port.
   strategy: {type: Recreate}
   selector: {matchLabels: {app: antrea, component: antrea-controller}}
   template:
@@ -21,7 +21,7 @@ spec:
         - {key: CriticalAddonsOnly, operator: Exists}
         - {key: node-role.kubernetes.io/master, effect: NoSchedule}
         - {key: node-role.kubernetes.io/control-plane, effect: NoSchedule}
-        # A controller on a node that is gone must not keep its successor waiting for five minutes.
+        # Replace a controller on an unreachable node at once, rather than after five minutes.
         - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 0}
       containers:
         - name: antrea-controller
@@ -42,7 +42,7 @@ spec:
             - {name: SERVICEACCOUNT_NAME, valueFrom: {fieldRef: {fieldPath: spec.serviceAccountName}}}
             - {name: ANTREA_CONFIG_MAP_NAME, value: antrea-config}
           ports: [{name: api, containerPort: 10349, protocol: TCP}]
-          resources: {requests: {cpu: 200m, memory: 100Mi}}
+          resources: {requests: {cpu: 200m, memory: 128Mi}}
           readinessProbe:
             httpGet: {host: localhost, path: /readyz, port: api, scheme: HTTPS}
             initialDelaySeconds: 5
@@ -58,6 +58,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - {name: antrea-config, mountPath: /etc/antrea/antrea-controller.conf, subPath: antrea-controller.conf, readOnly: true}
             - {name: antrea-controller-tls, mountPath: /var/run/antrea/antrea-controller-tls, readOnly: true}
@@ -67,7 +68,7 @@ spec:
             - {name: host-var-log-antrea, mountPath: /var/log/antrea}
       volumes:
         - {name: antrea-config, configMap: {name: antrea-config}}
-        # Only with selfSignedCert: false, where somebody else provides it.
+        # Used only with selfSignedCert: false, when you provide the Secret.
         - {name: antrea-controller-tls, secret: {secretName: antrea-controller-tls, defaultMode: 0400, optional: true}}
         - {name: run, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
         - {name: tmp, emptyDir: {medium: Memory, sizeLimit: 16Mi}}

@@ -5,6 +5,8 @@ resources:
   - access-agent.yaml
   - access-antctl.yaml
   - access-controller.yaml
+  - access-teams.yaml
+  - agent-own-node.yaml
   - service.yaml
   - agent.yaml
   - controller.yaml

@@ -1,7 +1,6 @@
-# What antrea-controller checks and fills in before a write is stored. It puts its CA into each webhook as
-# caBundle (label served-by). While no controller runs, writes of these kinds are refused; status is not
-# concerned. A request in another version of a kind arrives converted to the version named here (matchPolicy
-# Equivalent, the default).
+# antrea-controller's admission webhooks. It sets the caBundle of each (label served-by). While no controller runs,
+# writes of these kinds are rejected, except status updates. Requests for other API versions are converted to the
+# version named here (matchPolicy Equivalent, the default).
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -147,6 +146,21 @@ webhooks:
     admissionReviewVersions: [v1, v1beta1]
     sideEffects: None
     timeoutSeconds: 5
+  # An agent may claim a capture only if the Pod is on its Node. Later status updates need no controller.
+  - name: packetcapturenodevalidator.antrea.io
+    clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/packetcapture}}
+    rules:
+      - operations: [UPDATE]
+        apiGroups: [crd.antrea.io]
+        apiVersions: [v1alpha1]
+        resources: [packetcaptures/status]
+        scope: Cluster
+    matchConditions:
+      - name: unclaimed
+        expression: "!has(oldObject.status) || !has(oldObject.status.nodeName) || oldObject.status.nodeName == ''"
+    admissionReviewVersions: [v1, v1beta1]
+    sideEffects: None
+    timeoutSeconds: 5
   - name: traceflowvalidator.antrea.io
     clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/traceflow}}
     rules:
@@ -180,8 +194,8 @@ webhooks:
     admissionReviewVersions: [v1, v1beta1]
     sideEffects: None
     timeoutSeconds: 5
-  # Refuses a misspelt value of the annotation that stages a policy. No other write is sent here, and none
-  # fails while no controller runs.
+  # Rejects a misspelled value of the annotation that stages a policy. No other write is sent here, and none fails
+  # while no controller runs.
   - name: enforcementvalidator.antrea.io
     clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/enforcement}}
     rules:
@@ -199,7 +213,30 @@ webhooks:
     sideEffects: None
     timeoutSeconds: 5
     failurePolicy: Ignore
-  # Says so where the feature gate is off. It refuses none, and is not waited for.
+  # Checks the size of a Kubernetes NetworkPolicy against namespaceLimits. Small policies are not sent here,
+  # and no write fails while no controller runs.
+  - name: sizevalidator.antrea.io
+    clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/networkpolicy}}
+    rules:
+      - operations: [CREATE, UPDATE]
+        apiGroups: [networking.k8s.io]
+        apiVersions: [v1]
+        resources: [networkpolicies]
+        scope: Namespaced
+    matchConditions:
+      - name: large
+        expression: >-
+          has(object.spec.ingress) && (size(object.spec.ingress) > 10 || object.spec.ingress.exists(r,
+          has(r.ports) && size(r.ports) > 10 || has(r.from) && (size(r.from) > 10
+          || r.from.exists(p, has(p.ipBlock) && has(p.ipBlock.except) && size(p.ipBlock.except) > 3))))
+          || has(object.spec.egress) && (size(object.spec.egress) > 10 || object.spec.egress.exists(r,
+          has(r.ports) && size(r.ports) > 10 || has(r.to) && (size(r.to) > 10
+          || r.to.exists(p, has(p.ipBlock) && has(p.ipBlock.except) && size(p.ipBlock.except) > 3))))
+    admissionReviewVersions: [v1, v1beta1]
+    sideEffects: None
+    timeoutSeconds: 5
+    failurePolicy: Ignore
+  # Warns if the feature gate is disabled. It never rejects a write, even if the controller is down.
   - name: externalnode.antrea.io
     clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/externalnode}}
     rules:
@@ -208,19 +245,6 @@ webhooks:
         apiVersions: [v1alpha1]
         resources: [externalnodes]
         scope: Namespaced
-    admissionReviewVersions: [v1, v1beta1]
-    sideEffects: None
-    timeoutSeconds: 2
-    failurePolicy: Ignore
-  # Says with each of them that nothing acts on it yet. It refuses none, and is not waited for.
-  - name: storedonly.antrea.io
-    clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/stored-only}}
-    rules:
-      - operations: [CREATE, UPDATE]
-        apiGroups: [crd.antrea.io]
-        apiVersions: [v1alpha1, v1alpha2]
-        resources: [bgppolicies, nodelatencymonitors, trafficcontrols]
-        scope: "*"
     admissionReviewVersions: [v1, v1beta1]
     sideEffects: None
     timeoutSeconds: 2

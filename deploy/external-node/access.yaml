@@ -1,4 +1,4 @@
-# What the agent of one machine may do: each rule is used by a test. Replace vm-1 and vm-ns for another machine.
+# Permissions for one machine's agent; a test exercises each rule. Replace vm-1 and vm-ns for another machine.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: vm-1, namespace: vm-ns, labels: {app: antrea}}
@@ -19,6 +19,7 @@ metadata: {name: "antrea-external-node:vm-ns:vm-1", namespace: vm-ns, labels: {a
 rules:
   # Its own ExternalNode. It cannot change the labels by which policies select it.
   - {apiGroups: [crd.antrea.io], resources: [externalnodes], resourceNames: [vm-1], verbs: [list, watch]}
+  # antrea-controller lets the account act only for the ExternalNodes of this rule.
   - {apiGroups: [crd.antrea.io], resources: [externalnodes/status], resourceNames: [vm-1], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -31,7 +32,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: "antrea-external-node:vm-ns:vm-1", namespace: kube-system, labels: {app: antrea}}
 rules:
-  # Where antrea-controller is, and whose certificate it shows.
+  # Find antrea-controller and verify its certificate.
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-ca], verbs: [get]}
 ---
@@ -45,7 +46,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: "antrea-external-node:vm-ns:vm-1", labels: {app: antrea}}
 rules:
-  # What antrea-controller has computed, and what has come of it.
+  # Watch computed policies and report their status.
   - {nonResourceURLs: [/agentwatch], verbs: [get]}
   - {nonResourceURLs: [/agentreports], verbs: [post]}
   - {apiGroups: [controlplane.antrea.io], resources: [nodestatssummaries], verbs: [create]}

@@ -14,7 +14,7 @@ rules:
   - {apiGroups: [""], resources: [pods, nodes, services], verbs: [list, watch]}
   # The cluster's UUID.
   - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
-  # Its own API: who asks, and whom kube-apiserver trusts.
+  # Authenticate and authorize API clients, and publish the CA to kube-apiserver.
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
   - {apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create]}
   - {apiGroups: [apiregistration.k8s.io], resources: [apiservices], resourceNames: [v1alpha1.flow.antrea.io], verbs: [get, patch]}
@@ -25,7 +25,7 @@ metadata: {name: flow-aggregator-role-binding, labels: {app: flow-aggregator}}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: flow-aggregator-role}
 subjects: [{kind: ServiceAccount, name: flow-aggregator, namespace: flow-aggregator}]
 ---
-# Its certificates.
+# Lets the aggregator manage its certificates.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: flow-aggregator-role, namespace: flow-aggregator, labels: {app: flow-aggregator}}
@@ -53,7 +53,7 @@ metadata: {name: flow-aggregator-role-binding, namespace: kube-system, labels: {
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: flow-aggregator-role}
 subjects: [{kind: ServiceAccount, name: flow-aggregator, namespace: flow-aggregator}]
 ---
-# What agents need to connect.
+# Lets agents read the credentials for connecting to the aggregator.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: flow-aggregator-exporter-role, namespace: flow-aggregator, labels: {app: flow-aggregator}}
@@ -67,9 +67,10 @@ metadata: {name: flow-aggregator-exporter-role-binding, namespace: flow-aggregat
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: flow-aggregator-exporter-role}
 subjects: [{kind: ServiceAccount, name: antrea-agent, namespace: kube-system}]
 ---
-# For people. Bound in a Namespace, it shows the flows that have an end there.
+# For users. Bound in a Namespace, it grants access to flows with a source or destination there.
+# flows/peers adds the names, labels and policies of peers in other Namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: antrea-flow-reader, labels: {app: flow-aggregator}}
 rules:
-  - {apiGroups: [flow.antrea.io], resources: [flows], verbs: [list, watch]}
+  - {apiGroups: [flow.antrea.io], resources: [flows, flows/peers], verbs: [list, watch]}

@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: flow-aggregator, namespace: flow-aggregator, labels: {app: flow-aggregator}}
 spec:
-  # Both halves of a flow must reach the same process. More replicas are for the mode Proxy.
+  # Both nodes' records of a flow must reach the same process. Only Proxy mode supports more replicas.
   replicas: 1
   strategy: {type: Recreate}
   selector: {matchLabels: {app: flow-aggregator}}
@@ -76,7 +76,7 @@ spec:
                   items:
                     - {key: tls.crt, path: certs/flow-collector/tls.crt}
                     - {key: tls.key, path: certs/flow-collector/tls.key}
-        # With a PersistentVolumeClaim in its place, stored flows outlive the Pod.
+        # Use a PersistentVolumeClaim instead to keep stored flows when the Pod is replaced.
         - {name: store, emptyDir: {}}
         - {name: run, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
         - {name: tmp, emptyDir: {}}

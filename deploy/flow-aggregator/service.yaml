@@ -10,7 +10,7 @@ spec:
     - {name: flowstream-grpc, port: 14740, protocol: TCP, targetPort: 14740}
     - {name: api, port: 443, protocol: TCP, targetPort: 10348}
 ---
-# The aggregator puts its CA into it as caBundle.
+# The aggregator sets the caBundle.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata: {name: v1alpha1.flow.antrea.io, labels: {app: flow-aggregator}}

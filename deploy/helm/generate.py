@@ -12,14 +12,16 @@ from typing import Any
 
 import yaml
 
-import agent.features
+import agent.registry
 import controller.features
 from agent.config import AgentConfig
 from aggregator.config import READ_ONCE, AggregatorConfig
+from antctl.multicluster import manifests as multicluster
 from controller.config import ControllerConfig
 from deploy.helm import parts, values
 from deploy.helm.parts import Document
 from runtime.features import GATES, REMOVED
+from runtime.version import VERSION
 
 CHARTS = Path(__file__).parent
 DEPLOY = CHARTS.parent
@@ -31,14 +33,24 @@ FILES: values.Files = {
         AgentConfig,
         {"agent.": "", "ovs.bridgeName": "ovsBridge", "ovs.datapathType": "ovsDatapathType"},
     ),
-    CONTROLLER: (ControllerConfig, {"controller.": "", "ipsec.csrSigner.": "ipsecCSRSigner."}),
+    CONTROLLER: (
+        ControllerConfig,
+        {
+            "controller.": "",
+            "ipsec.csrSigner.": "ipsecCSRSigner.",
+            "nodeIPAM.enable": "nodeIPAM.enableNodeIPAM",
+        },
+    ),
 }
-IDLE = ("ovs.hwOffload", "agent.kubeletRootDir", "agent.antreaSysctlInit.", "testing.", "whereabouts.")
+IDLE = ("ovs.hwOffload", "agent.antreaSysctlInit.", "testing.", "whereabouts.")
 CONTAINERS = {
     "install-cni": "agent.installCNI",
     "antrea-agent": "agent.antreaAgent",
     "antrea-ovs": "agent.antreaOVS",
     "antrea-ipsec": "agent.antreaIPsec",
+    "antrea-bgp": "agent.antreaBGP",
+    "antrea-nftables": "agent.antreaNFTables",
+    "antrea-suricata": "agent.antreaSuricata",
     "antrea-controller": "controller.antreaController",
 }
 
@@ -53,9 +65,9 @@ def _schema(shape: Document) -> str:
 
 
 def _gates() -> Iterator[Document]:
-    """Each goes to the daemons that have it, if one of them heeds it."""
+    """Yield a settings row per feature gate. If any daemon uses a gate, all that declare it receive it."""
     heeded = {
-        AGENT: {gate for each in agent.features.FEATURES for gate in each.gates},
+        AGENT: {gate for each in agent.registry.FEATURES for gate in each.gates},
         CONTROLLER: {gate for each in controller.features.FEATURES if each.built for gate in each.gates},
     }
     for name, gate in {**GATES, **REMOVED}.items():
@@ -97,7 +109,11 @@ def _antrea() -> Iterator[tuple[str, str]]:
     read = {source.name: list(parts.read(source)) for source in sources}
     yield from ((f"generated/{name}.yaml", _rows(documents)) for name, documents in read.items() if documents)
     yield "generated/antrea-cni.conflist", (DEPLOY / "base/config/antrea-cni.conflist").read_text()
-    of_manifests = dict(_workload_defaults(read["base"] + read["ipsec"]))
+    for name in ("alerts.yaml", "grafana-dashboard.json"):
+        yield f"generated/{name}", (DEPLOY / "monitoring" / name).read_text()
+    # The agent's DaemonSet comes later than BIRD's, so its Pod settings win.
+    workloads = ("bgp-speaker", "nftables-owner", "suricata", "base", "ipsec")
+    of_manifests = dict(_workload_defaults([each for name in workloads for each in read[name]]))
     text = values.with_defaults((CHARTS / "antrea/values.yaml").read_text(), of_manifests)
     yield "values.yaml", text
     defaults, gates = yaml.safe_load(text), list(_gates())
@@ -121,6 +137,7 @@ def _flow_aggregator() -> Iterator[tuple[str, str]]:
         yield name, "{{- /* " + NOTICE + " */}}\n" + (CHARTS / "antrea" / name).read_text()
     (pod,) = (each["spec"]["template"]["spec"] for each in documents if each["kind"] == "Deployment")
     of_manifests = pod | dict(values.leaves(yaml.safe_load(shipped)))
+    del of_manifests["flowStreamService.requireAuthentication"]  # its default depends on the cluster
     of_manifests["flowAggregator.resources"] = pod["containers"][0]["resources"]
     text = values.with_defaults((CHARTS / "flow-aggregator/values.yaml").read_text(), of_manifests)
     yield "values.yaml", text
@@ -130,10 +147,31 @@ def _flow_aggregator() -> Iterator[tuple[str, str]]:
     yield "values.schema.json", _schema(defaults)
 
 
+def _multicluster() -> Iterator[tuple[str, str]]:
+    for role in multicluster.ROLES:
+        yield f"generated/{role}.yaml", _rows(yaml.safe_load_all(multicluster.template(role)))
+    crds = {role: multicluster.crds(role) for role in multicluster.ROLES}
+    rows = ({"roles": [role for role in crds if crd in crds[role]], "object": crd} for crd in crds["both"])
+    yield "generated/crds.yaml", _rows(rows)
+    schema = json.loads(_schema(yaml.safe_load((CHARTS / "antrea-multicluster/values.yaml").read_text())))
+    schema["properties"]["role"]["enum"] = list(multicluster.ROLES)
+    schema["properties"]["leaderNamespace"]["pattern"] = "^[a-z0-9-]{1,63}$"
+    yield "values.schema.json", json.dumps(schema) + "\n"
+
+
 def outdated() -> dict[Path, str]:
-    """Files, and what should be in them."""
-    charts = {"antrea": _antrea(), "flow-aggregator": _flow_aggregator()}
+    """Return the expected content of each generated file that is missing or stale."""
+    charts = {
+        "antrea": _antrea(),
+        "flow-aggregator": _flow_aggregator(),
+        "antrea-multicluster": _multicluster(),
+    }
     wanted = {CHARTS / chart / name: text for chart, files in charts.items() for name, text in files}
+    for role in multicluster.ROLES:
+        text = multicluster.substitute(multicluster.template(role), role)
+        wanted[DEPLOY / "multicluster" / role / "objects.yaml"] = f"# {NOTICE} See ../templates.\n{text}"
+    for path in CHARTS.glob("*/Chart.yaml"):
+        wanted[path] = values.with_defaults(path.read_text(), {"version": VERSION})
     return {path: text for path, text in wanted.items() if not path.exists() or path.read_text() != text}
 
 

@@ -1,4 +1,4 @@
-"""What a directory of kustomize adds by itself, as data for a chart's templates: objects and patches."""
+"""Convert a kustomize directory's own objects and patches into data for chart templates."""
 
 from __future__ import annotations
 
@@ -12,13 +12,16 @@ import yaml
 Document = dict[str, Any]
 
 _IN_CONTAINERS = re.compile(
-    r"/spec/template/spec/(?P<list>containers|initContainers)/"
+    r"/spec/template/spec/(?P<list>containers|initContainers|volumes)/"
     r"(-|(?P<index>\d+)(/(?P<field>args|env|volumeMounts)(/-)?)?)"
 )
 
 
 def read(directory: Path) -> Iterator[Document]:
-    """ConfigMaps come without their files. Raises ValueError for a patch that templates cannot apply."""
+    """Yield a kustomization's objects and patches; generated ConfigMaps have no data.
+
+    Raises ValueError for a patch that the templates cannot apply.
+    """
     kustomization = yaml.safe_load((directory / "kustomization.yaml").read_text())
     for name in kustomization.get("resources", ()):
         if (directory / name).is_file():

@@ -1,4 +1,4 @@
-"""What follows from a chart's values.yaml: its schema, and which key of which file each value sets."""
+"""Derive the schema and the value-to-configuration-key mapping from a chart's values.yaml."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from deploy.helm.parts import Document
 from runtime import config
 
 _TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
-_OPEN = ("resources", "nodeSelector", "updateStrategy")  # Kubernetes knows their keys, as those of {}
-_DIGITS = ("tag", "configFileMode", "observationDomainID")  # texts that --set takes for numbers
+_OPEN = ("resources", "nodeSelector", "updateStrategy")  # Kubernetes validates their keys
+_DIGITS = ("tag", "configFileMode", "observationDomainID")  # strings that --set parses as numbers
 
 Files = Mapping[str, tuple[type[config.Section], Mapping[str, str]]]
 
@@ -24,7 +24,7 @@ def _is_section(name: str, value: object) -> bool:
 
 
 def leaves(values: Document, prefix: str = "") -> Iterator[tuple[str, Any]]:
-    """Dotted names, and defaults."""
+    """Yield the dotted name and default of each leaf value."""
     for name, value in values.items():
         if _is_section(name, value):
             yield from leaves(value, f"{prefix}{name}.")
@@ -33,7 +33,7 @@ def leaves(values: Document, prefix: str = "") -> Iterator[tuple[str, Any]]:
 
 
 def sections(values: Document, path: tuple[str, ...] = ()) -> Iterator[Document]:
-    """Outer ones first, each with the defaults that stand directly in it."""
+    """Yield each section with the defaults of its direct children, outermost first."""
     for name, value in values.items():
         if _is_section(name, value):
             own = {key: each for key, each in value.items() if not _is_section(key, each)}
@@ -42,7 +42,7 @@ def sections(values: Document, path: tuple[str, ...] = ()) -> Iterator[Document]
 
 
 def schema(value: Any, name: str = "") -> Document:
-    """With it Helm refuses a misspelt name and a wrong type."""
+    """Build the JSON schema with which Helm rejects unknown names and wrong types."""
     if _is_section(name, value):
         properties = {key: schema(each, key) for key, each in value.items()}
         if not name:  # what a parent chart passes down
@@ -71,10 +71,11 @@ def settings(
     files: Files,
     idle: tuple[str, ...],
 ) -> Iterator[Document]:
-    """The rows that templates/_settings.tpl reads; one without keys has no effect.
+    """Yield the rows for templates/_settings.tpl. A row without keys has no effect.
 
-    ``files``: by name, a file's shape, and those beginnings of values' names that are others in it.
-    ``idle``: beginnings of values that neither a file nor a template has a use for."""
+    ``files`` maps a file name to its config class and its {value prefix: key prefix} renames. ``idle`` lists
+    the prefixes of values that no file or template uses.
+    """
     known = {file: keys_of(shape) for file, (shape, _) in files.items()}
     for name, default in leaves(values):
         keys = {}
@@ -88,7 +89,7 @@ def settings(
 
 
 def with_defaults(text: str, defaults: Mapping[str, Any]) -> str:
-    """values.yaml with these defaults, which it has in flow style. Comments stay."""
+    """Replace the given flow-style defaults in the text of values.yaml, preserving comments."""
     present = dict(leaves(yaml.safe_load(text)))
     for name, default in defaults.items():
         if present.get(name, default) != default:

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Makes the container image: an OCI archive, from files alone, without network and container runtime.
+"""Build the container image as a reproducible OCI archive, without a network or container runtime.
 
     python deploy/image/build.py DIR ARCHIVE [--name antrea-py:latest] [--cache DIR]
 
-DIR is what deploy/image/fetch.py has fetched. Three layers: Debian's packages, the Python packages that the
-project needs, the project. The maintainer scripts of Debian's packages are not run; what the programs in the
-image need of them is done here. Equal input gives an equal archive.
+DIR is the output of deploy/image/fetch.py. The layers are Debian packages, Python dependencies and the
+project. Debian maintainer scripts are not run; this script performs the steps that the image needs.
+Prefer the Dockerfile. The tests use this module to assemble the images of their Pods.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent))
 import oci
 
 PROJECT = Path(__file__).resolve().parents[2]
-EPOCH = int(os.environ.get("SOURCE_DATE_EPOCH", "1767225600"))  # 2026-01-01: no file tells when it was built
+EPOCH = int(os.environ.get("SOURCE_DATE_EPOCH", "1767225600"))  # 2026-01-01, for reproducibility
 SITE = PurePosixPath("usr/local/lib/python3.11/dist-packages")  # Debian's Python looks here
 LIBRARIES = ("usr/lib/python3.11/", "usr/lib/python3/")  # Debian's own modules
 MERGED = ("bin", "sbin", "lib", "lib64")  # links into usr/ on Debian 12
@@ -38,7 +38,7 @@ LINKS = {
     # Debian makes these when it configures the packages.
     "usr/sbin/ovs-vswitchd": "../lib/openvswitch-switch/ovs-vswitchd",
     "usr/bin/awk": "mawk",
-    "usr/local/bin/python3": "../../bin/python3",  # antrea-cni starts the interpreter that lies beside it
+    "usr/local/bin/python3": "../../bin/python3",  # antrea-cni runs the python3 in its own directory
     "var/run": "/run",
     "host/run": "var/run",  # a runtime may name a pod's network namespace by either path
 }
@@ -62,11 +62,11 @@ FOLDERS = (
 
 
 class BuildError(Exception):
-    """The image is not made; the text says what is missing."""
+    """The image build failed."""
 
 
 def _merged(name: str) -> str:
-    """A path of a package as it is on a file system where /bin is /usr/bin."""
+    """Translate a package path to the merged-/usr layout, where /bin is /usr/bin."""
     path = name.removeprefix("./").strip("/")
     first, _, rest = path.partition("/")
     return f"usr/{path}" if first in MERGED and rest else path
@@ -98,7 +98,7 @@ def debian(packages: list[Path]) -> dict[str, tuple[tarfile.TarInfo, bytes | Non
     for package in packages:
         done = subprocess.run(["dpkg-deb", "--fsys-tarfile", str(package)], capture_output=True, check=False)
         if done.returncode != 0:
-            raise BuildError(f"{package} is no Debian package: {done.stderr.decode().strip()}")
+            raise BuildError(f"{package} is not a Debian package: {done.stderr.decode().strip()}")
         with tempfile.TemporaryFile() as file:
             file.write(done.stdout)
             file.seek(0)
@@ -127,7 +127,7 @@ def debian(packages: list[Path]) -> dict[str, tuple[tarfile.TarInfo, bytes | Non
 def _bytecode(
     files: dict[str, tuple[tarfile.TarInfo, bytes | None]],
 ) -> dict[str, tuple[tarfile.TarInfo, bytes]]:
-    """Of Debian's Python modules, which are compiled when their packages are configured."""
+    """Compile Debian's Python modules, as the packages' maintainer scripts would."""
     with tempfile.TemporaryDirectory() as scratch:
         for name, (_, content) in files.items():
             if name.startswith(LIBRARIES) and name.endswith(".py") and content is not None:
@@ -143,10 +143,10 @@ def _bytecode(
 
 
 def compile_all(directory: Path, root: Path) -> None:
-    """Every module below the directory, of the file system that begins at ``root``."""
+    """Compile all modules under ``directory``, recording paths as if ``root`` were /."""
     compileall.compile_dir(
         directory, quiet=2, workers=0, stripdir=str(root), prependdir="/",
-        invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH,  # no times in an image that has none
+        invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH,  # file times are fixed
     )  # fmt: skip
 
 
@@ -173,7 +173,7 @@ def project_wheel(wheels: Path, target: Path) -> Path:
 
 
 def unpack(wheels: list[Path], root: Path) -> None:
-    """Wheels into ``root``: modules below SITE, compiled, and their commands as scripts in usr/local/bin."""
+    """Install wheels into ``root``: compiled modules under SITE, scripts in usr/local/bin."""
     site, scripts = root / SITE, root / "usr/local/bin"
     site.mkdir(parents=True)
     scripts.mkdir(parents=True)
@@ -186,9 +186,9 @@ def unpack(wheels: list[Path], root: Path) -> None:
                     shutil.copytree(data / kind, place, dirs_exist_ok=True)
             shutil.rmtree(data)
     for service in site.glob("botocore/data/*"):  # descriptions of hundreds of AWS's services
-        if service.is_dir() and service.name not in ("s3", "sts"):
+        if service.is_dir() and service.name not in ("ec2", "s3", "sts"):
             shutil.rmtree(service)
-    for script in site.rglob("*.sh"):  # zipfile forgets modes
+    for script in site.rglob("*.sh"):  # zipfile drops file modes
         script.chmod(0o755)
     for script in scripts.iterdir():
         text = script.read_bytes()
@@ -232,7 +232,7 @@ def python_layer(wheels: list[Path], about: str) -> oci.Layer:
 def cached(
     cache: Path | None, make: Callable[[list[Path], str], oci.Layer], parts: list[Path], about: str
 ) -> oci.Layer:
-    """The layer of the last build, if its parts and these scripts are the same."""
+    """Build a layer, or reuse the cached one if its inputs and the build scripts are unchanged."""
     if cache is None:
         return make(parts, about)
     key = hashlib.sha256(f"{sys.version} {EPOCH}".encode())
@@ -251,7 +251,7 @@ def cached(
 
 
 def build(directory: Path, archive: Path, name: str, cache: Path | None = None) -> None:
-    """Raises BuildError and OSError."""
+    """Build the image archive from the fetched packages. Raises BuildError and OSError."""
     packages, wheels = sorted(directory.glob("*.deb")), sorted(directory.glob("*.whl"))
     if not packages or not wheels:
         raise BuildError(
@@ -261,7 +261,7 @@ def build(directory: Path, archive: Path, name: str, cache: Path | None = None) 
         raise BuildError(
             f"the image has Python 3.11 and is compiled with it; this is {sys.version.split()[0]}"
         )
-    building = ("setuptools-", "wheel-", "packaging-")  # of the wheel, not of the image
+    building = ("setuptools-", "wheel-", "packaging-")  # build-time dependencies only
     needed = [wheel for wheel in wheels if not wheel.name.startswith(building)]
     with tempfile.TemporaryDirectory() as scratch:
         layers = [

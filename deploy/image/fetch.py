@@ -1,45 +1,47 @@
 #!/usr/bin/env python3
-"""Fetches what the image is made of into a directory: Debian's packages and Python's wheels.
+"""Download the image's Debian packages and Python wheels into a directory.
 
     python deploy/image/fetch.py DIR
 
-This is the step that needs a network; deploy/image/build.py does without. Debian packages come through apt as
-this machine is configured, for its release and architecture, dependencies included as on an empty system;
-wheels through pip, for Debian's Python.
+Only this step of the build needs a network. apt uses this machine's sources, release and architecture, and
+resolves dependencies as on an empty system. pip downloads wheels for Debian's Python.
 """
 
 from __future__ import annotations
 
 import os
+import platform
 import subprocess
 import sys
 import tempfile
-import tomllib
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 PROJECT = HERE.parents[1]
-CONSTRAINTS = PROJECT / "tools/constraints.txt"
+LOCK = HERE / "requirements.txt"
 PYTHON = "3.11"  # of Debian 12
-PLATFORMS = ("manylinux_2_28_x86_64", "manylinux_2_17_x86_64", "manylinux2014_x86_64")
+GLIBC_TAGS = ("2014", *(f"_2_{minor}" for minor in range(17, 37)))  # Debian 12 has glibc 2.36
+# The Dockerfile gets these from its base image.
+ESSENTIAL = (
+    "base-files", "coreutils", "dash", "findutils", "grep", "hostname", "libc-bin", "sed", "usr-is-merged",
+    "util-linux",
+)  # fmt: skip
 
 
 def packages() -> list[str]:
     lines = (HERE / "packages.txt").read_text().splitlines()
-    return [line for line in lines if line and not line.startswith("#")]
+    return [*ESSENTIAL, *(line for line in lines if line and not line.startswith("#"))]
 
 
 def wheels() -> list[str]:
-    """The project's dependencies, and what building its own wheel takes."""
-    with (PROJECT / "pyproject.toml").open("rb") as file:
-        document = tomllib.load(file)
-    project, building = document["project"], document["build-system"]["requires"]
-    return [*project["dependencies"], *project["optional-dependencies"]["sinks"], *building]
+    """Return the lock file's requirements, each with its hashes."""
+    lines = LOCK.read_text().replace("\\\n", "").splitlines()
+    return [line for line in lines if not line.startswith("#")]
 
 
 def stamp() -> str:
-    """Changes with what is to be fetched; a directory that is complete holds it in ``fetched``."""
-    return "\n".join([*packages(), *wheels(), CONSTRAINTS.read_text()])
+    """Return a fingerprint of the download list. A complete directory stores it in ``fetched``."""
+    return "\n".join([*packages(), *wheels()])
 
 
 def complete(directory: Path) -> bool:
@@ -48,7 +50,7 @@ def complete(directory: Path) -> bool:
 
 
 def fetch_packages(target: Path, names: list[str]) -> None:
-    """Debian's packages and everything that they depend on. Raises CalledProcessError."""
+    """Download Debian packages with all their dependencies. Raises CalledProcessError."""
     (target / "partial").mkdir(parents=True, exist_ok=True)
     apt = "apt-get"
     if any(name.endswith("-backports") for name in names):
@@ -66,32 +68,22 @@ def fetch_packages(target: Path, names: list[str]) -> None:
         )  # fmt: skip
 
 
-def fetch_wheels(target: Path) -> None:
-    """With the versions that the tests ran with, or the newest where those cannot be had. Raises
-    CalledProcessError."""
-    try:
-        _fetch_wheels(target, ["--constraint", str(CONSTRAINTS)])
-    except subprocess.CalledProcessError:
-        print(f"fetch: not with the versions of {CONSTRAINTS}: with the newest", file=sys.stderr)
-        for path in target.glob("*.whl"):
-            path.unlink()
-        _fetch_wheels(target, [])
-
-
-def _fetch_wheels(target: Path, versions: list[str]) -> None:
-    pip = [sys.executable, "-m", "pip", "-q", "--disable-pip-version-check"]
-    # There are only sources of the newer ones. Without OVS's headers this is a wheel for all platforms.
-    subprocess.run(
-        [*pip, "wheel", "--no-deps", "--wheel-dir", str(target), *versions, "ovs"],
-        check=True, stdout=sys.stderr,
+def fetch_wheels(target: Path, machine: str = platform.machine()) -> None:
+    """Download the locked wheels for an architecture, such as aarch64. Raises CalledProcessError."""
+    # Recent ovs releases are source-only. Without OVS headers, they build a pure Python wheel.
+    sources = [each for each in wheels() if each.startswith("ovs==")]
+    _pip(sources, "wheel", f"--wheel-dir={target}")
+    _pip(
+        [each for each in wheels() if each not in sources],
+        "download", f"--dest={target}", "--only-binary=:all:", f"--python-version={PYTHON}",
+        *(f"--platform=manylinux{tag}_{machine}" for tag in GLIBC_TAGS),
     )  # fmt: skip
-    platforms = [word for platform in PLATFORMS for word in ("--platform", platform)]
+
+
+def _pip(requirements: list[str], *arguments: str) -> None:
     subprocess.run(
-        [
-            *pip, "download", "--dest", str(target), "--find-links", str(target), "--only-binary=:all:",
-            "--python-version", PYTHON, "--implementation", "cp", *platforms, *versions, *wheels(),
-        ],
-        check=True, stdout=sys.stderr,
+        [sys.executable, "-m", "pip", "-q", *arguments, "--no-deps", "--require-hashes", "-r", "/dev/stdin"],
+        input="\n".join(requirements), text=True, check=True, stdout=sys.stderr,
     )  # fmt: skip
 
 

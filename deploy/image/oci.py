@@ -63,7 +63,7 @@ class Image:
     config: dict[str, Any] = field(default_factory=dict)  # Env, Cmd, Labels, WorkingDir
 
     def write(self, path: str) -> None:
-        """Raises OSError."""
+        """Write the OCI archive to ``path``. Raises OSError."""
         blobs: dict[str, bytes] = {layer_digest(layer): layer.blob for layer in self.layers}
 
         def add(data: bytes, media: str) -> dict[str, Any]:

@@ -1,4 +1,7 @@
-"""The container image and its parts, which are kept between runs."""
+"""Build the Dockerfile with buildah, on a base image made from Debian's packages. All tiers use the result.
+
+No container registry is contacted. Layers are cached in ``$XDG_CACHE_HOME/antrea-py/container-image``.
+"""
 
 from __future__ import annotations
 
@@ -8,20 +11,20 @@ import importlib.util
 import json
 import os
 import shutil
+import ssl
 import subprocess
 import sys
 import tarfile
+import tempfile
 from pathlib import Path
 from types import ModuleType
 
 ROOT = Path(__file__).parents[2]
-PARTS = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "antrea-py", "image")
-UNPACKED = PARTS.with_name("built-image") / "root"
-NAME = "registry.example/antrea-py:0.1.0"
-SOURCES = (
-    "agent", "aggregator", "antctl", "apis", "apiserver", "client", "computation", "controller", "deploy",
-    "lab", "openapi", "runtime", "tools",
-)  # fmt: skip
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "antrea-py", "container-image")
+UNPACKED = CACHE / "root"
+NAME = "registry.example/antrea-py:0.2.0"
+BASE = "localhost/debian:12"
+MAX_CACHED_IMAGES = 100  # every build adds a few intermediate images
 
 
 def script(name: str) -> ModuleType:
@@ -35,51 +38,93 @@ def script(name: str) -> ModuleType:
 
 
 def why_not() -> str | None:
-    """The sentence to skip the image's tests with, or None."""
+    """Return the reason to skip the image's tests, or None."""
     if os.geteuid() != 0:
         return "the image is unpacked and its commands are run in a root of their own: run the tests as root"
-    if not script("fetch").complete(PARTS):
-        return f"{PARTS} does not hold what the image is made of: `tools/setup --kubernetes` fetches it"
+    if not (shutil.which("buildah") and shutil.which("mmdebstrap")):
+        return "the image is built with buildah and mmdebstrap: `tools/setup --kubernetes` installs them"
     return None
 
 
-def build(target: Path, *options: str | Path) -> None:
-    """In a network namespace without a link. Raises CalledProcessError."""
-    command = [sys.executable, ROOT / "deploy/image/build.py", PARTS, target, "--name", NAME]
-    subprocess.run(["unshare", "--net", *command, *options], check=True)
-
-
 def archive() -> Path:
-    """One for all tiers, made anew when something that goes into it is another. Raises CalledProcessError."""
-    directory = PARTS.with_name("built-image")
-    directory.mkdir(parents=True, exist_ok=True)
-    with (directory / ".lock").open("w") as lock:
+    """Return the image as `docker save` writes it, rebuilt if outdated. Raises CalledProcessError."""
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with (CACHE / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        subprocess.run([sys.executable, ROOT / "deploy/image/fetch.py", PARTS], check=True)
-        target = directory / f"antrea-py-{_digest()}.tar"
+        target = CACHE / f"antrea-py-{_digest()}.tar"
         if not target.exists():
-            for old in directory.glob("*.tar"):
+            for old in CACHE.glob("*.tar"):
                 old.unlink()
-            build(directory / "new.tar", "--cache", directory)
-            (directory / "new.tar").rename(target)
+            _build(CACHE / "new.tar")
+            (CACHE / "new.tar").rename(target)
     return target
+
+
+def _run(*words: str | Path) -> str:
+    """Run a build tool and return its output. Its mounts and child processes end with it."""
+    isolated = ["unshare", "--mount", "--pid", "--mount-proc", "--kill-child"]
+    done = subprocess.run([*isolated, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True)
+    if done.returncode != 0:
+        print(done.stdout[-3000:], done.stderr[-3000:], file=sys.stderr)
+    done.check_returncode()
+    return done.stdout.strip()
+
+
+def _buildah(*words: str | Path) -> str:
+    return _run(
+        "buildah", f"--root={CACHE}/storage", f"--runroot={CACHE}/run", "--storage-driver=overlay", *words
+    )
+
+
+def _build(target: Path) -> None:
+    if len(_buildah("images", "--all", "--quiet").split()) > MAX_CACHED_IMAGES:
+        _buildah("rmi", "--all", "--force")
+    if BASE not in _buildah("images", "--format={{.Name}}:{{.Tag}}").split():
+        _build_base()
+    _buildah(
+        "build",
+        "--layers",
+        "--pull-never",
+        "--isolation=chroot",
+        f"--build-arg=BASE={BASE}",
+        f"--tag={NAME}",
+        ROOT,
+    )
+    _buildah("push", NAME, f"docker-archive:{target}:{NAME}")
+
+
+def _build_base() -> None:
+    """Create a minimal Debian 12 image whose pip trusts the same CAs as this machine."""
+    with tempfile.TemporaryDirectory() as scratch:
+        Path(scratch).chmod(0o755)  # apt downloads as an unprivileged user
+        root = Path(scratch, "root")
+        excluded = [
+            f"--dpkgopt=path-exclude=/usr/share/{name}/*" for name in ("doc", "info", "locale", "man")
+        ]
+        _run(
+            "mmdebstrap", "--variant=apt", '--aptopt=Acquire::Retries "3"',
+            '--aptopt=Acquire::Languages "none"',
+            "--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr", "--dpkgopt=force-unsafe-io", *excluded,
+            "bookworm", root,
+        )  # fmt: skip
+        if certificates := os.environ.get("PIP_CERT") or ssl.get_default_verify_paths().cafile:
+            shutil.copy(certificates, root / "etc/pip-ca.crt")
+            (root / "etc/pip.conf").write_text("[global]\ncert = /etc/pip-ca.crt\ntimeout = 180\n")
+        shutil.rmtree(root / "dev")  # the container runtime provides the devices
+        (root / "dev").mkdir()
+        Path(scratch, "Dockerfile").write_text("FROM scratch\nCOPY root /\n")
+        _buildah("build", "--isolation=chroot", f"--tag={BASE}", scratch)
 
 
 def unpack(source: Path, root: Path) -> None:
     """The image's file system, as a runtime makes it."""
-    with tarfile.open(source) as layout:
-
-        def read(name: str) -> bytes:
-            member = layout.extractfile(name.replace("sha256:", "blobs/sha256/"))
-            assert member is not None
-            return member.read()
-
-        manifest = json.loads(read(json.loads(read("index.json"))["manifests"][0]["digest"]))
-        for layer in manifest["layers"]:
-            blob = read(layer["digest"])
-            assert len(blob) == layer["size"]
-            flags = "-xz" if layer["mediaType"].endswith("gzip") else "-x"
-            subprocess.run(["tar", flags, "-C", root], input=blob, check=True)
+    with tarfile.open(source) as saved:
+        (manifest,) = json.load(saved.extractfile("manifest.json"))
+        for layer in manifest["Layers"]:
+            subprocess.run(["tar", "-x", "-C", root], input=saved.extractfile(layer).read(), check=True)
+            for whiteout in list(root.rglob(".wh.*")):  # marks a file that the layer deletes
+                deleted = whiteout.with_name(whiteout.name.removeprefix(".wh."))
+                subprocess.run(["rm", "-rf", whiteout, deleted], check=True)
 
 
 def keep_unpacked() -> None:
@@ -94,10 +139,19 @@ def keep_unpacked() -> None:
             stamp.touch()
 
 
+def context() -> list[str]:
+    """Return the files and directories that .dockerignore admits to the build."""
+    return [line[1:] for line in (ROOT / ".dockerignore").read_text().splitlines() if line.startswith("!")]
+
+
 def _digest() -> str:
-    digest = hashlib.sha256(f"{sys.version} {(PARTS / 'fetched').stat().st_mtime_ns}".encode())
-    sources = sorted(path for folder in SOURCES for path in (ROOT / folder).rglob("*"))
-    for path in [ROOT / "pyproject.toml", ROOT / "README.md", ROOT / "LICENSE", *sources]:
-        if path.is_file() and path.parent.name != "__pycache__" and ROOT / "deploy/helm" not in path.parents:
-            digest.update(f"{path.relative_to(ROOT)}\0".encode() + path.read_bytes())
+    digest = hashlib.sha256(NAME.encode())
+    for name in ("Dockerfile", *context()):
+        for path in (ROOT / name, *sorted((ROOT / name).rglob("*"))):
+            if path.is_file() and path.parent.name != "__pycache__":
+                digest.update(f"{path.relative_to(ROOT)}\0".encode() + path.read_bytes())
     return digest.hexdigest()[:16]
+
+
+if __name__ == "__main__":
+    print(archive())

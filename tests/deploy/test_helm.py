@@ -19,9 +19,11 @@ from tests.kubernetes import binaries
 
 rendering = pytest.mark.kubernetes
 
+GATEWAY = "featureGates.Multicluster=true,multicluster.enableGateway=true"
 IPSEC = "trafficEncryptionMode=ipsec,tunnelType=gre"
 VARIANTS = {
     "base": "crds.install=true",
+    "overlays/bgp": "featureGates.BGPPolicy=true",
     "overlays/hybrid": "trafficEncapMode=hybrid",
     "overlays/no-encap": "trafficEncapMode=noEncap",
     "overlays/network-policy-only": "trafficEncapMode=networkPolicyOnly",
@@ -30,6 +32,11 @@ VARIANTS = {
     "overlays/ipsec": IPSEC,
     "overlays/ipsec-certificates": f"{IPSEC},ipsec.authenticationMode=cert,featureGates.IPsecCertAuth=true",
     "components/high-availability": "controller.replicas=3",
+    "components/egress-aws": "egressAWS.enable=true",
+    "components/nftables-owner": "agent.extraConfig.protectNFTables=true",
+    "components/suricata": "featureGates.L7NetworkPolicy=true",
+    "components/node-ipam": "nodeIPAM.enable=true,nodeIPAM.clusterCIDRs={10.10.0.0/16}",
+    "components/secondary-network": "featureGates.SecondaryNetwork=true,featureGates.AntreaIPAM=true",
     "components/namespace-label": "webhooks.labelsMutator.enable=true",
 }
 OF_HELM = ("checksum/config", "antrea.io/from-values", "helm.sh/resource-policy")
@@ -42,7 +49,9 @@ def rendered(settings: str = "", given: Any = None) -> helm.Objects:
 
 def kustomized(directory: Path, crds: bool = False) -> helm.Objects:
     texts = subprocess.check_output([binaries.require("kubectl"), "kustomize", directory], text=True)
-    of_crds = re.compile("^kind: CustomResourceDefinition|^  name: aggregate-", re.MULTILINE)
+    of_crds = re.compile(
+        "^kind: CustomResourceDefinition|^  name: aggregate-(?!antrea-diagnostics)", re.MULTILINE
+    )
     wanted = (text for text in texts.split("\n---\n") if crds or not of_crds.search(text))
     return helm.objects("\n---\n".join(wanted))
 
@@ -65,7 +74,7 @@ def test_every_overlay_and_component_has_values() -> None:
     found = {
         f"{kind}/{name}" for kind in ("overlays", "components") for name in os.listdir(generate.DEPLOY / kind)
     }
-    assert found - set(VARIANTS) == {"components/pod-ranges"}, "which is part of those that encrypt"
+    assert found - set(VARIANTS) == {"components/bgp-speaker", "components/pod-ranges"}, "parts of overlays"
 
 
 def test_a_default_of_the_manifests_replaces_that_of_the_values() -> None:
@@ -80,7 +89,11 @@ def test_helm_and_kustomize_render_the_same(variant: str, tmp_path: Path) -> Non
     base, own = (os.path.relpath(generate.DEPLOY / each, tmp_path.resolve()) for each in ("base", variant))
     parts = {"resources": [base], "components": [own]} if "components" in variant else {"resources": [own]}
     (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(parts))
-    assert essence(rendered(VARIANTS[variant])) == essence(kustomized(tmp_path, crds=variant == "base"))
+    found, expected = rendered(VARIANTS[variant]), kustomized(tmp_path, crds=variant == "base")
+    # Users write the settings of these components.
+    if Path(variant).name in ("egress-aws", "nftables-owner", "node-ipam", "secondary-network", "suricata"):
+        del found["ConfigMap/antrea-config"], expected["ConfigMap/antrea-config"]
+    assert essence(found) == essence(expected)
 
 
 def marked(defaults: Any, *except_for: str) -> tuple[dict[str, Any], dict[str, str]]:
@@ -111,9 +124,11 @@ def unheeded(marks: dict[str, str], found: helm.Objects, config_map: str) -> lis
 @rendering
 def test_every_value_arrives_or_is_said_to_have_no_effect() -> None:
     defaults = yaml.safe_load((helm.CHARTS / "antrea/values.yaml").read_text())
-    elsewhere = ("image", "featureGates", "trafficEncapMode", "trafficEncryptionMode", "nodeIPAM.enable")
+    elsewhere = ("image", "featureGates", "trafficEncapMode", "trafficEncryptionMode")
     given, marks = marked(defaults, *elsewhere)
-    found = rendered("trafficEncryptionMode=ipsec", given)
+    gates = (f"featureGates.{gate}=true" for gate in ("SecondaryNetwork", "BGPPolicy", "L7NetworkPolicy"))
+    settings = ("trafficEncryptionMode=ipsec", "agent.extraConfig.protectNFTables=true", *gates)
+    found = rendered(",".join(settings), given)
     assert found["Secret/antrea-ipsec"]["data"]["psk"]
     assert unheeded(marks, found, "antrea-config") == ["ipsec.psk"], "which is nowhere in the clear"
     assert not re.findall("host-lib-modules|SYS_MODULE|portmap|bandwidth", json.dumps(found))
@@ -140,7 +155,8 @@ def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
     gates = ["Egress", "EgressSeparateSubnet", "ServiceExternalIP", "NodeNetworkPolicy", "ExternalNode"]
     gates += ["AntreaProxy", "FlowExporter", "L7FlowExporter"]
     given = {
-        "featureGates": dict.fromkeys([*gates, "Multicast"], True),
+        "featureGates": dict.fromkeys(gates, True),
+        "ovs": {"hwOffload": True},
         "antreaProxy": {"proxyAll": True},
         "kubeAPIServerOverride": "https://192.0.2.1:6443",
         "transportInterface": 'a"\nb: {{ c }}',
@@ -155,7 +171,7 @@ def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
     assert set(controller.feature_gates) >= {"Egress", "ServiceExternalIP", "ExternalNode"}
     assert controller.kube_api_server_override == agent.kube_api_server_override == "https://192.0.2.1:6443"
     assert controller.ipsec_csr_signer.auto_approve is False
-    assert found["metadata"]["annotations"]["antrea.io/values-without-effect"] == "featureGates.Multicast"
+    assert found["metadata"]["annotations"]["antrea.io/values-without-effect"] == "ovs.hwOffload"
 
 
 @rendering
@@ -169,7 +185,11 @@ def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
         (f"{IPSEC},trafficEncapMode=noEncap", "set trafficEncapMode=encap"),
         (f"{IPSEC},ipsec.psk=changeme", "everybody knows"),
         (f"{IPSEC},ipsec.authenticationMode=cert", "featureGates.IPsecCertAuth=true"),
-        ("nodeIPAM.enable=true", "--allocate-node-cidrs"),
+        ("nodeIPAM.enable=true", "nodeIPAM.clusterCIDRs"),
+        ("hostNetworkMode=nftables", "NFTablesHostNetworkMode=true"),
+        ("featureGates.Multicluster=true,multicluster.enableStretchedNetworkPolicy=true", "enableGateway"),
+        (f"{GATEWAY},{IPSEC}", "trafficEncryptionMode=none"),
+        (f"{GATEWAY},multicluster.trafficEncryptionMode=wireGuard,ovs.datapathType=netdev", "Type=system"),
         ("agentImage.repository=antrea/antrea-agent-ubuntu", "an image of upstream Antrea"),
     ],
 )

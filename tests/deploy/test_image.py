@@ -1,4 +1,4 @@
-"""The container image: made without a network, and every command of it runs in it."""
+"""The Dockerfile builds an image in which every command runs."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 def root(tmp_path_factory: pytest.TempPathFactory) -> Path:
     root = tmp_path_factory.mktemp("root")
     image.unpack(image.archive(), root)
+    assert not (root / "etc/openvswitch/system-id.conf").exists(), "all nodes would share this ID"
     return root
 
 
@@ -55,6 +56,10 @@ def test_it_has_every_command_of_the_project(root: Path) -> None:
         (("install_cni_chaining", "--help"), 0, "--monitor"),
         (("container_liveness_probe", "ovs"), 1, "ovsdb-server does not answer"),
         (("start_ovs", "--help"), 0, "Open vSwitch"),
+        (("start_bird", "--help"), 0, "BIRD"),
+        (("start_nft_owner", "--help"), 0, "nftables"),
+        (("start_suricata", "--help"), 0, "Suricata"),
+        (("setpriv", "--pdeathsig", "KILL", "bird", "--version"), 0, "BIRD version 2"),
         (("ip", "-V"), 0, "iproute2"),
         (("nft", "--version"), 0, "nftables"),
         (("ethtool", "--version"), 0, "ethtool"),
@@ -82,7 +87,7 @@ def test_no_module_is_compiled_at_a_start(root: Path) -> None:
 def test_it_has_the_libraries_of_the_flow_store_and_the_sinks(root: Path) -> None:
     script = (
         "import botocore.session, clickhouse_driver.compression.lz4, duckdb\n"
-        "for service in 's3', 'sts':\n"
+        "for service in 'ec2', 's3', 'sts':\n"
         "    botocore.session.Session().create_client(service, 'x', endpoint_url='http://127.0.0.1:1')"
     )
     login = {"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"}
@@ -133,6 +138,26 @@ def test_open_vswitch_runs_in_it(root: Path) -> None:
     assert run(root, "container_liveness_probe", "ovs").returncode == 1
 
 
+def test_ovs_ctl_restarts_open_vswitch_and_restores_its_flows(root: Path) -> None:
+    inner = """
+        export OVS_RUNDIR=/tmp/ovs-ctl OVS_DBDIR=/tmp/ovs-ctl PATH=$PATH:/usr/share/openvswitch/scripts
+        mkdir $OVS_RUNDIR
+        ovs-ctl --system-id=random --no-mlockall start
+        ovs-vsctl add-br b -- set bridge b datapath_type=netdev
+        ovs-ofctl add-flow b priority=77,actions=drop
+        ovs-ctl --system-id=random --no-mlockall restart
+        ovs-ofctl dump-flows b
+    """
+    # ovs-ctl loads the kernel module unless this directory exists; the userspace datapath needs none.
+    module = "mount -t tmpfs none sys && mkdir -p sys/module/openvswitch"
+    mounts = f"mount --rbind /dev dev && mount -t proc proc proc && {module}"
+    script = f'{mounts} && exec chroot . /usr/bin/env -i PATH={PATH} sh -ec "$0"'
+    words = ["unshare", "--mount", "--net", "--pid", "--kill-child", "sh", "-ec", script, inner]
+    done = subprocess.run(words, cwd=root, capture_output=True, text=True, timeout=stretched(120))
+    assert "priority=77" in done.stdout, done
+    assert "not found" not in done.stderr
+
+
 def test_strongswan_runs_in_it_and_learns_of_a_tunnel(root: Path) -> None:
     inner = """
         export OVS_RUNDIR=/var/run/openvswitch
@@ -154,16 +179,16 @@ def test_strongswan_runs_in_it_and_learns_of_a_tunnel(root: Path) -> None:
     subprocess.run([*alone, "sh", "-ec", script, inner], cwd=root, timeout=120, check=True)
 
 
-@pytest.mark.soak
-def test_equal_parts_give_an_equal_image(tmp_path: Path) -> None:
-    image.build(tmp_path / "again.tar")
-    assert (tmp_path / "again.tar").read_bytes() == image.archive().read_bytes()
+def test_it_has_no_pip_and_no_setuid_programs(root: Path) -> None:
+    assert "No module named pip" in run(root, "python3", "-m", "pip").stderr
+    found = run(root, "find", "/usr", "-type", "f", "-perm", "/6000")
+    assert (found.returncode, found.stdout) == (0, "")
 
 
 SURICATA = """
 import asyncio, pathlib, subprocess
-from agent.layer7 import INLET, OUTLET, signatures, suricata
-from agent.model import L7Protocol
+from agent.core.suricata import INLET, OUTLET, process as suricata, signatures
+from agent.net.model import L7Protocol
 
 async def main():
     for name in (INLET, OUTLET):

@@ -36,8 +36,10 @@ def test_every_command_starts_with_the_lowest_versions(tmp_path: Path) -> None:
     ]
     if (uv := Path(sys.executable).with_name("uv")).exists():  # where tools/setup has found it usable
         installer = [uv, "pip", "install", "--python", python]
+    extras = project["optional-dependencies"]
+    requirements = [*project["dependencies"], *extras["lab"], *extras["store"]]
     made = subprocess.run(
-        installer + [lowest(requirement.replace(" ", "")) for requirement in project["dependencies"]],
+        installer + [lowest(requirement.replace(" ", "")) for requirement in requirements],
         capture_output=True,
         text=True,
     )
@@ -51,6 +53,6 @@ def test_every_command_starts_with_the_lowest_versions(tmp_path: Path) -> None:
         text=True,
     )
     assert started.returncode == 0, started.stderr
-    for daemon in ("agent", "controller"):  # as commands they import less of their libraries
+    for daemon in ("agent", "controller"):
         start = f"from {daemon}.commands import {daemon}; {daemon}()"
         subprocess.run([python, "-c", start, "--help"], cwd=PROJECT, check=True)

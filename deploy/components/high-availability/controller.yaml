@@ -3,7 +3,7 @@ kind: Deployment
 metadata: {name: antrea-controller, namespace: kube-system}
 spec:
   replicas: 3
-  # One after the other, and none in addition: on the host's network each needs a node of its own.
+  # Update one at a time without surge: with hostNetwork, each replica needs its own node.
   strategy:
     type: RollingUpdate
     rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
@@ -21,5 +21,5 @@ spec:
                 labelSelector: {matchLabels: {app: antrea, component: antrea-controller}}
       containers:
         - name: antrea-controller
-          # kube-apiserver asks any of them: one that hangs shall not be among those for long.
+          # kube-apiserver may call any ready replica, so mark a hung one unready quickly.
           readinessProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}

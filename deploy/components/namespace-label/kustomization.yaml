@@ -1,5 +1,5 @@
-# Gives each Namespace the label antrea.io/metadata.name, for policies that select Namespaces by it. Without a
-# running controller no Namespace can be created or changed then. Name it under `components:` to have it.
+# Adds the label antrea.io/metadata.name to each Namespace, for policies that select by it. Namespaces then cannot be
+# created or changed while no controller runs. Enable it under `components:`.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [webhook.yaml]

@@ -11,9 +11,9 @@ imagePullSecrets: []
 
 # -- The release
 
-# (antrea-py) An upgrade keeps what was edited in the ConfigMap antrea-config. false: values alone decide.
+# (antrea-py) Upgrades keep manual edits to the ConfigMap antrea-config. false: use only these values.
 keepConfigEdits: true
-# (antrea-py) false: somebody else applies openapi/crds.
+# (antrea-py) false: you apply openapi/crds yourself.
 crds: {install: true}
 # For example {NodeNetworkPolicy: true}. Each goes to the agent, the controller or both, as it is needed.
 featureGates: {}
@@ -29,13 +29,13 @@ trafficEncapMode: encap
 tunnelType: geneve
 tunnelPort: 0
 tunnelCsum: false
-# 0: the transport interface's, less the headers of tunnel and encryption.
+# 0: the transport interface's MTU minus tunnel and encryption overhead.
 defaultMTU: 0
-# Which interface leads to other nodes, by name or by subnet; without either, the one with the Node's address.
+# The interface for inter-node traffic, by name or subnet. Default: the one with the Node's IP.
 transportInterface: ""
 transportInterfaceCIDRs: []
 hostGateway: antrea-gw0
-# The cluster's pod ranges, with commas between them: for networkPolicyOnly, and where encryption finds none.
+# Comma-separated Pod CIDRs of the cluster: for networkPolicyOnly, and for encryption if discovery fails.
 podCIDRs: ""
 # With noEncap, pods keep their addresses outside of the cluster.
 noSNAT: false
@@ -48,9 +48,9 @@ ovs:
   hwOffload: false # no effect
 cni:
   hostBinPath: /opt/cni/bin
-  # Chained behind Antrea's plugin.
+  # Chained after Antrea's plugin.
   plugins: {portmap: true, bandwidth: true}
-  # Of loopback, portmap and bandwidth: those that are not copied to the nodes.
+  # Plugins not to install on nodes: loopback, portmap, bandwidth.
   skipBinaries: []
   configFileMode: "644"
 
@@ -72,7 +72,7 @@ ipsec:
 
 antreaProxy:
   enable: true
-  # NodePorts and external addresses too, in the place of kube-proxy.
+  # Also handle NodePorts and external IPs, replacing kube-proxy.
   proxyAll: false
   nodePortAddresses: []
   # By namespace/name or ClusterIP.
@@ -83,15 +83,16 @@ antreaProxy:
   defaultLoadBalancerMode: nat
   disableServiceHealthCheckServer: false
   serviceHealthCheckServerBindAddress: ""
-# The ranges of ClusterIPs, where antreaProxy is off.
+# The ClusterIP ranges, used if antreaProxy is disabled.
 serviceCIDR: ""
 serviceCIDRv6: ""
 nodePortLocal: {enable: false, portRange: 61000-62000}
+multicast: {enable: false, multicastInterfaces: [], igmpQueryVersions: [1, 2, 3], igmpQueryInterval: 125s}
 egress:
   # Destinations for which no Egress applies.
   exceptCIDRs: []
   maxEgressIPsPerNode: 255
-  # null: as the value of that name above.
+  # null: use the top-level snatFullyRandomPorts.
   snatFullyRandomPorts: null
   uniqueMACForSubInterfaces: true
 
@@ -99,10 +100,10 @@ egress:
 
 # Rotation of np.log: megabytes, files, days.
 auditLogging: {maxSize: 500, maxBackups: 3, maxAge: 28, compress: true}
-# For rules with fqdn: whom agents ask, and for how many seconds an answer holds at least.
+# For FQDN rules: the DNS server that agents query, and the minimum TTL in seconds.
 dnsServerOverride: ""
 fqdnCacheMinTTL: 0
-# Packets a second that Open vSwitch may hand to the agent, of each kind.
+# Maximum packet-ins per second from OVS to the agent, per category.
 packetInRate: 5000
 webhooks:
   # Gives each Namespace the label antrea.io/metadata.name.
@@ -122,6 +123,15 @@ flowExporter:
 tlsCipherSuites: ""
 tlsMinVersion: ""
 clientCAFile: ""
+
+# -- (antrea-py) Alerts and dashboard: docs/monitoring.md
+
+monitoring:
+  namespace: kube-system
+  # A PrometheusRule for the Prometheus Operator. Alerts link to the manual's folder at docsURL.
+  alerts: {enable: false, labels: {}, docsURL: ""}
+  # A ConfigMap with the label grafana_dashboard, for Grafana's dashboard sidecar.
+  dashboard: {enable: false, labels: {}}
 
 # -- Workloads. `make generate` takes the defaults of scheduling, resources and capabilities from deploy/base.
 
@@ -150,27 +160,36 @@ agent:
   installCNI:
     extraEnv: {}
     resources: {requests: {cpu: 100m}}
-    securityContext: {privileged: false, capabilities: [SYS_MODULE]}
+    securityContext: {privileged: false, capabilities: [SYS_MODULE, DAC_OVERRIDE]}
   antreaAgent:
     extraArgs: []
     extraEnv: {}
     extraVolumeMounts: []
     logFileMaxSize: 100
     logFileMaxNum: 4
-    resources: {requests: {cpu: 200m, memory: 100Mi}}
+    resources: {requests: {cpu: 200m, memory: 128Mi}}
     securityContext: {privileged: true, capabilities: []}
   antreaOVS:
     extraArgs: []
     extraEnv: {}
     logFileMaxSize: 100
     logFileMaxNum: 4
-    resources: {requests: {cpu: 200m}}
+    resources: {requests: {cpu: 200m, memory: 128Mi}}
     # With ovs.datapathType netdev it is always privileged.
-    securityContext: {privileged: false, capabilities: [SYS_NICE, NET_ADMIN, SYS_ADMIN, IPC_LOCK]}
+    securityContext: {privileged: false, capabilities: [NET_ADMIN, NET_RAW, SYS_NICE, IPC_LOCK]}
   antreaIPsec:
     resources: {requests: {cpu: 50m}}
-    securityContext: {privileged: false, capabilities: [NET_ADMIN]}
-  kubeletRootDir: /var/lib/kubelet # no effect
+    securityContext: {privileged: false, capabilities: [NET_ADMIN, NET_BIND_SERVICE, SETGID]}
+  # (antrea-py) BIRD, in the DaemonSet antrea-bgp.
+  antreaBGP:
+    resources: {requests: {cpu: 50m, memory: 50Mi}}
+  # (antrea-py) The owner of the protected nftables tables, in the DaemonSet antrea-nftables.
+  antreaNFTables:
+    resources: {requests: {cpu: 5m, memory: 32Mi}}
+  # (antrea-py) Suricata, in the DaemonSet antrea-suricata.
+  antreaSuricata:
+    resources: {requests: {cpu: 100m, memory: 128Mi}}
+  kubeletRootDir: /var/lib/kubelet # for SR-IOV networks
   antreaSysctlInit: # no effect
     enable: false
     hostSysctlDir: /etc/sysctl.d
@@ -181,7 +200,7 @@ controller:
   # (antrea-py) Each needs a node of its own; docs/high-availability.md.
   replicas: 1
   apiPort: 10349
-  # Other than 0: the Service antrea has this NodePort.
+  # If not 0, the NodePort of the Service antrea.
   apiNodePort: 0
   # false: you provide the Secret antrea-controller-tls.
   selfSignedCert: true
@@ -203,21 +222,14 @@ controller:
     extraEnv: {}
     logFileMaxSize: 100
     logFileMaxNum: 4
-    resources: {requests: {cpu: 200m, memory: 100Mi}}
+    resources: {requests: {cpu: 200m, memory: 128Mi}}
 
-# -- No effect in antrea-py. Helm names those that you change, and refuses nodeIPAM.enable.
+# -- Assign Egress IPs to EC2 network interfaces (docs/egress-aws.md).
 
-enableBridgingMode: false
-hostNetworkMode: iptables
-hostNetworkAcceleration: {enable: true}
-multicast: {enable: false, multicastInterfaces: [], igmpQueryVersions: [1, 2, 3], igmpQueryInterval: 125s}
-multicluster:
-  enableGateway: false
-  namespace: ""
-  enableStretchedNetworkPolicy: false
-  enablePodToPodConnectivity: false
-  trafficEncryptionMode: none
-  wireGuard: {port: 51821}
+egressAWS: {enable: false, region: ""}
+
+# -- Pod CIDRs for Nodes, and additional Pod interfaces.
+
 nodeIPAM:
   enable: false
   clusterCIDRs: []
@@ -225,6 +237,22 @@ nodeIPAM:
   serviceCIDRv6: ""
   nodeCIDRMaskSizeIPv4: 24
   nodeCIDRMaskSizeIPv6: 64
-secondaryNetwork: {ovsBridges: []}
+secondaryNetwork: {ovsBridges: [], namespaceIsolation: false}
+
+# -- The host network, and Multi-cluster.
+
+enableBridgingMode: false
+hostNetworkMode: iptables
+hostNetworkAcceleration: {enable: true}
+multicluster:
+  enableGateway: false
+  namespace: ""
+  enableStretchedNetworkPolicy: false
+  enablePodToPodConnectivity: false
+  trafficEncryptionMode: none
+  wireGuard: {port: 51821}
+
+# -- No effect in antrea-py. Helm warns if you change these.
+
 testing: {coverage: false, simulator: {enable: false}}
 whereabouts: {enable: false}

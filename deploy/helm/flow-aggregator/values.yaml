@@ -5,7 +5,7 @@
 image: {repository: antrea-py, tag: "", pullPolicy: IfNotPresent}
 # (antrea-py) For example [{name: my-registry}].
 imagePullSecrets: []
-# (antrea-py) An upgrade keeps what was edited in flow-aggregator-configmap. false: values alone decide.
+# (antrea-py) Upgrades keep manual edits to flow-aggregator-configmap. false: use only these values.
 keepConfigEdits: true
 # (antrea-py) Keys of flow-aggregator.conf that have no value here.
 extraConfig: {}
@@ -19,21 +19,21 @@ activeFlowRecordTimeout: 60s
 inactiveFlowRecordTimeout: 90s
 # For IPFIX from agents: tls, tcp, udp or none.
 aggregatorTransportProtocol: tls
-# One more name or address for its certificate.
+# An additional name or IP for the aggregator's certificate.
 flowAggregatorAddress: ""
 recordBufferSize: 8192
 clusterID: ""
 recordContents: {podLabels: true}
 apiServer: {apiPort: 10348, tlsCipherSuites: "", tlsMinVersion: ""}
 
-# -- Where flows go
+# -- Flow destinations
 
-# (antrea-py) What `antctl flows` asks.
+# (antrea-py) The store that `antctl flows` queries.
 flowStore:
   enable: true
   maxSize: 1024 # MB
   retention: 6h
-  # A PersistentVolumeClaim, with which flows outlive the Pod.
+  # A PersistentVolumeClaim that keeps flows when the Pod is replaced.
   existingClaim: ""
 flowCollector:
   enable: false
@@ -78,11 +78,14 @@ flowLogger:
   recordFormat: CSV
   prettyPrint: true
   filters: []
-flowStreamService: {enable: false}
+flowStreamService:
+  enable: false
+  # null means true, except that an upgrade leaves a port open that is already enabled without authentication.
+  requireAuthentication: null
 
 # -- The workload
 
-# More than one, and autoscaling, need the mode Proxy.
+# Multiple replicas and autoscaling require Proxy mode.
 replicas: 1
 autoscaling: {enable: false, minReplicas: 1, maxReplicas: 10, cpu: {averageUtilization: 70}}
 priorityClassName: ""
@@ -91,12 +94,12 @@ dnsPolicy: ""
 hostAliases: []
 flowAggregator:
   resources: {requests: {cpu: 200m, memory: 512Mi}}
-  # Merged into the container's own.
+  # Merged into the container's default securityContext.
   securityContext: {}
   # (antrea-py) Names and values, such as AWS_ENDPOINT_URL.
   extraEnv: {}
 
-# -- No effect in antrea-py. Helm names those that you change.
+# -- No effect in antrea-py. Helm warns if you change these.
 
 antreaNamespace: kube-system
 nameOverride: ""

@@ -1,4 +1,4 @@
-# What agent and controller may do besides, with the feature gate IPsecCertAuth.
+# Additional agent and controller permissions for the feature gate IPsecCertAuth.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: antrea-agent-ipsec, labels: {app: antrea}}
@@ -30,7 +30,7 @@ rules:
   - {apiGroups: [certificates.k8s.io], resources: [certificatesigningrequests], verbs: [list, watch]}
   - {apiGroups: [certificates.k8s.io], resources: [certificatesigningrequests/approval, certificatesigningrequests/status], verbs: [update]}
   - {apiGroups: [certificates.k8s.io], resources: [signers], resourceNames: [antrea.io/antrea-agent-ipsec-tunnel], verbs: [approve, sign]}
-  # Whether the Node that a request names is there.
+  # Check that the Node named in a request exists.
   - {apiGroups: [""], resources: [nodes], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

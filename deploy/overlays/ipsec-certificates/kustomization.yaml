@@ -1,4 +1,4 @@
-# IPsec without a shared key: each node shows a certificate that antrea-controller has signed.
+# IPsec without a shared key: each node presents a certificate signed by antrea-controller.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../ipsec, access.yaml]

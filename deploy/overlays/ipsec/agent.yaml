@@ -1,4 +1,4 @@
-# Optional, so that an agent without the Secret starts, closes the tunnels and says what is missing.
+# Optional, so that an agent without the Secret starts, blocks the tunnels and reports the missing key.
 - op: add
   path: /spec/template/spec/containers/0/env/-
   value: {name: ANTREA_IPSEC_PSK, valueFrom: {secretKeyRef: {name: antrea-ipsec, key: psk, optional: true}}}
@@ -11,7 +11,7 @@
     command: [start_ovs_ipsec]
     resources: {requests: {cpu: 50m}}
     securityContext:
-      capabilities: {add: [NET_ADMIN]}
+      capabilities: {drop: [ALL], add: [NET_ADMIN, NET_BIND_SERVICE, SETGID]}
     livenessProbe:
       exec: {command: [timeout, "10", container_liveness_probe, ovs-ipsec]}
       initialDelaySeconds: 5

@@ -1,5 +1,5 @@
-# Another CNI plugin gives pods their network and carries their packets; Antrea enforces policies only. That
-# plugin has to make veth pairs, and has to be there: the last container puts Antrea behind it.
+# Another CNI plugin provides Pod networking, and Antrea only enforces policies. That plugin must be installed and use
+# veth pairs. The last container chains Antrea after it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../base]
@@ -23,7 +23,8 @@ patches:
           args: [--monitor]
           env: [{name: CONFIG_FILE_MODE, value: "644"}]
           resources: {requests: {cpu: 10m}}
+          securityContext: {capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}}
           volumeMounts: [{name: host-cni-conf, mountPath: /host/etc/cni/net.d}]
-      - op: copy # the name that base/kustomization.yaml gives it
+      - op: copy # the image name set by base/kustomization.yaml
         from: /spec/template/spec/containers/0/image
         path: /spec/template/spec/containers/2/image

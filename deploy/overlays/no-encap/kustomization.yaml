@@ -1,5 +1,5 @@
-# Packets between nodes are routed, not tunnelled: by the nodes within a subnet, by the network between subnets,
-# which must know the pod CIDRs. Where it also knows the way back from outside, add noSNAT: true.
+# Packets between nodes are routed, not tunnelled. Between subnets, the network needs routes to the Pod CIDRs. If it
+# also routes external replies back to Pods, add noSNAT: true.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../base]

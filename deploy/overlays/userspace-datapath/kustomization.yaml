@@ -1,4 +1,4 @@
-# For kernels without the module openvswitch: Open vSwitch forwards packets itself.
+# For kernels without the openvswitch module: OVS forwards packets in userspace.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../base, ovs.yaml]

@@ -1,5 +1,5 @@
-# Open vSwitch forwards packets itself here, so it does not end with the Pods of antrea-agent. The next Pod starts before
-# the last one ends, and waits for its turn: packets stop for as long as ovs-vswitchd takes to start.
+# ovs-vswitchd forwards the packets here, so it must outlive antrea-agent's Pods. A new Pod starts before the old one
+# stops and waits to take over, so traffic pauses only while ovs-vswitchd starts.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -28,8 +28,8 @@ spec:
           imagePullPolicy: IfNotPresent
           command: [start_ovs]
           args: [--userspace, --log_file_max_size=100, --log_file_max_num=4]
-          resources: {requests: {cpu: 200m}}
-          # Its devices are made with the host's /dev/net/tun, which not every runtime gives to other containers.
+          resources: {requests: {cpu: 200m, memory: 128Mi}}
+          # OVS needs the host's /dev/net/tun, which some runtimes deny to unprivileged containers.
           securityContext: {privileged: true}
           livenessProbe:
             exec: {command: [timeout, "10", container_liveness_probe, ovs]}

@@ -1,4 +1,4 @@
-# Tunnels between nodes are encrypted with WireGuard, which the kernel of every node has to have.
+# Tunnels between nodes are encrypted with WireGuard, which every node's kernel must support.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../base]

@@ -10,31 +10,38 @@
 - {"path": ["ipsec", "csrSigner"], "defaults": {"autoApprove": true, "selfSignedCA": true}}
 - {"path": ["antreaProxy"], "defaults": {"enable": true, "proxyAll": false, "nodePortAddresses": [], "skipServices": [], "proxyLoadBalancerIPs": true, "serviceProxyName": "", "defaultLoadBalancerMode": "nat", "disableServiceHealthCheckServer": false, "serviceHealthCheckServerBindAddress": ""}}
 - {"path": ["nodePortLocal"], "defaults": {"enable": false, "portRange": "61000-62000"}}
+- {"path": ["multicast"], "defaults": {"enable": false, "multicastInterfaces": [], "igmpQueryVersions": [1, 2, 3], "igmpQueryInterval": "125s"}}
 - {"path": ["egress"], "defaults": {"exceptCIDRs": [], "maxEgressIPsPerNode": 255, "snatFullyRandomPorts": null, "uniqueMACForSubInterfaces": true}}
 - {"path": ["auditLogging"], "defaults": {"maxSize": 500, "maxBackups": 3, "maxAge": 28, "compress": true}}
 - {"path": ["webhooks"], "defaults": {}}
 - {"path": ["webhooks", "labelsMutator"], "defaults": {"enable": false}}
 - {"path": ["flowExporter"], "defaults": {"enable": false, "flowCollectorAddr": "flow-aggregator/flow-aggregator:14739:grpc", "flowPollInterval": "5s", "activeFlowExportTimeout": "5s", "idleFlowExportTimeout": "15s", "protocolFilter": null}}
+- {"path": ["monitoring"], "defaults": {"namespace": "kube-system"}}
+- {"path": ["monitoring", "alerts"], "defaults": {"enable": false, "labels": {}, "docsURL": ""}}
+- {"path": ["monitoring", "dashboard"], "defaults": {"enable": false, "labels": {}}}
 - {"path": ["agent"], "defaults": {"apiPort": 10350, "clusterPort": 10351, "enablePrometheusMetrics": true, "extraConfig": {}, "podAnnotations": {}, "podLabels": {}, "nodeSelector": {"kubernetes.io/os": "linux"}, "tolerations": [{"key": "CriticalAddonsOnly", "operator": "Exists"}, {"effect": "NoSchedule", "operator": "Exists"}, {"effect": "NoExecute", "operator": "Exists"}], "affinity": {}, "priorityClassName": "system-node-critical", "dnsPolicy": "", "updateStrategy": {"type": "RollingUpdate"}, "extraVolumes": [], "dontLoadKernelModules": false, "kubeletRootDir": "/var/lib/kubelet"}}
 - {"path": ["agent", "memberlist"], "defaults": {"gossipVerifyOutgoing": true, "gossipVerifyIncoming": true}}
 - {"path": ["agent", "installCNI"], "defaults": {"extraEnv": {}, "resources": {"requests": {"cpu": "100m"}}}}
-- {"path": ["agent", "installCNI", "securityContext"], "defaults": {"privileged": false, "capabilities": ["SYS_MODULE"]}}
-- {"path": ["agent", "antreaAgent"], "defaults": {"extraArgs": [], "extraEnv": {}, "extraVolumeMounts": [], "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "100Mi"}}}}
+- {"path": ["agent", "installCNI", "securityContext"], "defaults": {"privileged": false, "capabilities": ["SYS_MODULE", "DAC_OVERRIDE"]}}
+- {"path": ["agent", "antreaAgent"], "defaults": {"extraArgs": [], "extraEnv": {}, "extraVolumeMounts": [], "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "128Mi"}}}}
 - {"path": ["agent", "antreaAgent", "securityContext"], "defaults": {"privileged": true, "capabilities": []}}
-- {"path": ["agent", "antreaOVS"], "defaults": {"extraArgs": [], "extraEnv": {}, "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m"}}}}
-- {"path": ["agent", "antreaOVS", "securityContext"], "defaults": {"privileged": false, "capabilities": ["SYS_NICE", "NET_ADMIN", "SYS_ADMIN", "IPC_LOCK"]}}
+- {"path": ["agent", "antreaOVS"], "defaults": {"extraArgs": [], "extraEnv": {}, "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "128Mi"}}}}
+- {"path": ["agent", "antreaOVS", "securityContext"], "defaults": {"privileged": false, "capabilities": ["NET_ADMIN", "NET_RAW", "SYS_NICE", "IPC_LOCK"]}}
 - {"path": ["agent", "antreaIPsec"], "defaults": {"resources": {"requests": {"cpu": "50m"}}}}
-- {"path": ["agent", "antreaIPsec", "securityContext"], "defaults": {"privileged": false, "capabilities": ["NET_ADMIN"]}}
+- {"path": ["agent", "antreaIPsec", "securityContext"], "defaults": {"privileged": false, "capabilities": ["NET_ADMIN", "NET_BIND_SERVICE", "SETGID"]}}
+- {"path": ["agent", "antreaBGP"], "defaults": {"resources": {"requests": {"cpu": "50m", "memory": "50Mi"}}}}
+- {"path": ["agent", "antreaNFTables"], "defaults": {"resources": {"requests": {"cpu": "5m", "memory": "32Mi"}}}}
+- {"path": ["agent", "antreaSuricata"], "defaults": {"resources": {"requests": {"cpu": "100m", "memory": "128Mi"}}}}
 - {"path": ["agent", "antreaSysctlInit"], "defaults": {"enable": false, "hostSysctlDir": "/etc/sysctl.d", "resources": {"requests": {"cpu": "50m"}}}}
 - {"path": ["agent", "antreaSysctlInit", "securityContext"], "defaults": {"privileged": true}}
 - {"path": ["controller"], "defaults": {"replicas": 1, "apiPort": 10349, "apiNodePort": 0, "selfSignedCert": true, "enablePrometheusMetrics": true, "extraConfig": {}, "podAnnotations": {}, "podLabels": {}, "nodeSelector": {"kubernetes.io/os": "linux"}, "tolerations": [{"key": "CriticalAddonsOnly", "operator": "Exists"}, {"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}, {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 0}], "affinity": {}, "priorityClassName": "system-cluster-critical"}}
-- {"path": ["controller", "antreaController"], "defaults": {"extraArgs": [], "extraEnv": {}, "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "100Mi"}}}}
+- {"path": ["controller", "antreaController"], "defaults": {"extraArgs": [], "extraEnv": {}, "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "128Mi"}}}}
+- {"path": ["egressAWS"], "defaults": {"enable": false, "region": ""}}
+- {"path": ["nodeIPAM"], "defaults": {"enable": false, "clusterCIDRs": [], "serviceCIDR": "", "serviceCIDRv6": "", "nodeCIDRMaskSizeIPv4": 24, "nodeCIDRMaskSizeIPv6": 64}}
+- {"path": ["secondaryNetwork"], "defaults": {"ovsBridges": [], "namespaceIsolation": false}}
 - {"path": ["hostNetworkAcceleration"], "defaults": {"enable": true}}
-- {"path": ["multicast"], "defaults": {"enable": false, "multicastInterfaces": [], "igmpQueryVersions": [1, 2, 3], "igmpQueryInterval": "125s"}}
 - {"path": ["multicluster"], "defaults": {"enableGateway": false, "namespace": "", "enableStretchedNetworkPolicy": false, "enablePodToPodConnectivity": false, "trafficEncryptionMode": "none"}}
 - {"path": ["multicluster", "wireGuard"], "defaults": {"port": 51821}}
-- {"path": ["nodeIPAM"], "defaults": {"enable": false, "clusterCIDRs": [], "serviceCIDR": "", "serviceCIDRv6": "", "nodeCIDRMaskSizeIPv4": 24, "nodeCIDRMaskSizeIPv6": 64}}
-- {"path": ["secondaryNetwork"], "defaults": {"ovsBridges": []}}
 - {"path": ["testing"], "defaults": {"coverage": false}}
 - {"path": ["testing", "simulator"], "defaults": {"enable": false}}
 - {"path": ["whereabouts"], "defaults": {"enable": false}}

@@ -34,6 +34,10 @@
 - {"value": "serviceCIDRv6", "default": "", "keys": {"antrea-agent.conf": "serviceCIDRv6"}}
 - {"value": "nodePortLocal.enable", "default": false, "keys": {"antrea-agent.conf": "nodePortLocal.enable"}}
 - {"value": "nodePortLocal.portRange", "default": "61000-62000", "keys": {"antrea-agent.conf": "nodePortLocal.portRange"}}
+- {"value": "multicast.enable", "default": false, "keys": {"antrea-agent.conf": "multicast.enable"}}
+- {"value": "multicast.multicastInterfaces", "default": [], "keys": {"antrea-agent.conf": "multicast.multicastInterfaces"}}
+- {"value": "multicast.igmpQueryVersions", "default": [1, 2, 3], "keys": {"antrea-agent.conf": "multicast.igmpQueryVersions"}}
+- {"value": "multicast.igmpQueryInterval", "default": "125s", "keys": {"antrea-agent.conf": "multicast.igmpQueryInterval"}}
 - {"value": "egress.exceptCIDRs", "default": [], "keys": {"antrea-agent.conf": "egress.exceptCIDRs"}}
 - {"value": "egress.maxEgressIPsPerNode", "default": 255, "keys": {"antrea-agent.conf": "egress.maxEgressIPsPerNode"}}
 - {"value": "egress.snatFullyRandomPorts", "default": null, "keys": {"antrea-agent.conf": "egress.snatFullyRandomPorts"}}
@@ -59,7 +63,6 @@
 - {"value": "agent.memberlist.gossipVerifyOutgoing", "default": true, "keys": {"antrea-agent.conf": "memberlist.gossipVerifyOutgoing"}}
 - {"value": "agent.memberlist.gossipVerifyIncoming", "default": true, "keys": {"antrea-agent.conf": "memberlist.gossipVerifyIncoming"}}
 - {"value": "agent.enablePrometheusMetrics", "default": true, "keys": {"antrea-agent.conf": "enablePrometheusMetrics"}}
-- {"value": "agent.kubeletRootDir", "default": "/var/lib/kubelet", "keys": {}}
 - {"value": "agent.antreaSysctlInit.enable", "default": false, "keys": {}}
 - {"value": "agent.antreaSysctlInit.hostSysctlDir", "default": "/etc/sysctl.d", "keys": {}}
 - {"value": "agent.antreaSysctlInit.resources", "default": {"requests": {"cpu": "50m"}}, "keys": {}}
@@ -67,25 +70,25 @@
 - {"value": "controller.apiPort", "default": 10349, "keys": {"antrea-controller.conf": "apiPort"}}
 - {"value": "controller.selfSignedCert", "default": true, "keys": {"antrea-controller.conf": "selfSignedCert"}}
 - {"value": "controller.enablePrometheusMetrics", "default": true, "keys": {"antrea-controller.conf": "enablePrometheusMetrics"}}
-- {"value": "enableBridgingMode", "default": false, "keys": {}}
-- {"value": "hostNetworkMode", "default": "iptables", "keys": {}}
-- {"value": "hostNetworkAcceleration.enable", "default": true, "keys": {}}
-- {"value": "multicast.enable", "default": false, "keys": {}}
-- {"value": "multicast.multicastInterfaces", "default": [], "keys": {}}
-- {"value": "multicast.igmpQueryVersions", "default": [1, 2, 3], "keys": {}}
-- {"value": "multicast.igmpQueryInterval", "default": "125s", "keys": {}}
-- {"value": "multicluster.enableGateway", "default": false, "keys": {}}
-- {"value": "multicluster.namespace", "default": "", "keys": {}}
-- {"value": "multicluster.enableStretchedNetworkPolicy", "default": false, "keys": {}}
-- {"value": "multicluster.enablePodToPodConnectivity", "default": false, "keys": {}}
-- {"value": "multicluster.trafficEncryptionMode", "default": "none", "keys": {}}
-- {"value": "multicluster.wireGuard.port", "default": 51821, "keys": {}}
-- {"value": "nodeIPAM.clusterCIDRs", "default": [], "keys": {}}
-- {"value": "nodeIPAM.serviceCIDR", "default": "", "keys": {}}
-- {"value": "nodeIPAM.serviceCIDRv6", "default": "", "keys": {}}
-- {"value": "nodeIPAM.nodeCIDRMaskSizeIPv4", "default": 24, "keys": {}}
-- {"value": "nodeIPAM.nodeCIDRMaskSizeIPv6", "default": 64, "keys": {}}
-- {"value": "secondaryNetwork.ovsBridges", "default": [], "keys": {}}
+- {"value": "egressAWS.enable", "default": false, "keys": {"antrea-controller.conf": "egressAWS.enable"}}
+- {"value": "egressAWS.region", "default": "", "keys": {"antrea-controller.conf": "egressAWS.region"}}
+- {"value": "nodeIPAM.enable", "default": false, "keys": {"antrea-controller.conf": "nodeIPAM.enableNodeIPAM"}}
+- {"value": "nodeIPAM.clusterCIDRs", "default": [], "keys": {"antrea-controller.conf": "nodeIPAM.clusterCIDRs"}}
+- {"value": "nodeIPAM.serviceCIDR", "default": "", "keys": {"antrea-controller.conf": "nodeIPAM.serviceCIDR"}}
+- {"value": "nodeIPAM.serviceCIDRv6", "default": "", "keys": {"antrea-controller.conf": "nodeIPAM.serviceCIDRv6"}}
+- {"value": "nodeIPAM.nodeCIDRMaskSizeIPv4", "default": 24, "keys": {"antrea-controller.conf": "nodeIPAM.nodeCIDRMaskSizeIPv4"}}
+- {"value": "nodeIPAM.nodeCIDRMaskSizeIPv6", "default": 64, "keys": {"antrea-controller.conf": "nodeIPAM.nodeCIDRMaskSizeIPv6"}}
+- {"value": "secondaryNetwork.ovsBridges", "default": [], "keys": {"antrea-agent.conf": "secondaryNetwork.ovsBridges"}}
+- {"value": "secondaryNetwork.namespaceIsolation", "default": false, "keys": {"antrea-agent.conf": "secondaryNetwork.namespaceIsolation"}}
+- {"value": "enableBridgingMode", "default": false, "keys": {"antrea-agent.conf": "enableBridgingMode"}}
+- {"value": "hostNetworkMode", "default": "iptables", "keys": {"antrea-agent.conf": "hostNetworkMode"}}
+- {"value": "hostNetworkAcceleration.enable", "default": true, "keys": {"antrea-agent.conf": "hostNetworkAcceleration.enable"}}
+- {"value": "multicluster.enableGateway", "default": false, "keys": {"antrea-agent.conf": "multicluster.enableGateway"}}
+- {"value": "multicluster.namespace", "default": "", "keys": {"antrea-agent.conf": "multicluster.namespace", "antrea-controller.conf": "multicluster.namespace"}}
+- {"value": "multicluster.enableStretchedNetworkPolicy", "default": false, "keys": {"antrea-agent.conf": "multicluster.enableStretchedNetworkPolicy", "antrea-controller.conf": "multicluster.enableStretchedNetworkPolicy"}}
+- {"value": "multicluster.enablePodToPodConnectivity", "default": false, "keys": {"antrea-agent.conf": "multicluster.enablePodToPodConnectivity"}}
+- {"value": "multicluster.trafficEncryptionMode", "default": "none", "keys": {"antrea-agent.conf": "multicluster.trafficEncryptionMode"}}
+- {"value": "multicluster.wireGuard.port", "default": 51821, "keys": {"antrea-agent.conf": "multicluster.wireGuard.port"}}
 - {"value": "testing.coverage", "default": false, "keys": {}}
 - {"value": "testing.simulator.enable", "default": false, "keys": {}}
 - {"value": "whereabouts.enable", "default": false, "keys": {}}
@@ -98,20 +101,20 @@
 - {"value": "featureGates.LoadBalancerModeDSR", "default": null, "keys": {"antrea-agent.conf": "featureGates.LoadBalancerModeDSR"}}
 - {"value": "featureGates.AntreaPolicy", "default": null, "keys": {"antrea-agent.conf": "featureGates.AntreaPolicy", "antrea-controller.conf": "featureGates.AntreaPolicy"}}
 - {"value": "featureGates.Traceflow", "default": null, "keys": {"antrea-agent.conf": "featureGates.Traceflow", "antrea-controller.conf": "featureGates.Traceflow"}}
-- {"value": "featureGates.PacketCapture", "default": false, "keys": {}}
+- {"value": "featureGates.PacketCapture", "default": null, "keys": {"antrea-agent.conf": "featureGates.PacketCapture"}}
 - {"value": "featureGates.FlowExporter", "default": null, "keys": {"antrea-agent.conf": "featureGates.FlowExporter"}}
 - {"value": "featureGates.NetworkPolicyStats", "default": null, "keys": {"antrea-agent.conf": "featureGates.NetworkPolicyStats", "antrea-controller.conf": "featureGates.NetworkPolicyStats"}}
 - {"value": "featureGates.NodePortLocal", "default": null, "keys": {"antrea-agent.conf": "featureGates.NodePortLocal"}}
 - {"value": "featureGates.Egress", "default": null, "keys": {"antrea-agent.conf": "featureGates.Egress", "antrea-controller.conf": "featureGates.Egress"}}
 - {"value": "featureGates.EgressTrafficShaping", "default": null, "keys": {"antrea-agent.conf": "featureGates.EgressTrafficShaping"}}
 - {"value": "featureGates.EgressSeparateSubnet", "default": null, "keys": {"antrea-agent.conf": "featureGates.EgressSeparateSubnet"}}
-- {"value": "featureGates.NodeIPAM", "default": false, "keys": {}}
-- {"value": "featureGates.AntreaIPAM", "default": false, "keys": {}}
-- {"value": "featureGates.Multicast", "default": false, "keys": {}}
-- {"value": "featureGates.Multicluster", "default": false, "keys": {}}
-- {"value": "featureGates.SecondaryNetwork", "default": false, "keys": {}}
+- {"value": "featureGates.NodeIPAM", "default": null, "keys": {"antrea-controller.conf": "featureGates.NodeIPAM"}}
+- {"value": "featureGates.AntreaIPAM", "default": null, "keys": {"antrea-agent.conf": "featureGates.AntreaIPAM", "antrea-controller.conf": "featureGates.AntreaIPAM"}}
+- {"value": "featureGates.Multicast", "default": null, "keys": {"antrea-agent.conf": "featureGates.Multicast", "antrea-controller.conf": "featureGates.Multicast"}}
+- {"value": "featureGates.Multicluster", "default": null, "keys": {"antrea-agent.conf": "featureGates.Multicluster", "antrea-controller.conf": "featureGates.Multicluster"}}
+- {"value": "featureGates.SecondaryNetwork", "default": null, "keys": {"antrea-agent.conf": "featureGates.SecondaryNetwork"}}
 - {"value": "featureGates.ServiceExternalIP", "default": null, "keys": {"antrea-agent.conf": "featureGates.ServiceExternalIP", "antrea-controller.conf": "featureGates.ServiceExternalIP"}}
-- {"value": "featureGates.TrafficControl", "default": false, "keys": {}}
+- {"value": "featureGates.TrafficControl", "default": null, "keys": {"antrea-agent.conf": "featureGates.TrafficControl"}}
 - {"value": "featureGates.IPsecCertAuth", "default": null, "keys": {"antrea-agent.conf": "featureGates.IPsecCertAuth", "antrea-controller.conf": "featureGates.IPsecCertAuth"}}
 - {"value": "featureGates.ExternalNode", "default": null, "keys": {"antrea-agent.conf": "featureGates.ExternalNode", "antrea-controller.conf": "featureGates.ExternalNode"}}
 - {"value": "featureGates.SupportBundleCollection", "default": null, "keys": {"antrea-agent.conf": "featureGates.SupportBundleCollection", "antrea-controller.conf": "featureGates.SupportBundleCollection"}}
@@ -119,10 +122,10 @@
 - {"value": "featureGates.AdminNetworkPolicy", "default": null, "keys": {"antrea-controller.conf": "featureGates.AdminNetworkPolicy"}}
 - {"value": "featureGates.ClusterNetworkPolicy", "default": null, "keys": {"antrea-controller.conf": "featureGates.ClusterNetworkPolicy"}}
 - {"value": "featureGates.NodeNetworkPolicy", "default": null, "keys": {"antrea-agent.conf": "featureGates.NodeNetworkPolicy"}}
-- {"value": "featureGates.NodeLatencyMonitor", "default": false, "keys": {}}
-- {"value": "featureGates.BGPPolicy", "default": false, "keys": {}}
-- {"value": "featureGates.NFTablesHostNetworkMode", "default": false, "keys": {}}
-- {"value": "featureGates.AntreaNodeConfig", "default": false, "keys": {}}
+- {"value": "featureGates.NodeLatencyMonitor", "default": null, "keys": {"antrea-agent.conf": "featureGates.NodeLatencyMonitor"}}
+- {"value": "featureGates.BGPPolicy", "default": null, "keys": {"antrea-agent.conf": "featureGates.BGPPolicy"}}
+- {"value": "featureGates.NFTablesHostNetworkMode", "default": null, "keys": {"antrea-agent.conf": "featureGates.NFTablesHostNetworkMode"}}
+- {"value": "featureGates.AntreaNodeConfig", "default": null, "keys": {"antrea-agent.conf": "featureGates.AntreaNodeConfig", "antrea-controller.conf": "featureGates.AntreaNodeConfig"}}
 - {"value": "featureGates.L7FlowExporter", "default": null, "keys": {"antrea-agent.conf": "featureGates.L7FlowExporter"}}
 - {"value": "featureGates.AllAlpha", "default": null, "keys": {"antrea-agent.conf": "featureGates.AllAlpha", "antrea-controller.conf": "featureGates.AllAlpha"}}
 - {"value": "featureGates.AllBeta", "default": null, "keys": {"antrea-agent.conf": "featureGates.AllBeta", "antrea-controller.conf": "featureGates.AllBeta"}}

@@ -19,6 +19,10 @@
   {{- $userspace := eq (toString $agent.ovsDatapathType) "netdev" }}
   {{- $encryption := empty $agent.enableIPSecTunnel | ternary ($agent.trafficEncryptionMode | default "none" | lower) "ipsec" }}
   {{- $gates := $controller.featureGates | default dict }}
+  {{- $agentGates := $agent.featureGates | default dict }}
+  {{- $nodeIPAM := $controller.nodeIPAM | default dict }}
+  {{- $multicluster := and (dig "Multicluster" $agentGates.AllAlpha $agentGates) $agent.multicluster | default dict }}
+  {{- $gateway := or $multicluster.enableGateway $multicluster.enable }}
   {{- $signing := dig "IPsecCertAuth" $gates.AllAlpha $gates }}
   {{- $certificates := eq (dig "ipsec" "authenticationMode" "psk" $agent | lower) "cert" }}
   {{- $_ := set . "sharedKey" (and (eq $encryption "ipsec") (not $certificates)) }}
@@ -26,13 +30,19 @@
   {{- /* Overlays and components follow the files, not the values: an edited file gets its containers too. */}}
   {{- $_ := set . "parts" (dict
     "base" true
+    "bgp-speaker" (dig "BGPPolicy" $agentGates.AllAlpha $agentGates)
     "crds" $values.crds.install
+    "egress-aws" ($controller.egressAWS | default dict).enable
     "high-availability" (gt (int $values.controller.replicas) 1)
     "ipsec" (eq $encryption "ipsec")
     "ipsec-certificates" $signing
     "namespace-label" $values.webhooks.labelsMutator.enable
     "network-policy-only" (eq $mode "networkpolicyonly")
+    "nftables-owner" $agent.protectNFTables
+    "node-ipam" $nodeIPAM.enableNodeIPAM
     "pod-ranges" (ne $encryption "none")
+    "secondary-network" (dig "SecondaryNetwork" $agentGates.AllAlpha $agentGates)
+    "suricata" (dig "L7NetworkPolicy" $agentGates.AllAlpha $agentGates)
     "userspace-datapath" $userspace
     "wireguard" (eq $encryption "wireguard")
   ) }}
@@ -49,7 +59,15 @@
     {{- fail "ipsec.authenticationMode is cert, but nobody signs certificates: set featureGates.IPsecCertAuth=true" }}
   {{- else if and .sharedKey (eq (toString $values.ipsec.psk) "changeme") }}
     {{- fail "ipsec.psk is \"changeme\", which everybody knows: set it to the output of `openssl rand -hex 32`" }}
-  {{- else if $values.nodeIPAM.enable }}
-    {{- fail "nodeIPAM.enable is set, but antrea-py gives Nodes no pod CIDRs: remove it, and run kube-controller-manager with --allocate-node-cidrs" }}
+  {{- else if and $nodeIPAM.enableNodeIPAM (not $nodeIPAM.clusterCIDRs) }}
+    {{- fail "nodeIPAM.enable is set without a range: set nodeIPAM.clusterCIDRs" }}
+  {{- else if and (eq (toString $agent.hostNetworkMode | lower) "nftables") (not (dig "NFTablesHostNetworkMode" $agentGates.AllAlpha $agentGates)) }}
+    {{- fail "hostNetworkMode=nftables needs featureGates.NFTablesHostNetworkMode=true" }}
+  {{- else if and $multicluster.enableStretchedNetworkPolicy (not $gateway) }}
+    {{- fail "multicluster.enableStretchedNetworkPolicy needs multicluster.enableGateway=true" }}
+  {{- else if and $gateway (ne $encryption "none") }}
+    {{- fail "multicluster.enableGateway needs trafficEncryptionMode=none" }}
+  {{- else if and $gateway $userspace (eq (toString $multicluster.trafficEncryptionMode | lower) "wireguard") }}
+    {{- fail "multicluster.trafficEncryptionMode=wireGuard needs ovs.datapathType=system" }}
   {{- end }}
 {{- end }}

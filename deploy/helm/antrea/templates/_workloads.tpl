@@ -24,7 +24,7 @@
   {{- if regexMatch "antrea-(agent-|controller-)?(ubuntu|ubi)$" $image.repository }}
     {{- fail (printf "%s is an image of upstream Antrea: set image.repository and image.tag to your image of antrea-py" $image.repository) }}
   {{- end }}
-  {{- $sections := dict "install-cni" "installCNI" "antrea-agent" "antreaAgent" "antrea-ovs" "antreaOVS" "antrea-ipsec" "antreaIPsec" "antrea-controller" "antreaController" }}
+  {{- $sections := dict "install-cni" "installCNI" "antrea-agent" "antreaAgent" "antrea-ovs" "antreaOVS" "antrea-ipsec" "antreaIPsec" "antrea-bgp" "antreaBGP" "antrea-nftables" "antreaNFTables" "antrea-suricata" "antreaSuricata" "antrea-controller" "antreaController" }}
   {{- range $container := concat ($pod.initContainers | default list) $pod.containers }}
     {{- $_ := set . "image" (print $image.repository ":" (include "antrea.text" ($image.tag | default $.top.Chart.AppVersion))) }}
     {{- $_ := set . "imagePullPolicy" $image.pullPolicy }}
@@ -49,6 +49,11 @@
     {{- end }}
     {{- with .capabilities }}
       {{- $_ := set $context "capabilities" (dict "add" .) }}
+      {{- /* A list that lacks one of ours, as upstream's lists do, relies on the runtime's default set. */}}
+      {{- $required := ($container.securityContext.capabilities).add }}
+      {{- if and $required (eq (uniq . | len) (concat . $required | uniq | len)) }}
+        {{- $_ := set $context.capabilities "drop" (list "ALL") }}
+      {{- end }}
     {{- end }}
     {{- $_ := set $container "securityContext" $context }}
   {{- end }}
@@ -90,6 +95,8 @@
   {{- range .pod.volumes }}
     {{- if eq .name "host-cni-bin" }}
       {{- $_ := set .hostPath "path" $values.cni.hostBinPath }}
+    {{- else if eq .name "host-pod-resources" }}
+      {{- $_ := set .hostPath "path" (print $values.agent.kubeletRootDir "/pod-resources") }}
     {{- end }}
   {{- end }}
   {{- $_ := set .pod "volumes" (concat .pod.volumes ($values.agent.extraVolumes | default list)) }}

@@ -8,7 +8,7 @@
     {{- range $.Files.Get (printf "generated/%s.yaml" $name) | fromYamlArray }}
       {{- if .target }}
         {{- include "antrea.patch" (dict "object" (get $objects .target) "patch" .) }}
-      {{- else }}
+      {{- else if not (and (hasPrefix "ValidatingAdmissionPolicy" .kind) (semverCompare "< 1.30.0-0" $.Capabilities.KubeVersion.Version)) }}
         {{- $_ := set $objects (list .kind .metadata.namespace .metadata.name | join "/") . }}
       {{- end }}
     {{- end }}
@@ -26,9 +26,9 @@
 
 {{- $agent := get $objects "DaemonSet/kube-system/antrea-agent" }}
 {{- include "antrea.daemon" (dict "top" . "object" $agent "files" $agentFiles) }}
-{{- range list $agent (get $objects "DaemonSet/kube-system/antrea-ovs") | compact }}
+{{- range list $agent (get $objects "DaemonSet/kube-system/antrea-ovs") (get $objects "DaemonSet/kube-system/antrea-bgp") (get $objects "DaemonSet/kube-system/antrea-nftables") (get $objects "DaemonSet/kube-system/antrea-suricata") | compact }}
   {{- include "antrea.workload" (dict "top" $ "object" . "values" $.Values.agent "image" $.Values.agentImage) }}
-  {{- /* antrea-ovs has its own way to roll, but must not roll where agents do not. */}}
+  {{- /* The others have their own update strategy, but must not roll where agents do not. */}}
   {{- if or (eq .metadata.name "antrea-agent") (eq $.Values.agent.updateStrategy.type "OnDelete") }}
     {{- $_ := set .spec "updateStrategy" $.Values.agent.updateStrategy }}
   {{- end }}

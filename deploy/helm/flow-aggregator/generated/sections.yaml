@@ -11,7 +11,7 @@
 - {"path": ["s3Uploader"], "defaults": {"enable": false, "bucketName": "", "bucketPrefix": "", "region": "us-west-2", "recordFormat": "CSV", "compress": true, "maxRecordsPerFile": 1000000, "uploadInterval": "60s"}}
 - {"path": ["s3Uploader", "awsCredentials"], "defaults": {"aws_access_key_id": "", "aws_secret_access_key": "", "aws_session_token": ""}}
 - {"path": ["flowLogger"], "defaults": {"enable": false, "path": "/tmp/antrea-flows.log", "maxSize": 100, "maxBackups": 3, "maxAge": 0, "compress": true, "recordFormat": "CSV", "prettyPrint": true, "filters": []}}
-- {"path": ["flowStreamService"], "defaults": {"enable": false}}
+- {"path": ["flowStreamService"], "defaults": {"enable": false, "requireAuthentication": null}}
 - {"path": ["autoscaling"], "defaults": {"enable": false, "minReplicas": 1, "maxReplicas": 10}}
 - {"path": ["autoscaling", "cpu"], "defaults": {"averageUtilization": 70}}
 - {"path": ["flowAggregator"], "defaults": {"resources": {"requests": {"cpu": "200m", "memory": "512Mi"}}, "securityContext": {}, "extraEnv": {}}}

@@ -51,6 +51,7 @@
 - {"value": "flowLogger.prettyPrint", "default": true, "keys": {"flow-aggregator.conf": "flowLogger.prettyPrint"}}
 - {"value": "flowLogger.filters", "default": [], "keys": {"flow-aggregator.conf": "flowLogger.filters"}}
 - {"value": "flowStreamService.enable", "default": false, "keys": {"flow-aggregator.conf": "flowStreamService.enable"}}
+- {"value": "flowStreamService.requireAuthentication", "default": null, "keys": {"flow-aggregator.conf": "flowStreamService.requireAuthentication"}}
 - {"value": "antreaNamespace", "default": "kube-system", "keys": {}}
 - {"value": "nameOverride", "default": "", "keys": {}}
 - {"value": "fullnameOverride", "default": "", "keys": {}}

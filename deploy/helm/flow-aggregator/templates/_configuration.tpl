@@ -4,6 +4,12 @@
   {{- $file := .top.Files.Get "generated/flow-aggregator.conf" | fromYaml }}
   {{- $_ := set . "files" (dict "flow-aggregator.conf" $file) }}
   {{- include "settings.fromValues" . }}
+  {{- /* An upgrade does not lock out the readers of a stream port that has been open so far. */}}
+  {{- $live := lookup "v1" "ConfigMap" .top.Release.Namespace "flow-aggregator-configmap" }}
+  {{- $stream := (dig "data" "flow-aggregator.conf" "" $live | fromYaml).flowStreamService | default dict }}
+  {{- if and $stream.enable (not (hasKey $stream "requireAuthentication")) (kindIs "invalid" $values.flowStreamService.requireAuthentication) }}
+    {{- $_ := unset $file.flowStreamService "requireAuthentication" }}
+  {{- end }}
   {{- with $values.flowCollector.observationDomainID }}
     {{- $_ := set $file.flowCollector "observationDomainID" (include "antrea.text" . | mustFromJson) }}
   {{- end }}

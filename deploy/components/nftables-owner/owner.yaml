@@ -1,0 +1,38 @@
+# The kernel deletes protected tables when their socket closes, so their owner must outlive the Pods of antrea-agent.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: antrea-nftables
+  namespace: kube-system
+  labels: {app: antrea, component: antrea-nftables}
+spec:
+  selector: {matchLabels: {app: antrea, component: antrea-nftables}}
+  # An upgrade leaves these Pods running, so that they never restart together with the agent.
+  updateStrategy: {type: OnDelete}
+  template:
+    metadata:
+      labels: {app: antrea, component: antrea-nftables}
+    spec:
+      automountServiceAccountToken: false
+      hostNetwork: true
+      priorityClassName: system-node-critical
+      nodeSelector: {kubernetes.io/os: linux}
+      tolerations:
+        - {key: CriticalAddonsOnly, operator: Exists}
+        - {effect: NoSchedule, operator: Exists}
+        - {effect: NoExecute, operator: Exists}
+      containers:
+        - name: antrea-nftables
+          image: antrea-py:latest
+          imagePullPolicy: IfNotPresent
+          command: [start_nft_owner]
+          resources: {requests: {cpu: 5m, memory: 32Mi}}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            seccompProfile: {type: RuntimeDefault}
+            capabilities: {drop: [ALL], add: [NET_ADMIN]}
+          volumeMounts:
+            - {name: host-var-run-antrea-nftables, mountPath: /var/run/antrea/nftables}
+      volumes:
+        - {name: host-var-run-antrea-nftables, hostPath: {path: /var/run/antrea/nftables, type: DirectoryOrCreate}}

@@ -1,0 +1,76 @@
+# Prometheus alert rules. A release replaces "docs/" in each runbook_url with the address of its manual.
+groups:
+  - name: antrea
+    rules:
+      - alert: AntreaPoliciesNotRealized
+        expr: min without (instance, pod) (antrea_controller_unrealized_policies) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Policies in the phase {{ $labels.phase }}: {{ $value }}."
+          runbook_url: docs/alerts.md#antreapoliciesnotrealized
+      - alert: AntreaAgentDisconnected
+        expr: antrea_agent_controller_connected == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The agent {{ $labels.instance }} has no controller."
+          runbook_url: docs/alerts.md#antreaagentdisconnected
+      - alert: AntreaControllerAbsent
+        expr: absent(antrea_controller_flushes_total)
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no metrics from any controller."
+          runbook_url: docs/alerts.md#antreacontrollerabsent
+      - alert: AntreaCertificateExpiring
+        expr: |-
+          (
+            antrea_controller_certificate_expiration_seconds > 0
+            or antrea_flow_aggregator_certificate_expiration_seconds > 0
+            or antrea_agent_ipsec_certificate_expiration_seconds > 0
+          ) - time() < 14 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires in less than 14 days."
+          runbook_url: docs/alerts.md#antreacertificateexpiring
+      - alert: AntreaExternalIPPoolNearlyFull
+        expr: max without (instance, pod) (antrea_controller_external_ip_pool_used / antrea_controller_external_ip_pool_capacity) >= 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The ExternalIPPool {{ $labels.pool }} is {{ $value | humanizePercentage }} full."
+          runbook_url: docs/alerts.md#antreaexternalippoolnearlyfull
+      - alert: AntreaIPPoolNearlyFull
+        expr: >-
+          max without (instance, pod) (
+            antrea_controller_ippool_used_addresses
+            / (antrea_controller_ippool_used_addresses + antrea_controller_ippool_available_addresses)
+          ) >= 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The IPPool {{ $labels.ippool }} is {{ $value | humanizePercentage }} full."
+          runbook_url: docs/alerts.md#antreaippoolnearlyfull
+      - alert: AntreaPodCIDRNearlyFull
+        expr: antrea_agent_pod_cidr_used / antrea_agent_pod_cidr_capacity >= 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Pod CIDR {{ $labels.pool }} is {{ $value | humanizePercentage }} full."
+          runbook_url: docs/alerts.md#antreapodcidrnearlyfull
+      - alert: AntreaFlowRecordsDropped
+        expr: rate(antrea_agent_flow_export_dropped_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The agent {{ $labels.instance }} drops flow records ({{ $labels.reason }})."
+          runbook_url: docs/alerts.md#antreaflowrecordsdropped
+      - alert: AntreaAggregatorRecordsDropped
+        expr: |-
+          rate(antrea_flow_aggregator_sink_records_dropped_total[5m]) > 0
+          or rate(antrea_flow_aggregator_incidents_total{kind=~"malformed|template|lost|collector"}[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The flow aggregator drops records ({{ or $labels.sink $labels.kind }})."
+          runbook_url: docs/alerts.md#antreaaggregatorrecordsdropped
