@@ -1,15 +1,17 @@
-"""The embedded default: a Kubernetes API in memory and nodes made of network namespaces, on one machine.
+"""A single-machine cluster: an in-memory Kubernetes API and nodes made of network namespaces.
 
-    cli, cli_probe, demo      what people run
-    handle                    a lab as tests, benchmarks and commands hold it
-    supervisor/               the one process per lab that keeps all others running
-    bootstrap, apply          what a fresh cluster needs; manifests through the API
+    cli, cli_probe, demo      commands
+    handle                    the Python API for tests, benchmarks and commands
+    supervisor/               the per-lab process that keeps all others running
+    bootstrap, apply          initial cluster objects; applying manifests
     api/                      the Kubernetes API
-    nodes/                    namespaces, links, Open vSwitch, the stand-ins for kubelet and container runtime
-    probing/, matrix          real packets: who reaches whom
-    directory, journal,       where a lab lives, what it made, whose processes are whose,
-    processes, teardown       and how all of it goes away
+    nodes/                    namespaces, links, Open vSwitch, simulated kubelet and container runtime
+    probing/, matrix          connectivity tests with real packets
+    directory, journal        state directory; record of created resources
+    processes, teardown       process ownership; cleanup
 
-What a lab is made of is written down before it is made, so that ``antrea-lab down`` can remove it after any
-end; nothing that a lab did not make is ever touched.
+Each resource is journaled before it is created, so ``antrea-lab down`` can remove it even after a crash. A
+lab never touches resources that it did not create.
 """
+
+import compat  # noqa: F401  # keeps the names of released versions importable

@@ -7,15 +7,22 @@ underlay    172.31.0.0/16, fd00:31::/64          the nodes' own addresses (Inter
 outside     172.31.0.254, fd00:31::fe            a host that belongs to no cluster, and the nodes' router.
                                                  With two subnets it is 254 in both and knows the pod CIDRs
 pods        10.10.N.0/24, fd00:10:10:N::/64     of the node with index N, counted from 1
+
+In a ClusterSet, these are the addresses of cluster 1. The other clusters differ in three ranges:
+
+cluster     underlay        Pods           Services       on the link between the clusters
+2           172.22.0.0/16   10.11.0.0/16   10.97.0.0/16   172.29.0.2
+3           172.23.0.0/16   10.12.0.0/16   10.98.0.0/16   172.29.0.3, and so on
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
+MAX_CLUSTERS = 5
 MAX_NODES = 200
 MAX_EXTERNAL_NODES = 20  # their indexes follow those of the nodes
-CONTROL_ADDRESS = "172.30.0.1"  # of the API and the first antrea-controller; the next has the next address
+CONTROL_ADDRESS = "172.30.0.1"  # the API and the first antrea-controller; further replicas count up
 MAX_CONTROLLERS = 5
 API_PORT = 6443
 CONTROLLER_PORT = 10349
@@ -23,30 +30,49 @@ UNDERLAY_MTU = 1600  # pods have 1450, Geneve adds at most 100 with IPv6 outside
 
 
 def controller_addresses(count: int) -> tuple[str, ...]:
-    """Of the replicas of antrea-controller in a lab with nodes."""
+    """Return the addresses of the antrea-controller replicas in a lab with nodes."""
     return tuple(f"172.30.0.{number}" for number in range(1, count + 1))
 
 
-def cluster_cidrs(family: str) -> tuple[str, ...]:
-    """Out of which all nodes' pod CIDRs come."""
-    return {"ipv4": ("10.10.0.0/16",), "ipv6": ("fd00:10:10::/48",)}.get(
-        family, ("10.10.0.0/16", "fd00:10:10::/48")
-    )
+def _of_family(family: str, ipv4: str, ipv6: str) -> tuple[str, ...]:
+    return {"ipv4": (ipv4,), "ipv6": (ipv6,)}.get(family, (ipv4, ipv6))
 
 
-def service_cidrs(family: str) -> tuple[str, ...]:
-    return {"ipv4": ("10.96.0.0/16",), "ipv6": ("fd00:96::/108",)}.get(
-        family, ("10.96.0.0/16", "fd00:96::/108")
-    )
+def _underlay_prefix(cluster: int) -> str:
+    return "172.31" if cluster == 1 else f"172.{20 + cluster}"
+
+
+def underlay_cidr(cluster: int) -> str:
+    """Return the IPv4 range of a cluster's nodes."""
+    return f"{_underlay_prefix(cluster)}.0.0/16"
+
+
+def link_address(cluster: int) -> str:
+    """Return the address of a cluster's router and API on the link between the clusters."""
+    return f"172.29.0.{cluster}"
+
+
+def cluster_cidrs(family: str, cluster: int = 1) -> tuple[str, ...]:
+    """Return the CIDRs from which the nodes' Pod CIDRs are allocated."""
+    return _of_family(family, f"10.{9 + cluster}.0.0/16", f"fd00:10:{9 + cluster}::/48")
+
+
+def service_cidrs(family: str, cluster: int = 1) -> tuple[str, ...]:
+    return _of_family(family, f"10.{95 + cluster}.0.0/16", f"fd00:{95 + cluster}::/108")
 
 
 OUTSIDE = {4: "172.31.0.254", 6: "fd00:31::fe"}  # by IP version
 
 
-def routers(subnet: int, family: str, subnets: int = 2) -> tuple[str, ...]:
-    """The addresses in a subnet of the host outside, with prefix length. Of two subnets it is the router."""
-    v4, v6 = (f"172.31.{subnet}.254/{16 if subnets == 1 else 24}",), (f"fd00:31:0:{subnet}::fe/64",)
-    return {"ipv4": v4, "ipv6": v6}.get(family, v4 + v6)
+def outside_address(version: int, cluster: int = 1) -> str:
+    """Return the address of a cluster's external host."""
+    return f"{_underlay_prefix(cluster)}.0.254" if version == 4 else OUTSIDE[6]
+
+
+def routers(subnet: int, family: str, subnets: int = 2, cluster: int = 1) -> tuple[str, ...]:
+    """Return the external host's addresses in a subnet, with prefix length. It routes between subnets."""
+    ipv4 = f"{_underlay_prefix(cluster)}.{subnet}.254/{16 if subnets == 1 else 24}"
+    return _of_family(family, ipv4, f"fd00:31:0:{subnet}::fe/64")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,19 +85,21 @@ class NodeAddresses:
     subnet: int = 0  # of the underlay
 
 
-def node_addresses(index: int, family: str, subnets: int = 1) -> NodeAddresses:
-    """What the node with this index (1…200) gets in a lab of family ipv4, ipv6 or dual, on an underlay of
-    one subnet or two."""
+def node_addresses(index: int, family: str, subnets: int = 1, cluster: int = 1) -> NodeAddresses:
+    """Return the addresses of node ``index`` (1…200).
+
+    ``family`` is ipv4, ipv6 or dual. The underlay has one or two ``subnets``.
+    """
     if not 1 <= index <= MAX_NODES:
         raise ValueError(f"node index {index} is out of 1…{MAX_NODES}")
     v4 = family in ("ipv4", "dual")
     v6 = family in ("ipv6", "dual")
     subnet = (index + 1) % subnets
     ipv4, ipv6 = (
-        f"172.31.{subnet}.{index}",
+        f"{_underlay_prefix(cluster)}.{subnet}.{index}",
         f"fd00:31:0:{subnet}::{index:x}" if subnet else f"fd00:31::{index:x}",
     )
     underlay = ([ipv4] if v4 else []) + ([ipv6] if v6 else [])
     prefixed = ([f"{ipv4}/{16 if subnets == 1 else 24}"] if v4 else []) + ([f"{ipv6}/64"] if v6 else [])
-    cidrs = ([f"10.10.{index}.0/24"] if v4 else []) + ([f"fd00:10:10:{index:x}::/64"] if v6 else [])
-    return NodeAddresses(index, f"172.30.1.{index}", tuple(underlay), tuple(prefixed), tuple(cidrs), subnet)
+    cidrs = _of_family(family, f"10.{9 + cluster}.{index}.0/24", f"fd00:10:{9 + cluster}:{index:x}::/64")
+    return NodeAddresses(index, f"172.30.1.{index}", tuple(underlay), tuple(prefixed), cidrs, subnet)

@@ -1,4 +1,4 @@
-"""What a user's antrea-agent.conf says (`antrea-lab up --agent-config`), beside what the lab decides."""
+"""Merge a user's antrea-agent.conf (`antrea-lab up --agent-config`) with the lab's own settings."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ Settings = Mapping[str, Any]
 
 
 def read(path: Path) -> dict[str, Any]:
-    """The settings of a file that the agent would take. Raises LabError."""
+    """Read and validate an agent configuration file. Raises LabError."""
     try:
-        config.load(str(path))  # all that the agent checks, before anything is made
+        config.load(str(path))  # validate before creating anything
         return userfiles.document(userfiles.read(path), str(path)) or {}
     except (ConfigurationError, userfiles.UserFileError) as error:
         raise LabError(str(error)) from None
 
 
 def merged(own: Settings, given: Settings) -> dict[str, Any]:
-    """The lab's own settings count, but for what is in mappings: there each key counts by itself."""
+    """Merge settings, with the lab's ``own`` taking precedence. Mappings are merged key by key."""
     found = {**given, **own}
     for key, value in own.items():
         if isinstance(value, Mapping) and isinstance(given.get(key), Mapping):
@@ -32,10 +32,10 @@ def merged(own: Settings, given: Settings) -> dict[str, Any]:
     return found
 
 
-def without_effect(own: Settings, given: Settings) -> list[str]:
-    """Keys that the lab decides itself."""
+def overridden_keys(own: Settings, given: Settings) -> list[str]:
+    """Return the user's keys that the lab overrides."""
     return sorted(
         key
         for key, value in given.items()
-        if key in own and value is not None and not isinstance(value, Mapping)
+        if key in own and value not in (None, own[key]) and not isinstance(value, Mapping)
     )

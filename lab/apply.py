@@ -1,8 +1,6 @@
-"""Manifests through the Kubernetes API: create what is not there, merge into what is.
+"""Apply manifests without kubectl, for `antrea-lab up -f`, `antrea-lab apply` and tests.
 
-What `antrea-lab up -f`, `antrea-lab apply` and the tests use where kubectl is not installed. It is a
-server-side apply: fields that the manifest names are set, those that it named before and no longer does are
-removed, others stay.
+Uses server-side apply: fields dropped from a manifest are removed, and other managers' fields are kept.
 """
 
 from __future__ import annotations
@@ -38,12 +36,12 @@ class Outcome:
 
 
 def read(paths: Iterable[Path]) -> list[Document]:
-    """The objects of files and folders, in order. Raises LabError."""
+    """Read the Kubernetes objects from manifest files and directories, in order. Raises LabError."""
     return [document for _, document in manifestfiles.read(paths)]
 
 
 class Applier:
-    """Finds each kind's path in the API's discovery documents, and remembers it."""
+    """Applies and deletes objects, caching each kind's path from API discovery."""
 
     def __init__(self, client: RestClient, namespace: str = "default") -> None:
         self._client = client
@@ -51,7 +49,7 @@ class Applier:
         self._kinds: dict[tuple[str, str], tuple[str, bool]] = {}
 
     async def path(self, document: Document) -> tuple[str, str]:
-        """(path of the collection, namespace). Raises LabError if the API does not know the kind."""
+        """Return the object's (collection path, namespace). Raises LabError for an unknown kind."""
         version, kind = str(document["apiVersion"]), str(document["kind"])
         if (version, kind) not in self._kinds:
             base = f"/apis/{version}" if "/" in version else f"/api/{version}"
@@ -68,7 +66,7 @@ class Applier:
                         resource["namespaced"],
                     )
         if (version, kind) not in self._kinds:
-            from lab.api import workloads  # brings the API server's modules, which no other command needs
+            from lab.api import workloads  # imported lazily because it loads the API server
 
             workload = version.partition("/")[0] in workloads.GROUPS
             like = [
@@ -93,7 +91,7 @@ class Applier:
         metadata = document.get("metadata") or {}
         name = metadata.get("name", "")
         if not isinstance(name, str):
-            raise LabError(f"the name {name!r} of a {document['kind']} is no text to YAML: put it in quotes")
+            raise LabError(f"the name {name!r} of a {document['kind']} is not a string: put it in quotes")
         if not name and not metadata.get("generateName"):
             raise LabError(f"a {document['kind']} without metadata.name cannot be applied")
         if not name:

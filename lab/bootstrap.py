@@ -1,4 +1,4 @@
-"""What a fresh cluster needs before controller and agents start: objects, and a kubeconfig for each."""
+"""Create the objects and kubeconfigs that the controller and agents need before they start."""
 
 from __future__ import annotations
 
@@ -17,27 +17,40 @@ from lab.errors import LabError
 
 _ROOT = Path(__file__).parents[1]
 _DEPLOY = _ROOT / "deploy" / "base"
-# What a cluster gets from deploy/, as far as it concerns the API, and what only the lab has to make itself.
+# The lab's own manifests and the API-related parts of deploy/.
 MANIFESTS = (
     Path(__file__).parent / "manifests",
     _ROOT / "openapi" / "crds",
     *(
         _DEPLOY / f"{name}.yaml"
-        for name in ("access-agent", "access-antctl", "access-controller", "apiservices", "webhooks")
+        for name in (
+            "access-agent",
+            "access-antctl",
+            "access-controller",
+            "access-teams",
+            "apiservices",
+            "webhooks",
+        )
     ),
 )
 IPSEC_ACCESS = _ROOT / "deploy" / "overlays" / "ipsec-certificates" / "access.yaml"
+BGP_ACCESS = _ROOT / "deploy" / "components" / "bgp-speaker" / "access.yaml"
 POD_RANGES_ACCESS = _ROOT / "deploy" / "components" / "pod-ranges" / "access.yaml"
+NODE_IPAM_ACCESS = _ROOT / "deploy" / "components" / "node-ipam" / "access.yaml"
+SECONDARY_NETWORK = (
+    _ROOT / "deploy" / "components" / "secondary-network" / "access.yaml",
+    _ROOT / "deploy" / "network-attachment-crd.yaml",
+)
 COMPONENTS = ("antrea-controller", "antrea-agent")
 CRD_TIMEOUT = 15.0
 
 
 def controller_service(facts: LabFacts) -> list[apply.Document]:
-    """The Service behind the aggregated groups, and where the controller listens.
+    """Build the controller's Service, through which APIServices reach it.
 
-    An APIService reaches its server through a Service. With nodes the controller has an address of its own
-    in the control namespace, and Endpoints name it; without nodes it is on loopback, which Endpoints may not
-    name, and the Service is of type ExternalName."""
+    With nodes, Endpoints list the controller's addresses in the control namespace. Without nodes it listens
+    on loopback, which Endpoints cannot contain, so the Service has type ExternalName.
+    """
     metadata = {"name": "antrea", "namespace": "kube-system", "labels": {"app": "antrea"}}
     if not facts.with_nodes:
         port = {"name": "https", "port": facts.controller_port, "protocol": "TCP"}
@@ -69,7 +82,7 @@ def controller_service(facts: LabFacts) -> list[apply.Document]:
 def endpoints(
     metadata: apply.Document, addresses: Sequence[str], ports: list[apply.Document]
 ) -> list[apply.Document]:
-    """For the Service with this metadata, whose servers are processes of the lab."""
+    """Build the Endpoints and EndpointSlice of a Service backed by lab processes."""
     labels = {
         **metadata["labels"],
         "kubernetes.io/service-name": metadata["name"],
@@ -94,8 +107,8 @@ def endpoints(
 
 
 def kubeadm_config(facts: LabFacts) -> apply.Document:
-    """Where agents that encrypt find the cluster's pod ranges."""
-    ranges = ",".join(cluster_cidrs(facts.family))
+    """Build the kubeadm ConfigMap, from which encrypting agents read the cluster's Pod CIDRs."""
+    ranges = ",".join(cluster_cidrs(facts.family, facts.cluster))
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -105,8 +118,7 @@ def kubeadm_config(facts: LabFacts) -> apply.Document:
 
 
 def direct_to(port: int, documents: list[apply.Document]) -> None:
-    """Makes what calls the controller through its Service use this port: a Service of type ExternalName has
-    none of its own to translate. For APIServices, admission and conversion webhooks."""
+    """Point APIServices and webhooks at ``port``, since an ExternalName Service does not map ports."""
     for document in documents:
         spec = document.get("spec", {})
         if document["kind"] == "APIService":
@@ -118,18 +130,30 @@ def direct_to(port: int, documents: list[apply.Document]) -> None:
 
 
 async def apply_all(client: RestClient, facts: LabFacts) -> None:
-    """All bootstrap objects. CustomResourceDefinitions are waited for: their kinds are used next."""
+    """Apply all bootstrap objects and wait until the CRDs are established."""
     documents = apply.read(MANIFESTS) + controller_service(facts)
     documents += gates.config_maps(facts)
     if facts.feature_gates.get("IPsecCertAuth", facts.feature_gates.get("AllAlpha")):
         documents += apply.read([IPSEC_ACCESS])
+    if facts.node_ipam:
+        documents += apply.read([NODE_IPAM_ACCESS])
+    agent_gates = {**(facts.agent_settings.get("featureGates") or {}), **facts.feature_gates}
+    if agent_gates.get("SecondaryNetwork", agent_gates.get("AllAlpha")):
+        documents += apply.read(SECONDARY_NETWORK)
     if facts.encryption != "none":
         documents += [*apply.read([POD_RANGES_ACCESS]), kubeadm_config(facts)]
+    if gates.has_bgp(facts):
+        documents += apply.read([BGP_ACCESS])
     if not facts.with_nodes:
         direct_to(facts.controller_port, documents)
+    await install(client, documents)
+
+
+async def install(client: RestClient, documents: list[apply.Document]) -> None:
+    """Apply objects and wait until the CRDs among them are established."""
     await apply.apply_all(client, documents)
     names = [d["metadata"]["name"] for d in documents if d["kind"] == "CustomResourceDefinition"]
-    for name in names:  # in turn: each question at the same time would take a connection of its own
+    for name in names:  # sequentially, to reuse one connection
         await _wait_established(client, name)
 
 
@@ -148,21 +172,21 @@ async def _wait_established(client: RestClient, name: str) -> None:
 
 
 def inner_server(facts: LabFacts) -> str:
-    """The API as the lab's own processes reach it."""
+    """Return the API URL that the lab's own processes use."""
     if facts.with_nodes:
         return f"https://{CONTROL_ADDRESS}:{API_PORT}"
     return f"https://127.0.0.1:{facts.api_port}"
 
 
 def write_kubeconfigs(directory: LabDirectory, facts: LabFacts) -> None:
-    """The administrator's, for the user on the host and for the lab's processes. Needs no running API."""
-    name = f"antrea-lab-{directory.name}"
+    """Write the admin kubeconfigs for the host and for the lab's processes. Needs no running API."""
+    name = facts.cluster_id or f"antrea-lab-{directory.name}"
     credentials.write_admin(directory.api, f"https://127.0.0.1:{facts.api_port}", directory.kubeconfig, name)
     credentials.write_admin(directory.api, inner_server(facts), directory.inner_kubeconfig, name)
 
 
 def write_node_kubeconfig(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) -> Path:
-    """The kubelet's: system:node:NAME in the group system:nodes, as in a cluster."""
+    """Write a kubelet's kubeconfig, for user system:node:NAME in group system:nodes."""
     path = node.kubelet / "kubeconfig"
     user, groups = f"system:node:{node.name}", ["system:nodes"]
     credentials.write_user(directory.api, inner_server(facts), path, user, groups)
@@ -174,7 +198,7 @@ def component_kubeconfig(directory: LabDirectory, component: str) -> Path:
 
 
 async def write_component_kubeconfigs(client: RestClient, directory: LabDirectory, facts: LabFacts) -> None:
-    """A kubeconfig with a token of its own ServiceAccount for each component: RBAC holds for them too."""
+    """Write a kubeconfig for each component's ServiceAccount, so that RBAC applies to it."""
     for component in COMPONENTS:
         account = (await client.request("GET", SERVICE_ACCOUNTS.path(component, "kube-system"))).json()
         credentials.write_service_account(
@@ -185,3 +209,18 @@ async def write_component_kubeconfigs(client: RestClient, directory: LabDirector
             component,
             account["metadata"]["uid"],
         )
+
+
+def agent_kubeconfig(node: NodeDirectory) -> Path:
+    return node.path / "kubeconfig-antrea-agent"
+
+
+async def write_agent_kubeconfig(
+    client: RestClient, directory: LabDirectory, facts: LabFacts, node: NodeDirectory
+) -> None:
+    """Write a kubeconfig whose token is bound to the node, as the one that kubelet mounts is."""
+    account = (await client.request("GET", SERVICE_ACCOUNTS.path("antrea-agent", "kube-system"))).json()
+    server, uid = inner_server(facts), account["metadata"]["uid"]
+    credentials.write_service_account(
+        directory.api, server, agent_kubeconfig(node), "kube-system", "antrea-agent", uid, node.name
+    )

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import shlex
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import click
@@ -13,12 +15,15 @@ from click.shell_completion import get_completion_class
 from rich.table import Table
 
 from lab import apply as manifests
-from lab import manifestfiles
+from lab import manifestfiles, upgrade
+from lab.cli_cluster import cluster
 from lab.cli_probe import antctl, exec_, matrix, probe, ui
-from lab.console import existing, name_option, out, print_whole, reporting, say
+from lab.clusterset import ClusterSet
+from lab.console import cluster_options, existing, name_option, out, print_unwrapped, reporting, say
 from lab.directory import DATAPATHS, ENCRYPTIONS, FAMILIES, TRAFFIC_MODES, labs
 from lab.errors import LabError
 from lab.handle import Lab
+from lab.nodes import interconnect
 from runtime import version
 
 POLICY_LOG = "/np.log"
@@ -34,7 +39,7 @@ def main() -> None:
 
 
 def feature_gates(text: str) -> dict[str, bool]:
-    """What ``--feature-gates`` says. Raises LabError."""
+    """Parse ``--feature-gates``. Raises LabError."""
     found: dict[str, bool] = {}
     for part in filter(None, text.split(",")):
         name, _, value = part.partition("=")
@@ -51,6 +56,12 @@ def feature_gates(text: str) -> dict[str, bool]:
     default=2,
     show_default=True,
     help="Start this many nodes. With 0, only the control plane runs, without root.",
+)
+@click.option(
+    "--clusters",
+    default=1,
+    show_default=True,
+    help="Start this many clusters, each with --nodes nodes, and join them in a ClusterSet.",
 )
 @click.option("--external-nodes", default=0, help="Add this many servers outside the cluster, named vm-N.")
 @click.option(
@@ -109,7 +120,7 @@ def feature_gates(text: str) -> dict[str, bool]:
     "files",
     multiple=True,
     type=click.Path(path_type=Path),
-    help="Apply these manifests once the lab is up.",
+    help="Apply these manifests once the lab is up, in each cluster.",
 )
 @reporting
 def up(
@@ -126,19 +137,21 @@ def up(
     gates: str,
     agent_config: Path | None,
     files: tuple[Path, ...],
+    clusters: int = 1,
 ) -> None:
     """Bring a lab up and leave it running."""
     lab = Lab(name)
     export = f"export KUBECONFIG={shlex.quote(str(lab.kubeconfig))}"
     if not sys.stdout.isatty():
-        # Also after a failure: what follows `eval "$(antrea-lab up)"` must not reach the user's real cluster.
+        # Print even on failure, so commands after `eval "$(antrea-lab up)"` cannot reach a real cluster.
         click.get_current_context().call_on_close(lambda: click.echo(export))
     chosen = feature_gates(gates)
-    documents = manifests.read(files)  # a typo in a file name is told before anything is made
+    documents = manifests.read(files)  # report bad files before creating anything
     begun = time.monotonic()
     was_there = lab.directory.exists
+    start: Callable[..., None] = lab.up if clusters == 1 else functools.partial(ClusterSet(name).up, clusters)
     try:
-        lab.up(
+        start(
             nodes,
             ip_family,
             say,
@@ -153,7 +166,7 @@ def up(
             flows=flows,
         )
     except KeyboardInterrupt:
-        _say_what_stays(lab)
+        _print_cleanup_hint(lab)
         raise
     except Exception:
         if lab.directory.exists and not was_there:
@@ -161,17 +174,19 @@ def up(
         raise
     if documents:
         try:
-            asyncio.run(_apply(lab, documents))
+            for member in ClusterSet(name).clusters:
+                asyncio.run(_apply(member, documents))
         except BaseException:
             say(f"the lab {name!r} is up, but not all of the manifests are in it")
-            _say_what_stays(lab)
+            _print_cleanup_hint(lab)
             raise
         if nodes:
             say("waiting for the pods")
             try:
-                asyncio.run(_wait(lab))
+                for member in ClusterSet(name).clusters:
+                    asyncio.run(_wait(member))
             except BaseException:
-                _say_what_stays(lab)
+                _print_cleanup_hint(lab)
                 raise
     took = time.monotonic() - begun
     say(f"the lab {name!r} is up after {took:.1f} s; `antrea-lab down --name {name}` removes it")
@@ -179,7 +194,7 @@ def up(
         click.echo(export)
 
 
-def _say_what_stays(lab: Lab) -> None:
+def _print_cleanup_hint(lab: Lab) -> None:
     if lab.directory.exists:
         say(f"the lab {lab.name!r} is still there, with its processes and namespaces")
         say(f"`antrea-lab status --name {lab.name}` shows it")
@@ -204,7 +219,7 @@ async def _wait(lab: Lab) -> None:
 @reporting
 def down(name: str, everything: bool) -> None:
     """Remove a lab and all it made, in whatever state it is."""
-    chosen = [Lab(directory.name) for directory in labs()] if everything else [existing(name)]
+    chosen = [Lab(directory.name) for directory in labs()] if everything else ClusterSet(name).clusters[::-1]
     if not chosen:
         say("there is no lab")
     for lab in chosen:
@@ -219,8 +234,9 @@ def down(name: str, everything: bool) -> None:
 @main.command()
 @name_option
 @click.option("--all", "everything", is_flag=True, help="Print a line for every lab of this user.")
+@click.option("--cluster", "only", metavar="CLUSTER", help="Show only this cluster of a ClusterSet.")
 @reporting
-def status(name: str, everything: bool) -> None:
+def status(name: str, everything: bool, only: str | None = None) -> None:
     """Show the lab's processes and pods."""
     if everything:
         table = Table("LAB", "STATE", "NODES", "API", box=None)
@@ -231,9 +247,19 @@ def status(name: str, everything: bool) -> None:
                 table.add_row(directory.name, state, str(len(facts["nodes"])), facts["api"])
             except LabError:
                 table.add_row(directory.name, "[red]its supervisor is gone[/red]", "", "")
-        print_whole(table)
+        print_unwrapped(table)
         return
-    lab = existing(name)
+    clusterset = ClusterSet(name)
+    for lab in [clusterset.cluster(only)] if only else clusterset.clusters:
+        if cluster_id := lab.directory.facts().cluster_id:
+            blocked = interconnect.partition_of(lab.directory)
+            out.print(
+                cluster_id + (f", partitioned ({blocked})" if blocked else ""), style="bold", highlight=False
+            )
+        _print_status(lab)
+
+
+def _print_status(lab: Lab) -> None:
     facts = lab.status()
     state = "ready" if facts["ready"] else facts["failed"] or "coming up"
     out.print(
@@ -259,7 +285,7 @@ def status(name: str, everything: bool) -> None:
             f"{process['memory']:.0f} MB" if process["pid"] else "",
             style="" if process["state"] == "running" else "red",
         )
-    print_whole(table)
+    print_unwrapped(table)
     if facts["ready"]:
         asyncio.run(_print_pods(lab))
 
@@ -272,7 +298,7 @@ async def _print_pods(lab: Lab) -> None:
         ports = ", ".join(f"{number}/{protocol}" for protocol, number, _ in pod.ports)
         table.add_row(pod.key, pod.node, "yes" if pod.ready else "no", ", ".join(pod.ips), ports)
     if found:
-        print_whole(table)
+        print_unwrapped(table)
 
 
 def _age(seconds: float) -> str:
@@ -282,7 +308,7 @@ def _age(seconds: float) -> str:
 
 
 @main.command()
-@name_option
+@cluster_options
 @click.option(
     "--from",
     "environment",
@@ -296,6 +322,8 @@ def restart(name: str, environment: Path | None, processes: tuple[str, ...]) -> 
 
     Name them as `status` does: node-1/antrea-agent, antrea-controller."""
     lab = existing(name)
+    if environment:
+        upgrade.prepare(lab, processes, environment, say)
     for process in processes:
         if environment:
             lab.replace_process(process, environment)
@@ -305,13 +333,34 @@ def restart(name: str, environment: Path | None, processes: tuple[str, ...]) -> 
         say(f"{process} has been started again")
 
 
+@main.command()
+@cluster_options
+@click.argument("processes", metavar="PROCESS…", nargs=-1, required=True)
+@reporting
+def stop(name: str, processes: tuple[str, ...]) -> None:
+    """Stop processes until `restart` starts them again."""
+    for process in processes:
+        existing(name).stop_process(process)
+        say(f"{process} is stopped")
+
+
+@main.command()
+@cluster_options
+@click.argument("processes", metavar="PROCESS…", nargs=-1, required=True)
+@reporting
+def kill(name: str, processes: tuple[str, ...]) -> None:
+    """Crash processes with SIGKILL. The lab restarts them."""
+    for process in processes:
+        say(f"{process} was killed" if existing(name).kill(process) else f"{process} is not running")
+
+
 @main.group()
 def node() -> None:
     """Add, remove, or power off the nodes of a running lab."""
 
 
 @node.command("add")
-@name_option
+@cluster_options
 @click.argument("node_name", metavar="[NODE]", required=False)
 @reporting
 def node_add(name: str, node_name: str | None) -> None:
@@ -320,7 +369,7 @@ def node_add(name: str, node_name: str | None) -> None:
 
 
 @node.command("remove")
-@name_option
+@cluster_options
 @click.argument("node_name", metavar="NODE")
 @reporting
 def node_remove(name: str, node_name: str) -> None:
@@ -329,7 +378,7 @@ def node_remove(name: str, node_name: str) -> None:
 
 
 @node.command("power-off")
-@name_option
+@cluster_options
 @click.argument("node_name", metavar="NODE")
 @reporting
 def node_power_off(name: str, node_name: str) -> None:
@@ -338,7 +387,7 @@ def node_power_off(name: str, node_name: str) -> None:
 
 
 @node.command("power-on")
-@name_option
+@cluster_options
 @click.argument("node_name", metavar="NODE")
 @reporting
 def node_power_on(name: str, node_name: str) -> None:
@@ -347,7 +396,7 @@ def node_power_on(name: str, node_name: str) -> None:
 
 
 @main.command("apply")
-@name_option
+@cluster_options
 @click.option(
     "-n",
     "--namespace",
@@ -378,7 +427,7 @@ def apply_(name: str, namespace: str, files: tuple[Path, ...]) -> None:
 
 
 @main.command()
-@name_option
+@cluster_options
 @click.argument("process", required=False)
 @click.option("-n", "lines", default=30, show_default=True, help="Print this many lines.")
 @reporting
@@ -397,8 +446,8 @@ def logs(name: str, process: str | None, lines: int) -> None:
 
 
 def _policy_log(lab: Lab, node: str) -> Path:
-    """Raises LabError where there is none yet."""
-    lab.node_environment(node)  # says so if there is no such node
+    """Return the path of a node's audit log. Raises LabError if it is missing or empty."""
+    lab.node_environment(node)  # raises for an unknown node
     path = lab.directory.node(node).log / "networkpolicy" / "np.log"
     if not path.exists() or not path.stat().st_size:
         raise LabError(
@@ -430,6 +479,7 @@ def completion(shell: str) -> None:
     click.echo(script(main, {}, "antrea-lab", "_ANTREA_LAB_COMPLETE").source())
 
 
+main.add_command(cluster)
 main.add_command(matrix)
 main.add_command(probe)
 main.add_command(exec_)

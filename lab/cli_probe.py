@@ -12,8 +12,9 @@ import click
 
 from client.resources import NODES, SERVICES
 from lab import matrix as matrices
-from lab.addressing import OUTSIDE
-from lab.console import existing, name_option, out, reporting
+from lab.addressing import outside_address
+from lab.clusterset import ClusterSet
+from lab.console import cluster_options, existing, name_option, out, reporting
 from lab.errors import LabError
 from lab.handle import Lab
 from lab.inventory import LabPod, find, port_number, probe_between
@@ -23,7 +24,7 @@ from lab.probing.model import PROTOCOLS
 from lab.probing.prober import DEFAULT_TIMEOUT
 from lab.supervisor import flows
 
-WORLD = "outside"  # of the cluster: a host that says by which address it knows who asks
+WORLD = "outside"  # a host outside the cluster that replies with the client's source IP
 
 _protocol = click.option(
     "--protocol",
@@ -89,6 +90,7 @@ async def _pods(lab: Lab, namespaces: Sequence[str] = ()) -> list[LabPod]:
     show_default=True,
     help="Print in this format.",
 )
+@click.option("--cluster", metavar="CLUSTER", help="Probe only the pods of this cluster of a ClusterSet.")
 @reporting
 def matrix(
     name: str,
@@ -98,14 +100,16 @@ def matrix(
     ip_family: str | None,
     timeout: float,
     output: str,
+    cluster: str | None = None,
 ) -> None:
     """Show which pods reach each other, using real packets."""
-    lab = existing(name)
-    pods = asyncio.run(_pods(lab, namespaces))
+    lab, clusterset = existing(name), ClusterSet(name)
+    members = [clusterset.cluster(cluster)] if cluster else clusterset.clusters
+    pods = [pod for member in members for pod in asyncio.run(_pods(member, namespaces))]
     if not pods:
         where = f" in {', '.join(namespaces)}" if namespaces else ""
         raise LabError(f"no pods run{where} (yet); apply some: antrea-lab apply -f FILE")
-    with Prober(lab.directory.probe_ports) as prober:
+    with Prober(clusterset.probe_ports) as prober:
         measured = matrices.measure(
             prober, pods, pods, port, protocol.upper(), _version(lab, ip_family), timeout
         )
@@ -122,7 +126,7 @@ def matrix(
 
 
 @click.command()
-@name_option
+@cluster_options
 @click.option(
     "-n", "--namespace", default="default", show_default=True, help="Look for pods in this namespace."
 )
@@ -150,8 +154,13 @@ def probe(
     SOURCE is a pod, node/NODE or outside. DESTINATION is one of these, service/NAME or an address. PORT/udp
     is short for --protocol UDP. The exit status is 0 if the destination answers.
 
-    The destination outside:80 is a host outside the cluster that reports the source address it sees."""
-    lab = existing(name)
+    The destination outside:80 is a host outside the cluster that reports the source address it sees.
+
+    In a ClusterSet, prefix either with its cluster: cluster-2/web. The destination's default cluster is the
+    source's. An imported Service is service/antrea-mc-NAME."""
+    clusterset = ClusterSet(name)
+    lab, source = clusterset.locate(source, existing(name))
+    remote, destination = clusterset.locate(destination, lab)
     target, colon, port_text = destination.rpartition(":")
     if not colon or not target or not port_text:
         raise LabError(f"write the destination as POD:PORT or ADDRESS:PORT, not {destination!r}")
@@ -159,20 +168,28 @@ def probe(
     if slash and (protocol := written.upper()) not in PROTOCOLS:
         raise LabError(f"the protocol {written!r} is unknown; known are {', '.join(PROTOCOLS)}")
     pods = asyncio.run(_pods(lab))
+    targets = pods if remote.name == lab.name else asyncio.run(_pods(remote))
     version = _version(lab, ip_family)
     if target.startswith("service/"):
-        target = asyncio.run(_cluster_ip(lab, namespace, target.removeprefix("service/"), version))
-    elif target.startswith("node/") and all(pod.key != target for pod in pods):
-        target = asyncio.run(_node_ip(lab, target.removeprefix("node/"), version))
-    chosen = _probe(lab, pods, source, target.strip("[]"), port_text, protocol.upper(), version, namespace)
+        target = asyncio.run(_cluster_ip(remote, namespace, target.removeprefix("service/"), version))
+    elif target.startswith("node/") and all(pod.key != target for pod in targets):
+        target = asyncio.run(_node_ip(remote, target.removeprefix("node/"), version))
+    peer = (
+        outside_address(version, remote.directory.facts().cluster) if target == WORLD else target.strip("[]")
+    )
+    chosen = _probe(lab, pods, targets, source, peer, port_text, protocol.upper(), version, namespace)
+    members = clusterset.clusters if chosen.expect is None and lab.directory.facts().clusterset else []
+    everywhere = [pod for member in members for pod in asyncio.run(_pods(member))]
     reached = True
-    with Prober(lab.directory.probe_ports) as prober:
+    with Prober(clusterset.probe_ports) as prober:
         for _ in range(count):
             result = prober.probe(chosen, timeout)
             reached = result.allowed
             seen = ""
             if result.answer and chosen.expect is None:
                 seen = f"{'as' if target == WORLD else 'by'} {result.answer}"
+                if len(places := [pod.cluster for pod in everywhere if pod.key == result.answer]) == 1:
+                    seen += f" in {places[0]}"
             detail = f" ({result.detail or seen})" if result.detail or seen else ""
             style = "green" if reached else "red"
             click.secho(
@@ -184,6 +201,7 @@ def probe(
 def _probe(
     lab: Lab,
     pods: list[LabPod],
+    targets: list[LabPod],
     source: str,
     target: str,
     port_text: str,
@@ -194,10 +212,10 @@ def _probe(
     import ipaddress
 
     try:
-        address: str | None = str(ipaddress.ip_address(OUTSIDE[version] if target == WORLD else target))
+        address: str | None = str(ipaddress.ip_address(target))
     except ValueError:
         address = None
-    destination = None if address else find(pods, target, namespace)
+    destination = None if address else find(targets, target, namespace)
     port = (
         destination.port(port_text, protocol)
         if destination
@@ -212,26 +230,26 @@ def _probe(
             path = str(netns.path_of(lab.directory.control_netns))
         else:
             node = source.removeprefix("node/")
-            lab.node_environment(node)  # says so if there is no such node
+            lab.node_environment(node)  # raises for an unknown node
             path = str(lab.node_netns(node))
         reach = address or (destination.ip(version) if destination else None)
         if reach is None:
             raise LabError(f"{target} has no IPv{version} address")
-        owner = destination or _owner(pods, reach)
+        owner = destination or _owner(targets, reach)
         listening = owner is not None and owner.listens(port, protocol)
         return Probe(source, path, reach, port, protocol, owner.key if owner else None, listening)
     origin = find(pods, source, namespace)
     if address:
         assert origin.netns is not None
-        owner = _owner(pods, address)
+        owner = _owner(targets, address)
         listening = owner is not None and owner.listens(port, protocol)
         return Probe(
-            origin.key, origin.netns, address, port, protocol, owner.key if owner else None, listening
+            origin.full_name, origin.netns, address, port, protocol, owner.key if owner else None, listening
         )
     assert destination is not None
     found = probe_between(origin, destination, port, protocol, version)
     if found is None:
-        raise LabError(f"{origin.key} and {destination.key} have no IPv{version} addresses both")
+        raise LabError(f"{origin.key} and {destination.key} do not both have IPv{version} addresses")
     return found
 
 
@@ -248,7 +266,7 @@ async def _cluster_ip(lab: Lab, namespace: str, name: str, version: int) -> str:
 
 async def _node_ip(lab: Lab, name: str, version: int) -> str:
     """The address of a Node or an external node."""
-    lab.node_environment(name)  # says so if there is no such node
+    lab.node_environment(name)  # raises for an unknown node
     facts = lab.directory.facts()
     machines = [external.ExternalMachine(lab.directory, facts, n + 1) for n in range(facts.external_nodes)]
     addresses = [ip for machine in machines if machine.name == name for ip in machine.addresses.underlay]
@@ -265,12 +283,12 @@ async def _node_ip(lab: Lab, name: str, version: int) -> str:
 
 
 def _owner(pods: list[LabPod], address: str) -> LabPod | None:
-    """The pod to which the address belongs alone."""
+    """Return the Pod with this IP, ignoring hostNetwork Pods."""
     return next((pod for pod in pods if address in pod.ips and not pod.host_network), None)
 
 
 @click.command("exec", context_settings={"ignore_unknown_options": True})
-@name_option
+@cluster_options
 @click.option(
     "-n", "--namespace", default="default", show_default=True, help="Look for the pod in this namespace."
 )
@@ -286,7 +304,7 @@ def exec_(name: str, namespace: str, target: str, command: tuple[str, ...]) -> N
     lab = existing(name)
     environment = dict(os.environ)
     path: str | None
-    # As `status` names them; a pod of such a name is NAMESPACE/antrea-controller.
+    # Process names from `status` take precedence; use NAMESPACE/antrea-controller for a Pod of that name.
     if target in (controllers := lab.controllers()):
         place, its_own = lab.controller_place(controllers.index(target))
         environment.update(its_own)
@@ -298,7 +316,7 @@ def exec_(name: str, namespace: str, target: str, command: tuple[str, ...]) -> N
     elif target == WORLD:
         place, _ = lab.controller_place()
         if place is None:
-            raise LabError("this lab has no nodes, and nobody outside who could see them")
+            raise LabError("this lab has no nodes, so it has no outside host")
         path = str(place)
     elif target.startswith("node/"):
         node = target.removeprefix("node/")
@@ -313,7 +331,7 @@ def exec_(name: str, namespace: str, target: str, command: tuple[str, ...]) -> N
 
 
 @click.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
-@name_option
+@cluster_options
 @click.argument("words", metavar="[ANTCTL'S WORDS]", nargs=-1, type=click.UNPROCESSED)
 @reporting
 def antctl(name: str, words: tuple[str, ...]) -> None:
@@ -323,13 +341,15 @@ def antctl(name: str, words: tuple[str, ...]) -> None:
     lab = existing(name)
     nodes = lab.directory.nodes()
     if not nodes:
-        raise LabError("this lab has no nodes: antctl itself reaches all that there is")
-    environment = {**os.environ, "KUBECONFIG": str(lab.directory.inner_kubeconfig), "POD_NAME": ""}
-    _become(str(lab.node_netns(nodes[0])), ("antctl", *words), environment)
+        raise LabError("this lab has no nodes: run antctl directly")
+    place, kubeconfig = lab.node_netns(nodes[0]), lab.directory.inner_kubeconfig
+    if lab.directory.facts().clusterset:  # the router reaches every cluster's API and nodes
+        place, kubeconfig = netns.path_of(lab.directory.control_netns), lab.directory.clusterset_kubeconfig
+    _become(str(place), ("antctl", *words), {**os.environ, "KUBECONFIG": str(kubeconfig), "POD_NAME": ""})
 
 
 @click.command(context_settings={"ignore_unknown_options": True})
-@name_option
+@cluster_options
 @click.argument("words", metavar="[FLAGS OF ANTCTL UI]", nargs=-1, type=click.UNPROCESSED)
 @reporting
 def ui(name: str, words: tuple[str, ...]) -> None:
@@ -341,7 +361,7 @@ def ui(name: str, words: tuple[str, ...]) -> None:
 
 
 def _become(path: str | None, command: Sequence[str], environment: dict[str, str]) -> None:
-    """Go on as another program, in a network namespace (None: this one). Raises LabError."""
+    """Exec a command in the network namespace at ``path`` (None: the current one). Raises LabError."""
     # The project's own commands are found also when its environment is not activated.
     environment["PATH"] = f"{os.path.dirname(sys.executable)}:{environment.get('PATH', '')}:/usr/sbin:/sbin"
     try:

@@ -1,4 +1,4 @@
-"""How the lab's commands speak: results on stdout, everything else on stderr."""
+"""Output helpers for the lab's commands. Results go to stdout, everything else to stderr."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from client.errors import ApiError, ConnectionFailed
+from lab.clusterset import ClusterSet
 from lab.directory import labs
 from lab.errors import LabError
 from lab.handle import Lab
@@ -24,18 +25,18 @@ out = Console()
 err = Console(stderr=True)
 
 
-def print_whole(table: Table) -> None:
-    """One line for each row, however narrow the window is: no cell is cut, and grep finds it."""
+def print_unwrapped(table: Table) -> None:
+    """Print a table without wrapping or truncating cells, so that grep works on it."""
     Console(width=10_000).print(table)
 
 
 def say(text: str) -> None:
-    """A step that was taken."""
+    """Print a progress message to stderr."""
     err.print(f"[dim]·[/dim] {escape(text)}", highlight=False, soft_wrap=True)
 
 
 def reporting(function: Callable[P, T]) -> Callable[P, T]:
-    """Turn the errors that a user can do something about into a sentence and exit status 1."""
+    """Decorate a command so that expected errors print a message and exit with status 1."""
 
     @functools.wraps(function)
     def wrapped(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -62,6 +63,19 @@ def name_option(function: Callable[P, T]) -> Callable[P, T]:
             lab.name for lab in labs() if lab.name.startswith(start)
         ],
     )(function)
+
+
+def cluster_options(function: Callable[..., T]) -> Callable[..., T]:
+    """Add --name and --cluster. The command receives the name of the chosen cluster's lab as ``name``."""
+
+    @functools.wraps(function)
+    def wrapped(name: str, cluster: str | None, **arguments: object) -> T:
+        return function(name=ClusterSet(name).cluster(cluster).name if cluster else name, **arguments)
+
+    option = click.option(
+        "--cluster", metavar="CLUSTER", help="Use this cluster of a ClusterSet. The default is cluster-1."
+    )
+    return name_option(option(reporting(wrapped)))
 
 
 def existing(name: str) -> Lab:

@@ -1,9 +1,9 @@
-"""What `make demo` runs: two nodes, six pods, one NetworkPolicy, and what becomes of packets.
+"""`make demo`: show the effect of one NetworkPolicy on six Pods across two nodes.
 
     python -m lab.demo [--keep]
 
-It says what it does while it does it, and ends with status 1 if any cell of a matrix is not what the
-policy says. What the policy says is written down here cell by cell, not computed by the code under test.
+Exits with status 1 if connectivity differs from the expected matrices, which are defined here rather than
+computed by the code under test.
 """
 
 from __future__ import annotations
@@ -64,9 +64,9 @@ spec:
 """
 POLICY: dict[str, Any] = yaml.safe_load(POLICY_TEXT)
 
-# Without a policy everybody reaches everybody.
+# Without a policy, all traffic is allowed.
 BEFORE = {source: dict.fromkeys(NAMES, True) for source in NAMES}
-# With it, two may speak to the database, and it speaks to nobody (a pod always reaches itself).
+# With it, only two other Pods can reach the database, which can reach only itself.
 MAY_REACH_DATABASE = ("shop/backend", "monitoring/scraper", "shop/database")
 AFTER = {
     source: {
@@ -80,7 +80,7 @@ AFTER = {
     for source in NAMES
 }
 EXAMPLE = "docs/examples/shop.yaml"  # in a checkout
-RATE = 200.0  # probes per second that look for the moment of enforcement
+RATE = 200.0  # probes per second, to detect when enforcement starts
 
 
 def step(text: str) -> None:
@@ -206,7 +206,7 @@ def _free_name() -> str:
 
 
 def run(keep: bool = False) -> int:
-    """The whole demonstration; the exit status."""
+    """Run the demo and return its exit status."""
     begun = time.monotonic()
     lab = Lab(_free_name())
     demo = Demo(lab)
@@ -239,7 +239,7 @@ def run(keep: bool = False) -> int:
 
 
 def _show_logs(lab: Lab) -> None:
-    """The ends of the logs of what was restarted: where the cause is most likely told."""
+    """Print the last log lines of each process that restarted or is not running."""
     try:
         processes = lab.status()["processes"]
     except LabError:

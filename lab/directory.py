@@ -1,8 +1,8 @@
-"""Where a lab lives on disk, and what is known of it before anything runs.
+"""A lab's state directory and stored settings.
 
-One directory per lab: ``/var/run/antrea-lab/LAB`` as root, else below ``$XDG_RUNTIME_DIR`` or
-``~/.local/state/antrea-lab``. The directory is created by ``antrea-lab up`` and removed by
-``antrea-lab down``; ``lab.json`` in it marks it as the lab's own, so that nothing else is ever removed.
+The directory is ``/var/run/antrea-lab/LAB`` for root, otherwise under ``$XDG_RUNTIME_DIR`` or
+``~/.local/state/antrea-lab``. ``antrea-lab up`` creates it; ``antrea-lab down`` deletes its contents only if
+it contains ``lab.json``.
 """
 
 from __future__ import annotations
@@ -41,8 +41,7 @@ def base_directory() -> Path:
 
 @dataclass
 class LabFacts:
-    """The contents of ``lab.json``. ``token`` is in the environment of every process of the lab and in
-    nothing else's: it is how the lab's processes are told from all others."""
+    """The contents of ``lab.json``. The lab's processes are identified by ``token`` in their environment."""
 
     name: str
     token: str
@@ -54,31 +53,53 @@ class LabFacts:
     datapath: str = "userspace"  # of every node's Open vSwitch
     with_nodes: bool = True  # False: only the control plane, on the host's own loopback
     traffic_mode: str = "encap"  # of every agent
-    encryption: str = "none"  # of what goes from node to node
+    encryption: str = "none"  # for inter-node traffic
     controllers: int = 1  # replicas of antrea-controller
     external_nodes: int = 0  # machines outside of the cluster that have an agent
-    proxy_all: bool = False  # whether agents bring NodePorts and external addresses to Services as well
+    proxy_all: bool = False  # whether agents also proxy NodePorts and external IPs
     feature_gates: dict[str, bool] = field(default_factory=dict)  # of every agent and the controller
     agent_settings: dict[str, Any] = field(default_factory=dict)  # from a user's antrea-agent.conf
+    cluster: int = 1  # this cluster's number in its ClusterSet
+    clusterset: list[str] = field(default_factory=list)  # the labs of the ClusterSet; empty without one
+    clusterset_token: str = ""  # shared by these labs; distinguishes them from others with such a name
+
+    @property
+    def cluster_id(self) -> str:
+        """The cluster's ID and kubeconfig context in a ClusterSet; empty without one."""
+        return f"cluster-{self.cluster}" if self.clusterset else ""
+
+    @property
+    def node_ipam(self) -> bool:
+        """Whether the controller allocates Pod CIDRs. In other modes, the lab's router needs fixed ones."""
+        return self.feature_gates.get("NodeIPAM", False) and self.traffic_mode == "encap"
 
     @property
     def subnets(self) -> int:
-        """Of the underlay. Between subnets the modes without tunnels, or with few, show what they do."""
-        return 1 if self.traffic_mode == "encap" else 2
+        """The number of underlay subnets. Modes other than encap get two, to exercise routing."""
+        return 1 if self.traffic_mode == "encap" or self.bridging else 2
+
+    @property
+    def bridging(self) -> bool:
+        """Whether the agents use bridging mode, which needs all nodes on one switch."""
+        return bool(self.agent_settings.get("enableBridgingMode"))
+
+    @property
+    def underlay_datapath(self) -> str:
+        """The datapath that carries a node's own address: userspace (br-phy) or kernel (eth0)."""
+        return "kernel" if self.bridging else self.datapath
 
 
 Record = TypeVar("Record")
 
 
 def from_record(shape: type[Record], record: dict[str, Any]) -> Record:
-    """A dataclass from the file that holds it. What a newer version has added to the file is passed over.
-    Raises TypeError where something is missing."""
+    """Build a dataclass from a record, ignoring keys of newer versions. Raises TypeError for missing keys."""
     known = {each.name for each in fields(shape)}  # type: ignore[arg-type]
     return shape(**{key: value for key, value in record.items() if key in known})
 
 
 class LabDirectory:
-    """Paths of one lab. Making the object makes nothing on disk."""
+    """The paths of one lab. The constructor does not touch the disk."""
 
     def __init__(self, name: str, base: Path | None = None) -> None:
         if not _NAME.fullmatch(name):
@@ -112,6 +133,11 @@ class LabDirectory:
         return self.path / "kubeconfig-inside"
 
     @property
+    def clusterset_kubeconfig(self) -> Path:
+        """A copy of a ClusterSet's kubeconfig whose current context is always this cluster."""
+        return self.path / "kubeconfig-clusterset"
+
+    @property
     def control_socket(self) -> Path:
         return self.path / "control.sock"
 
@@ -128,12 +154,12 @@ class LabDirectory:
         return self.controller_of(0)
 
     def controller_of(self, replica: int) -> Path:
-        """The run directory of one of several, counted from 0."""
+        """Return the run directory of a controller replica, numbered from 0."""
         return self.path / (f"controller-{replica}" if replica else "controller")
 
     @property
     def probe_ports(self) -> Path:
-        """Which source ports the probes have used last; see lab/probing."""
+        """The path of the file that records which source ports connectivity probes have used."""
         return self.path / "probe-ports"
 
     def node(self, name: str) -> NodeDirectory:
@@ -150,7 +176,7 @@ class LabDirectory:
     def node_netns(self, node: str) -> str:
         return f"{self.name}-{node}"
 
-    # -- life --------------------------------------------------------------------------------------
+    # -- lifecycle --
     @property
     def exists(self) -> bool:
         return self.facts_file.exists()
@@ -173,7 +199,7 @@ class LabDirectory:
         write_atomically(self.facts_file, json.dumps(asdict(facts), indent=1))
 
     def create(self, facts: LabFacts) -> None:
-        """Make the directory, or say that the name is taken."""
+        """Create the directory. Raises LabError if the name is taken."""
         self.path.parent.mkdir(parents=True, exist_ok=True)
         try:
             self.path.mkdir(mode=0o700)
@@ -181,16 +207,16 @@ class LabDirectory:
             raise LabError(
                 f"a lab named {self.name!r} is there already. "
                 f"`antrea-lab status --name {self.name}` shows it, "
-                f"`antrea-lab down --name {self.name}` removes it, and --name makes another beside it"
+                f"`antrea-lab down --name {self.name}` removes it, and --name creates another lab"
             ) from None
         self.write_facts(facts)
         for path in (self.api, self.controller, self.path / "nodes"):
             path.mkdir()
 
     def remove(self) -> None:
-        """Remove the directory, and only one that a lab made."""
+        """Remove the directory, provided that it contains ``lab.json`` or is empty."""
         if self.exists:
-            # The mark goes last, so that a removal that was cut short can be taken up again.
+            # Delete lab.json last, so that an interrupted removal can be resumed.
             for child in self.path.iterdir():
                 if child == self.facts_file:
                     continue
@@ -211,7 +237,7 @@ class NodeDirectory:
         self.path = path
         self.ovs = path / "ovs"  # OVS_RUNDIR: db.sock, br-int.mgmt, unixctl sockets, pid files
         self.run = path / "run"  # the agent's run directory
-        self.cni = path / "cni"  # addresses given out by host-local
+        self.cni = path / "cni"  # host-local IPAM allocations
         self.agent_config = path / "agent.conf"
         self.kubelet = path / "kubelet"
         self.journal = path / "journal"
@@ -223,7 +249,7 @@ class NodeDirectory:
 
     @property
     def runtime_socket(self) -> Path:
-        """The socket of the stand-in for a container runtime, which forks the pods' responders."""
+        """The socket path of the simulated container runtime, which starts the Pods' processes."""
         return self.kubelet / "runtime.sock"
 
 

@@ -1,7 +1,7 @@
-"""The lab's one error that is meant for the person at the keyboard: a sentence, no traceback."""
+"""The lab's user-facing error, printed without a traceback."""
 
 from __future__ import annotations
 
 
 class LabError(Exception):
-    """What, why and how to mend it, in one or two sentences."""
+    """An error whose message states the problem, the cause and the remedy."""

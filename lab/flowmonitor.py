@@ -1,6 +1,6 @@
-"""Watching a bridge's flows come and go, from outside the agent: ovs-ofctl's flow monitor, with time stamps.
+"""Record timestamped flow changes on a bridge with `ovs-ofctl monitor`, independently of the agent.
 
-Open vSwitch tells a monitor of each change once the change is in its tables, in the order of the changes.
+Open vSwitch reports changes in order, after applying them to its tables.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ import os
 import subprocess
 import threading
 import time
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -26,9 +27,12 @@ class FlowEvent:
 
 
 class FlowMonitor:
-    """Changes of one bridge's flows from now on. Thread-safe; use as a context manager."""
+    """A thread-safe context manager that records one bridge's flow changes, except in ``ignored_tables``."""
 
-    def __init__(self, ovs_directory: Path, bridge: str = "br-int") -> None:
+    def __init__(
+        self, ovs_directory: Path, bridge: str = "br-int", ignored_tables: Iterable[int] = ()
+    ) -> None:
+        self._ignored = {f"table={number}" for number in ignored_tables}
         self._target = f"unix:{ovs_directory / (bridge + '.mgmt')}"
         self._environment = {**os.environ, "OVS_RUNDIR": str(ovs_directory)}
         self._events: list[FlowEvent] = []
@@ -36,7 +40,7 @@ class FlowMonitor:
         self._process: subprocess.Popen[str] | None = None
 
     def __enter__(self) -> FlowMonitor:
-        # Everything that is there already comes first, as one burst: when it is in, the monitor is on.
+        # OVS first sends all existing flows. The monitor is active once that burst has arrived.
         self._process = subprocess.Popen(
             [program("ovs-ofctl"), "monitor", self._target, "watch:"],
             stdin=subprocess.DEVNULL,
@@ -69,7 +73,7 @@ class FlowMonitor:
             for line in self._process.stdout:
                 now = time.monotonic()
                 text = line.strip()
-                if text.startswith("event="):
+                if text.startswith("event=") and self._ignored.isdisjoint(text.split()):
                     kind, _, rest = text.removeprefix("event=").partition(" ")
                     with self._changed:
                         self._events.append(FlowEvent(now, kind, rest))
@@ -86,7 +90,7 @@ class FlowMonitor:
             return [event for event in self._events if event.at >= since]
 
     def wait_quiet(self, quiet: float, timeout: float) -> float | None:
-        """Wait until nothing happened for ``quiet`` seconds; and return when the last thing did."""
+        """Wait for ``quiet`` seconds without flow changes, and return the time of the last change."""
         deadline = time.monotonic() + timeout
         while True:
             with self._changed:

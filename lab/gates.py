@@ -1,4 +1,4 @@
-"""Which of a lab's feature gates go to which daemon: each warns of those that are not its own."""
+"""Split a lab's feature gates by daemon, since each warns about gates that are not its own."""
 
 from __future__ import annotations
 
@@ -8,12 +8,25 @@ from lab.directory import LabFacts
 from runtime import yamlwriting
 from runtime.features import GATES, REMOVED
 
-# Upstream lists these two for the agent alone, but the controller heeds them.
+# Upstream lists these as agent-only, but the controller uses them too.
 _SHARED = ("ExternalNode", "AntreaNodeConfig")
 
 
 def of_agents(facts: LabFacts) -> dict[str, bool]:
     return _of("A", facts)
+
+
+def has_bgp(facts: LabFacts) -> bool:
+    return _has_alpha_gate(facts, "BGPPolicy")
+
+
+def has_layer7(facts: LabFacts) -> bool:
+    return _has_alpha_gate(facts, "L7NetworkPolicy")
+
+
+def _has_alpha_gate(facts: LabFacts, name: str) -> bool:
+    chosen = {**(facts.agent_settings.get("featureGates") or {}), **facts.feature_gates}
+    return facts.with_nodes and bool(chosen.get(name, chosen.get("AllAlpha")))
 
 
 def of_controller(facts: LabFacts) -> dict[str, bool]:
@@ -26,9 +39,9 @@ def _of(component: str, facts: LabFacts) -> dict[str, bool]:
 
 
 def config_maps(facts: LabFacts) -> list[dict[str, Any]]:
-    """Where the controller reads the agents' gates for ``antctl get featuregates``, if they differ."""
+    """Build the ConfigMap for ``antctl get featuregates``, if agent and controller gates differ."""
     chosen = {**(facts.agent_settings.get("featureGates") or {}), **of_agents(facts)}
-    if chosen.items() <= of_controller(facts).items():
+    if chosen.items() <= of_controller(facts).items() and not facts.clusterset:  # `mc join` reads it too
         return []
     text = "# A lab's agents do not read this: use antrea-lab up --feature-gates or --agent-config.\n"
     text += yamlwriting.dump({**facts.agent_settings, "featureGates": chosen})

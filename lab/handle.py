@@ -1,5 +1,4 @@
-"""A lab as seen from outside its processes: what the command line, the demo, the tests and the benchmarks
-hold in their hands. Making one up, asking its supervisor, its API, its pods; taking it down."""
+"""The Python API to start, inspect, control and remove a lab, for the CLI, demo, tests and benchmarks."""
 
 from __future__ import annotations
 
@@ -28,18 +27,18 @@ from lab.supervisor.flows import exporting
 from runtime.errors import ConfigurationError
 from runtime.features import FeatureGates
 
-SUPERVISOR_TIMEOUT = 60.0  # on a busy machine; one that ends is noticed at once
+SUPERVISOR_TIMEOUT = 60.0  # allows for a busy machine; an exit is detected immediately
 UP_TIMEOUT = 400.0
 LOAD_TIMEOUT = 1800.0
 Say = Callable[[str], None]
 
 
 def _silent(text: str) -> None:
-    """For callers that want no progress."""
+    """Discard a progress message."""
 
 
 class Lab:
-    """``name`` is the lab's; nothing is made or checked until a method is called."""
+    """A handle to the named lab. Nothing is created or checked until a method is called."""
 
     def __init__(self, name: str, base: Path | None = None) -> None:
         self.directory = LabDirectory(name, base)
@@ -48,7 +47,7 @@ class Lab:
     def name(self) -> str:
         return self.directory.name
 
-    # -- life --------------------------------------------------------------------------------------
+    # -- lifecycle --
     def up(
         self,
         nodes: int = 2,
@@ -64,18 +63,24 @@ class Lab:
         agent_config: Path | None = None,
         external_nodes: int = 0,
         flows: bool = False,
+        cluster: int = 1,
+        clusterset: Sequence[str] = (),
+        clusterset_token: str = "",
     ) -> None:
-        """Bring the lab up and wait until it is ready. Raises LabError with the reason.
+        """Start the lab and wait until it is ready. Raises LabError.
 
-        ``load``: manifests that the API reads before it serves, statuses included; as many as one likes.
-        ``datapath``: userspace, or kernel where the kernel has the module openvswitch. ``traffic_mode``:
-        encap; with the others the nodes are in two subnets by turns, and with networkPolicyOnly the CNI
-        project's plugin ptp gives pods their network. ``encryption``: ipsec or wireGuard, between the
-        nodes; only on the kernel datapath, with encap. ``proxy_all``: Services are reached from the nodes
-        and from outside as well. ``feature_gates``: those of Antrea that differ from their defaults.
-        ``agent_config``: an antrea-agent.conf, of which every agent takes what the lab does not decide.
-        ``external_nodes``: how many machines outside of the cluster have an agent, too.
-        ``flows``: agents export flows, quickly, to a flow-aggregator."""
+        - ``load``: manifests, including statuses, that the API loads before serving.
+        - ``datapath``: userspace, or kernel (needs the openvswitch module).
+        - ``traffic_mode``: except in encap, nodes alternate between two subnets. networkPolicyOnly uses the
+          ptp CNI plugin for Pod networking.
+        - ``encryption``: ipsec or wireGuard; needs the kernel datapath and encap.
+        - ``proxy_all``: also make Services reachable from nodes and from outside.
+        - ``feature_gates``: overrides of Antrea's defaults.
+        - ``agent_config``: an antrea-agent.conf for all agents; the lab's own settings take precedence.
+        - ``external_nodes``: the number of machines outside the cluster that run an agent.
+        - ``flows``: export flows to a flow-aggregator at short intervals.
+        - ``cluster``, ``clusterset``, ``clusterset_token``: set by ``lab.clusterset.ClusterSet.up``.
+        """
         if family not in FAMILIES:
             raise LabError(f"the IP family {family!r} is unknown; known are {', '.join(FAMILIES)}")
         if datapath not in DATAPATHS:
@@ -122,7 +127,7 @@ class Lab:
         if flows:
             settings, feature_gates = exporting(settings), {**feature_gates, "FlowExporter": True}
         if self.directory.exists:
-            self._clear_a_crashed_one(say)
+            self.remove_if_crashed(say)
         facts = LabFacts(
             self.name,
             new_token(),
@@ -137,10 +142,13 @@ class Lab:
             external_nodes=external_nodes,
             load=str(load.resolve()) if load else "",
             agent_settings=settings,
+            cluster=cluster,
+            clusterset=list(clusterset),
+            clusterset_token=clusterset_token,
         )
         own = plan.own_settings(self.directory, facts, self.directory.node("node-1"))
-        if mine := agentsettings.without_effect(own, settings):
-            say(f"the lab decides itself, whatever {agent_config} says: {', '.join(mine)}")
+        if mine := agentsettings.overridden_keys(own, settings):
+            say(f"the lab overrides these settings of {agent_config}: {', '.join(mine)}")
         self.directory.create(facts)
         with open(self.directory.supervisor_log, "ab") as log:
             supervisor = subprocess.Popen(
@@ -161,11 +169,12 @@ class Lab:
             time.sleep(0.02)
         control.call(self.directory.control_socket, {"op": "wait"}, say, LOAD_TIMEOUT if load else UP_TIMEOUT)
 
-    def _clear_a_crashed_one(self, say: Say) -> None:
+    def remove_if_crashed(self, say: Say) -> None:
+        """Remove an existing lab whose supervisor is gone. Raises LabError if it is running."""
         if teardown.supervisor_runs(self.directory):
             raise LabError(
                 f"the lab {self.name!r} is up already. `antrea-lab status --name {self.name}` shows it, "
-                f"`antrea-lab down --name {self.name}` removes it, --name makes another beside it"
+                f"`antrea-lab down --name {self.name}` removes it, --name creates another lab"
             )
         say(f"a lab {self.name!r} whose supervisor is gone is here; what it left is removed first")
         teardown.take_down(self.directory, say)
@@ -175,33 +184,33 @@ class Lab:
 
     # -- the supervisor ----------------------------------------------------------------------------
     def call(self, op: str, say: Say = _silent, timeout: float = 120.0, **arguments: object) -> Any:
-        """One operation of the supervisor. Raises LabError."""
-        self.directory.facts()  # says that there is no such lab, if there is none
+        """Send a request to the supervisor and return its result. Raises LabError."""
+        self.directory.facts()  # raises if the lab does not exist
         return control.call(self.directory.control_socket, {"op": op, **arguments}, say, timeout)
 
     def status(self) -> dict[str, Any]:
         return dict(self.call("status"))
 
     def process(self, name: str) -> dict[str, Any]:
-        """One process's row of the status, such as "node-1/antrea-agent"."""
+        """Return the status of one lab process, given a name such as "node-1/antrea-agent"."""
         found = {process["name"]: dict(process) for process in self.status()["processes"]}
         if name not in found:
             raise LabError(f"the lab has no process {name!r}; it has {', '.join(sorted(found))}")
         return found[name]
 
     def kill(self, process: str, signal: str = "SIGKILL") -> int:
-        """Signal a process; the supervisor starts it again. Returns the pid that was hit."""
+        """Signal a process and return its PID. The supervisor restarts it."""
         return int(self.call("signal", process=process, signal=signal)["pid"] or 0)
 
     def stop_process(self, process: str, grace: float = 5.0) -> float:
-        """SIGTERM and keep it stopped; returns the seconds until it was gone."""
+        """Stop a lab process with SIGTERM, without restarting it. Return the seconds that it took to exit."""
         return float(self.call("stop-process", process=process, grace=grace))
 
     def start_process(self, process: str) -> None:
         self.call("start-process", process=process)
 
     def replace_process(self, process: str, environment: Path) -> None:
-        """Start it again from another virtual environment: another version beside the others."""
+        """Restart a process from another virtual environment, to run mixed versions."""
         self.call("replace-process", process=process, environment=str(environment.absolute()))
 
     def add_node(self, name: str | None = None, say: Say = _silent) -> str:
@@ -211,7 +220,7 @@ class Lab:
         self.call("remove-node", say, name=name)
 
     def power_off(self, name: str, say: Say = _silent) -> None:
-        """A node stops in the middle of everything. It is NotReady once it has been silent for 40 s."""
+        """Stop a node abruptly. It becomes NotReady after 40 s."""
         self.call("power-off", say, name=name)
 
     def power_on(self, name: str, say: Say = _silent) -> None:
@@ -224,9 +233,11 @@ class Lab:
 
     @asynccontextmanager
     async def client(self) -> AsyncIterator[RestClient]:
-        """The lab's Kubernetes API, as administrator."""
-        self.directory.facts()
-        client = RestClient(await kubeconfig.load(str(self.kubeconfig)), user_agent="antrea-lab")
+        """Yield an administrator's client for the lab's Kubernetes API."""
+        context = self.directory.facts().cluster_id or None  # the user may have switched the current one
+        client = RestClient(
+            await kubeconfig.load(str(self.kubeconfig), context=context), user_agent="antrea-lab"
+        )
         try:
             yield client
         finally:
@@ -267,7 +278,7 @@ class Lab:
         return netns.path_of(self.directory.node_netns(node))
 
     def node_environment(self, node: str) -> dict[str, str]:
-        """Environment in which OVS tools and antctl (agent mode) mean this node."""
+        """Return the environment that points OVS tools and antctl (agent mode) at this node."""
         if node not in self.directory.nodes():
             raise LabError(
                 f"the lab has no node {node!r}; it has {', '.join(self.directory.nodes()) or 'none'}"
@@ -279,7 +290,7 @@ class Lab:
         return [plan.controller_name(replica) for replica in range(self.directory.facts().controllers)]
 
     def controller_place(self, replica: int = 0) -> tuple[Path | None, dict[str, str]]:
-        """The namespace of antrea-controller (None: the host's), and the environment of its Pod."""
+        """Return a controller replica's network namespace (None for the host's) and environment variables."""
         facts = self.directory.facts()
         place = plan.control_netns(self.directory, facts)
         return place, plan.controller_environment(self.directory, facts, replica)

@@ -1,4 +1,4 @@
-"""Which pods the lab has, and where: the API's word joined with the kubelets' records."""
+"""List the lab's Pods by joining API objects with the kubelets' sandbox records."""
 
 from __future__ import annotations
 
@@ -28,6 +28,12 @@ class LabPod:
     ports: tuple[tuple[str, int, str], ...]  # (protocol, number, name)
     labels: dict[str, str]
     ready: bool
+    cluster: str = ""  # set only in a ClusterSet
+
+    @property
+    def full_name(self) -> str:
+        """The key, prefixed with the cluster in a ClusterSet."""
+        return f"{self.cluster}/{self.key}" if self.cluster else self.key
 
     @property
     def key(self) -> str:
@@ -38,7 +44,7 @@ class LabPod:
         return next((ip for ip in self.ips if (":" in ip) == (version == 6)), None)
 
     def port(self, wanted: int | str, protocol: str) -> int | None:
-        """A port by number, or by the name under which this pod declares it for the protocol."""
+        """Resolve a port number or one of this Pod's named ports."""
         if isinstance(wanted, int) or wanted.isdigit():
             return port_number(wanted)
         return next(
@@ -46,12 +52,12 @@ class LabPod:
         )
 
     def listens(self, port: int, protocol: str) -> bool:
-        """Whether the pod declares the port: on those a lab's pods answer."""
+        """Return whether the Pod declares the port. Lab Pods listen on their declared ports."""
         return any((proto, number) == (protocol, port) for proto, number, _ in self.ports)
 
 
 def port_number(wanted: int | str) -> int:
-    """A number that can be a port's. Raises LabError."""
+    """Parse and range-check a port number. Raises LabError."""
     number = int(wanted)
     if not 0 < number < 65536:
         raise LabError(f"there is no port {number}; ports are numbered from 1 to 65535")
@@ -69,11 +75,12 @@ def _record(directory: LabDirectory, node: str, uid: str) -> str | None:
 async def pods(
     directory: LabDirectory, client: RestClient, namespaces: Sequence[str] = (), everything: bool = False
 ) -> list[LabPod]:
-    """Pods that run, ordered by namespace and name; with ``everything`` also those that do not (yet)."""
-    # Namespace by namespace where some are named: a cluster may hold many pods that nobody asks about.
+    """List running Pods, or all Pods with ``everything``, sorted by namespace and name."""
+    # List only the requested Namespaces, since the cluster may have many other Pods.
     paths = [PODS.path(namespace=namespace) for namespace in namespaces] or [PODS.path()]
     items = [i for path in paths for i in (await client.request("GET", path)).json().get("items") or []]
     found = []
+    cluster = directory.facts().cluster_id
     for item in items:
         metadata, spec, status = item["metadata"], item.get("spec") or {}, item.get("status") or {}
         conditions = {c["type"]: c["status"] for c in status.get("conditions") or []}
@@ -92,6 +99,7 @@ async def pods(
             ),
             metadata.get("labels") or {},
             conditions.get("Ready") == "True",
+            cluster,
         )
         running = pod.ips and pod.netns and status.get("phase") == "Running"
         if running or everything:
@@ -100,7 +108,7 @@ async def pods(
 
 
 def find(found: Sequence[LabPod], reference: str, namespace: str = "default") -> LabPod:
-    """The pod that "ns/pod", "pod/name" or "name" means. Raises LabError."""
+    """Look up a Pod by "ns/pod", "pod/name" or "name". Raises LabError."""
     reference = reference.removeprefix("pod/")
     key = reference if "/" in reference else f"{namespace}/{reference}"
     for pod in found:
@@ -112,9 +120,18 @@ def find(found: Sequence[LabPod], reference: str, namespace: str = "default") ->
 def probe_between(
     source: LabPod, destination: LabPod, port: int, protocol: str, version: int
 ) -> Probe | None:
-    """The probe from one pod to the other; None if either has no address of the IP version."""
+    """Build a connectivity probe between two Pods. Return None if either lacks this IP version."""
     address = destination.ip(version)
     if source.netns is None or address is None or source.ip(version) is None:
         return None
     listening = destination.listens(port, protocol)
-    return Probe(source.key, source.netns, address, port, protocol, destination.key, listening)
+    return Probe(
+        source.full_name,
+        source.netns,
+        address,
+        port,
+        protocol,
+        destination.key,
+        listening,
+        destination.full_name,
+    )

@@ -1,12 +1,11 @@
-"""What a lab has made outside its directory, written down before it is made.
+"""A write-ahead journal of the resources that a lab creates outside its directory.
 
-A lab may be killed between any two instructions. Whatever ``antrea-lab down`` has to remove is therefore
-in the journal first: one JSON object per line, appended and flushed. Network namespaces are the only such
-resource: links, taps and addresses live in them and go with them, files live in the lab's directory, and
-processes are known by the token in their environment (see lab/processes).
+A lab can be killed at any point, so each resource is recorded first, as one JSON line, for ``antrea-lab
+down``. Only network namespaces need this: links, taps and addresses disappear with them, and processes are
+found by their token (see lab.processes).
 
-A line ``netns NAME`` says "about to make NAME, which was not there"; a second one with the inode says
-"this is the one that was made". What bears the name but has another inode is somebody else's.
+A first ``netns NAME`` entry records the intent to create NAME; a second records its inode. A namespace with
+that name but another inode does not belong to the lab.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ class Entry:
 
 
 class Journal:
-    """Append-only; every writer (the supervisor, each kubelet) has a file of its own."""
+    """An append-only record of created resources. The supervisor and each kubelet have their own file."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -42,7 +41,7 @@ class Journal:
             os.close(descriptor)
 
     def entries(self) -> Iterator[Entry]:
-        """All lines; one that was cut short by a crash ends the file and is skipped (it made nothing)."""
+        """Yield all entries, skipping a line truncated by a crash (its resource was never created)."""
         if not self.path.exists():
             return
         for line in self.path.read_text().splitlines():
@@ -52,7 +51,7 @@ class Journal:
                 continue
 
     def remaining(self) -> dict[tuple[str, str], Entry]:
-        """What is made, or may have been made, and not yet removed, by (kind, name)."""
+        """Return the resources that may still exist, keyed by (kind, name)."""
         found: dict[tuple[str, str], Entry] = {}
         for entry in self.entries():
             key = (entry.kind, entry.name)
@@ -63,7 +62,7 @@ class Journal:
         return found
 
     def compact(self) -> None:
-        """Forget the pairs of made and removed: the file does not grow with the pods' coming and going."""
+        """Drop the entries of removed resources, so that Pod churn does not grow the file."""
         kept = self.remaining().values()
         temporary = self.path.with_suffix(".new")
         temporary.write_text(

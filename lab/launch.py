@@ -1,24 +1,20 @@
-"""How the lab's own processes begin: most of a lab's start is their imports."""
+"""The entry point of lab processes. It speeds up imports, which dominate a lab's startup time."""
 
 from __future__ import annotations
 
-import gc
 import importlib
 import sys
 
-from client import aiohttp_light
+from runtime import garbage
 
 
 def launch(module: str) -> None:
-    """Runs the module's ``main``, and ends with what it returns."""
-    gc.disable()  # imports leave next to no garbage
-    aiohttp_light.load()
-    main = importlib.import_module(module).main
-    gc.freeze()
-    gc.enable()
+    """Run the module's ``main`` and exit with its return value."""
+    with garbage.loading():
+        main = importlib.import_module(module).main
     sys.exit(main())
 
 
 def command() -> None:
-    """antrea-lab"""
+    """Run the antrea-lab command."""
     launch("lab.cli")

@@ -1,4 +1,4 @@
-"""The objects of manifests, with the lab's own error: see runtime.manifestfiles."""
+"""Wrappers around runtime.manifestfiles that raise LabError."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ __all__ = ["Document", "parse", "read", "read_stream"]
 
 
 @contextmanager
-def _as_the_labs() -> Iterator[None]:
+def _raise_as_lab_error() -> Iterator[None]:
     try:
         yield
     except UserFileError as error:
@@ -24,16 +24,15 @@ def _as_the_labs() -> Iterator[None]:
 
 
 def read(paths: Iterable[Path], *, below: bool = False) -> list[tuple[Path, Document]]:
-    """Raises LabError; so do the others."""
-    with _as_the_labs():
+    with _raise_as_lab_error():
         return manifestfiles.read(paths, below=below)
 
 
 def read_stream(stream: BinaryIO, source: str) -> list[Document]:
-    with _as_the_labs():
+    with _raise_as_lab_error():
         return manifestfiles.read_stream(stream, source)
 
 
 def parse(text: str, source: str) -> list[Document]:
-    with _as_the_labs():
+    with _raise_as_lab_error():
         return manifestfiles.parse(text, source)

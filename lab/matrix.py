@@ -1,4 +1,4 @@
-"""Who reaches whom: one probe per pair of pods, all at once, as a table or as JSON."""
+"""Probe all Pod pairs concurrently and render the connectivity matrix as a table or JSON."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _Look = tuple[str, str, str]  # sign, style, meaning
 _LOOKS: dict[Outcome, _Look] = {
     Outcome.ALLOWED: ("●", "bold green", "reached"),
     Outcome.TIMEOUT: ("✗", "bold red", "no answer (dropped)"),
-    Outcome.REFUSED: ("○", "yellow", "nobody listens"),
+    Outcome.REFUSED: ("○", "yellow", "port closed"),
     Outcome.UNREACHABLE: ("∅", "magenta", "no route, or rejected by a policy"),
     Outcome.STRANGER: ("?", "bold magenta", "another pod answered"),
     Outcome.MUTE: ("…", "bold magenta", "connected, no answer"),
@@ -33,8 +33,10 @@ def _look(result: Result) -> _Look:
 
 @dataclass(frozen=True)
 class Matrix:
-    """``cells``[source][destination]; a pair without a common address family, or a destination without
-    the named port, has no cell."""
+    """Probe results as ``cells[source][destination]``.
+
+    A cell is absent if the Pods share no IP family or the destination lacks the named port.
+    """
 
     port: int | str
     protocol: str
@@ -52,7 +54,7 @@ class Matrix:
         return {"port": port, "protocol": self.protocol, "allowed": self.allowed()}
 
     def differences(self, expected: Mapping[str, Mapping[str, bool]]) -> list[str]:
-        """A sentence for each cell that is not as expected, and for each that is missing."""
+        """Return a message for each unexpected or missing result."""
         found = []
         for source, row in expected.items():
             for destination, wanted in row.items():
@@ -65,8 +67,10 @@ class Matrix:
         return found
 
     def table(self, expected: Mapping[str, Mapping[str, bool]] | None = None, width: int = 80) -> Group:
-        """Rows are sources, columns destinations; cells that are not as expected are marked. Where the names
-        do not fit above the columns in ``width``, the pods are numbered."""
+        """Render sources as rows and destinations as columns, highlighting unexpected results.
+
+        Pods are numbered if their names do not fit in ``width``.
+        """
         names = list(dict.fromkeys([*self.cells, *(d for row in self.cells.values() for d in row)]))
         corner = f"from ↓  to → {self.protocol} {self.port}"
         rows = [[self._cell(source, name, expected) for name in names] for source in names]
@@ -130,14 +134,14 @@ def measure(
     version: int = 4,
     timeout: float = DEFAULT_TIMEOUT,
 ) -> Matrix:
-    """Probe every pair, a pod with itself included."""
+    """Probe connectivity from every source Pod to every destination Pod, including itself."""
     pairs = []
     for source in sources:
         for destination in destinations:
             number = destination.port(port, protocol)
             probe = probe_between(source, destination, number, protocol, version) if number else None
             if probe:
-                pairs.append((source.key, destination.key, probe))
+                pairs.append((source.full_name, destination.full_name, probe))
     results = prober.probe_all([probe for _, _, probe in pairs], timeout)
     cells: dict[str, dict[str, Result]] = {}
     for (source_key, destination_key, _), result in zip(pairs, results, strict=True):

@@ -1,4 +1,4 @@
-"""Pods as the demo, the tests and the benchmarks need them: short to write, complete for Kubernetes."""
+"""Build Pod and Namespace manifests for the demo, tests and benchmarks."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 Document = dict[str, Any]
 IMAGE = "antrea-lab/responder"  # nothing is pulled: every pod of the lab runs the responder
-COMMAND = "antrea-lab/command"  # but for this: a command of this machine, as its user nobody
+COMMAND = "antrea-lab/command"  # this image instead runs a host command, unprivileged
 
 
 def namespace(name: str, labels: Mapping[str, str] | None = None) -> Document:
@@ -22,9 +22,10 @@ def pod(
     grace: int = 0,
     **spec: Any,
 ) -> Document:
-    """A Pod "namespace/name" that answers on the ports (protocol, number[, name]); ``node`` binds it there.
+    """Build the manifest of a Pod "namespace/name" that listens on ``ports``: (protocol, number[, name]).
 
-    ``spec`` adds fields such as hostNetwork=True."""
+    ``node`` binds it to that Node. ``spec`` adds fields such as hostNetwork=True.
+    """
     space, _, name = key.rpartition("/")
     declared = [
         {"protocol": port[0], "containerPort": port[1], **({"name": port[2]} if len(port) > 2 else {})}

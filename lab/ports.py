@@ -1,4 +1,4 @@
-"""Ports of loopback for servers that start later, or start again."""
+"""Reserve loopback ports for servers that start or restart later."""
 
 from __future__ import annotations
 
@@ -6,14 +6,15 @@ import atexit
 import socket
 from collections import deque
 
-_MOST = 256  # kept at a time; the oldest is let go
+_MOST = 256  # concurrent reservations; the oldest is released first
 _held: deque[socket.socket] = deque()
 
 
 def reserve() -> int:
-    """A TCP port that refuses connections until a server listens there, which takes SO_REUSEADDR.
+    """Reserve a TCP port that refuses connections until a server listens on it with SO_REUSEADDR.
 
-    It stays bound in this process: a port that is only looked at may be given to anybody the moment after."""
+    The port stays bound in this process, so the kernel cannot assign it to another socket.
+    """
     held = socket.socket()
     held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     held.bind(("127.0.0.1", 0))

@@ -1,9 +1,7 @@
-"""The processes of a lab: known by the lab's token in their environment, ended through pidfds.
+"""Find a lab's processes by the token in their environment, and signal them through pidfds.
 
-A pid alone may belong to somebody else by the time it is used. The token is a random value that only the
-lab's own processes (and their children) carry from their exec on, so it finds what a killed supervisor
-left behind, also what it had forked an instant before; and a pidfd that is opened first and checked
-afterwards can only ever signal the process that was checked.
+Only the lab's processes and their children have the random token, so it also finds the orphans of a killed
+supervisor. Opening the pidfd before checking the token guards against PID reuse.
 """
 
 from __future__ import annotations
@@ -22,7 +20,7 @@ TOKEN_VARIABLE = "ANTREA_LAB_TOKEN"
 @dataclass(frozen=True, slots=True)
 class ProcessInfo:
     pid: int
-    start_time: int  # clock ticks since boot: with the pid it names a process for good
+    start_time: int  # clock ticks since boot; with the PID, it uniquely identifies a process
     command: str
 
 
@@ -54,8 +52,7 @@ def carries(pid: int, token: str) -> bool:
 
 
 def ancestors() -> set[int]:
-    """This process and those above it: a lab that is taken down from one of its own shells must not
-    end the command that takes it down."""
+    """Return the PIDs of this process and its ancestors, which teardown from a lab shell must not kill."""
     found = {os.getpid()}
     pid = os.getppid()
     while pid > 1 and pid not in found:
@@ -88,9 +85,9 @@ def of_lab(token: str) -> Iterator[ProcessInfo]:
 
 
 def end_all(token: str, grace: float = 0.0) -> list[ProcessInfo]:
-    """End every process of the lab: SIGTERM and ``grace`` seconds, then SIGKILL until none is left.
+    """Send the lab's processes SIGTERM, then SIGKILL after ``grace`` seconds, and return them.
 
-    Returns those that were there. Runs several rounds, because a process may fork while it is looked for.
+    Runs several rounds, because a process may fork during the scan.
     """
     seen: dict[int, ProcessInfo] = {}
     rounds = [signal.SIGTERM] if grace else []

@@ -1,4 +1,4 @@
-"""Short-lived commands from the event loop: bounded in time, their complaint in the error."""
+"""Run short-lived commands asynchronously, with a timeout and their output in error messages."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Removing a lab, in whatever state it is: asked nicely, killed half-way, or dead for weeks.
+"""Remove a lab, whether it is running, half-started or crashed.
 
-Three sources say what belongs to it, and nothing else is touched: the token in the environment of its
-processes, the journals of its namespaces, and its directory.
+Only the processes with its token, the namespaces in its journals and its directory are touched.
 """
 
 from __future__ import annotations
@@ -28,13 +27,11 @@ class Report:
     orderly: bool = False  # the supervisor took it down itself
     killed: list[str] = field(default_factory=list)  # command lines of processes that were left
     namespaces: list[str] = field(default_factory=list)
-    spared: list[str] = field(
-        default_factory=list
-    )  # namespaces that bear a name of ours but are somebody else's
+    spared: list[str] = field(default_factory=list)  # journaled names that now refer to other namespaces
 
 
 def supervisor_runs(directory: LabDirectory) -> bool:
-    """Whether somebody answers on the lab's control socket."""
+    """Return whether the supervisor is listening on the control socket."""
     try:
         control.call(directory.control_socket, {"op": "status"}, timeout=10)
     except control.SupervisorGone:
@@ -66,14 +63,14 @@ def take_down(directory: LabDirectory, say: Callable[[str], None] = lambda text:
 
 
 def _await_end(token: str) -> None:
-    """Give processes that were told to end the moment they need to be gone."""
+    """Wait briefly for the lab's stopped processes to exit."""
     deadline = time.monotonic() + SUPERVISOR_EXIT
     while time.monotonic() < deadline and any(True for _ in processes.of_lab(token)):
         time.sleep(0.02)
 
 
 def _journals(directory: LabDirectory) -> list[Journal]:
-    """The kubelets' first: pods' namespaces before their node's."""
+    """Return the journals, kubelets' first, so that Pod namespaces are removed before node namespaces."""
     paths: list[Path] = [directory.node(name).journal for name in directory.nodes()]
     return [Journal(path) for path in (*paths, directory.journal)]
 

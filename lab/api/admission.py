@@ -1,7 +1,7 @@
-"""What a cluster's admission plugins do: rules about a write that need other objects, or the writer.
+"""Built-in admission plugins: checks that depend on other objects or on the requesting user.
 
-NamespaceLifecycle, ServiceAccount, Priority, DefaultTolerationSeconds; the checks of RBAC against escalation;
-protection of what the API itself keeps.
+Covers NamespaceLifecycle, ServiceAccount, Priority, DefaultTolerationSeconds, RBAC escalation prevention and
+protection of system objects.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from apiserver.documents.operation import Operation, generate_name
 from apiserver.documents.registry import Registry
 from apiserver.errors import StatusError
 from apiserver.resources import Object
-from lab.api.access.rbac import MASTERS, Ask, Rbac, Who, covers
+from lab.api.access.rbac import MASTERS, Rbac, RequestAttributes, UserInfo, covers
 
 _PROTECTED = ("default", "kube-system", "kube-public")
 _TOKEN_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -61,7 +61,7 @@ class Admission:
             self._check_escalation(kind, operation)
 
     def _check_storage_version(self, operation: Operation) -> None:
-        """Objects are kept in one form, the storage version's: where a webhook converts, it has to stay."""
+        """Reject a storage version change if the CRD uses webhook conversion and has objects."""
         assert operation.new is not None
         assert operation.old is not None
         old, new = operation.old["spec"], operation.new["spec"]
@@ -117,20 +117,20 @@ class Admission:
             _mount_token(spec)
 
     def _check_escalation(self, kind: Kind, operation: Operation) -> None:
-        """Nobody grants what they do not have, unless they may escalate or bind."""
-        who = Who(operation.user, operation.groups)
+        """Reject granting permissions that the user lacks, unless the user may escalate or bind."""
+        who = UserInfo(operation.user, operation.groups)
         if MASTERS in who.groups or operation.new is None:
             return
         namespace = operation.namespace if kind.namespaced else ""
         if kind.plural in ("roles", "clusterroles"):
-            ask = Ask("escalate", kind.group, kind.plural, "", namespace, operation.name)
+            ask = RequestAttributes("escalate", kind.group, kind.plural, "", namespace, operation.name)
             wanted = operation.new.get("rules") or []
             if operation.old is not None and operation.old.get("rules") == operation.new.get("rules"):
                 return
         else:
             reference = operation.new.get("roleRef", {})
             plural = "roles" if reference.get("kind") == "Role" else "clusterroles"
-            ask = Ask("bind", kind.group, plural, "", namespace, reference.get("name", ""))
+            ask = RequestAttributes("bind", kind.group, plural, "", namespace, reference.get("name", ""))
             resource = f"{plural}.{kind.group}"
             role = self._registry.get(
                 resource, namespace if plural == "roles" else "", reference.get("name", "")

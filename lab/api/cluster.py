@@ -33,9 +33,11 @@ from lab.api.controllers.endpoints import EndpointController
 from lab.api.controllers.garbage import GarbageCollector
 from lab.api.controllers.housekeeping import Housekeeping
 from lab.api.controllers.namespaces import NamespaceController
-from lab.api.controllers.nodelife import NodeLife
+from lab.api.controllers.nodelife import NodeLifecycleController
 from lab.api.controllers.nodes import NodeIpam, Scheduler
 from lab.api.controllers.services import ServiceAddresses
+from lab.api.controllers.statefulsets import StatefulSetController
+from lab.api.controllers.tokens import TokenController
 from lab.api.custom.kind import CustomKind
 from lab.api.groupevents import GroupEvents
 from lab.api.journal import Entry, Journal
@@ -66,13 +68,17 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 def versions_after(highest: int) -> Versions:
-    """A counter whose versions lie above everything that was ever given out, also if the clock went back."""
+    """Return a version counter that starts above ``highest``, even if the clock went backwards."""
     epoch = max(int(time.time() * EPOCHS_PER_SECOND), (highest >> COUNTER_BITS) + 1)
     return Versions(epoch)
 
 
 class Cluster:
-    """Everything but sockets. ``restore`` or nothing, then ``furnish``, then serve ``server``."""
+    """The lab's Kubernetes API, without its sockets.
+
+    Optionally call ``restore`` to load stored objects, then ``furnish`` to create the system objects, then
+    serve ``server``.
+    """
 
     def __init__(
         self,
@@ -92,15 +98,17 @@ class Cluster:
         registry, reactor = self.registry, self.reactor
         AccessController(registry, reactor, self.rbac)
         GarbageCollector(registry, reactor)
+        StatefulSetController(registry, reactor)
         self._services = ServiceAddresses(registry, service_cidrs)
         Admission(registry, self.rbac)
         NamespaceController(registry, reactor, keys.authority.pem.decode())
+        TokenController(registry, reactor, self.signer, keys.authority.pem)
         NodeIpam(registry, reactor, cluster_cidrs)
         if scheduler:
             Scheduler(registry, reactor)
         EndpointController(registry, reactor)
         self.housekeeping = Housekeeping(registry, reactor)
-        self.node_life = NodeLife(registry, reactor)
+        self.node_life = NodeLifecycleController(registry, reactor)
         admin = User("kubernetes-admin", (MASTERS,))
         reviewer = Reviewer(registry, self.signer, {keys.admin_token: admin})
         self.server = ApiServer(
@@ -114,7 +122,9 @@ class Cluster:
         caller = Caller(self._backends)
         self._conversions = Conversions(registry, caller)
         registry.reviewer = WebhookAdmission(Configurations(registry), caller, self._conversions.convert)
-        DefinitionController(registry, reactor, self._serve_custom, self.server.unregister)
+        self._definitions = DefinitionController(
+            registry, reactor, self._serve_custom, self.server.unregister
+        )
         for kind in catalogue.kinds():
             registry.add_kind(kind)
             self.server.register(self._endpoint(kind))
@@ -147,16 +157,17 @@ class Cluster:
             endpoint = ConvertedEndpoint(kind, self.registry, forms)
         self.server.register(endpoint)
 
-    # --- objects from before ---
+    # --- persistence ---
 
     def restore(self, entries: Iterable[Entry]) -> None:
-        """Takes over the objects of an earlier process under their old versions."""
+        """Restore objects from the journal, preserving their resource versions."""
         listed = sorted(entries, key=lambda entry: entry.resource != DEFINITIONS)
         custom = [e for e in listed if e.resource not in self.registry.kinds]
         for entry in listed:
             if entry.resource in self.registry.kinds:
                 self._restore(entry)
-        self.reactor.drain()  # definitions bring their kinds
+        # The garbage collector must not run yet: it would delete the dependents of custom resources.
+        self._definitions.sync_all()
         for entry in custom:
             if entry.resource in self.registry.kinds:
                 self._restore(entry)
@@ -166,7 +177,7 @@ class Cluster:
         self.registry.restore(entry.resource, entry.document, entry.version)
 
     def entries(self) -> list[Entry]:
-        """The present state, for the journal."""
+        """Return all stored objects with their resource versions, for a journal snapshot."""
         return [
             Entry(resource, stored.version, stored.record.document)  # type: ignore[attr-defined]
             for resource in self.registry.kinds
@@ -174,20 +185,20 @@ class Cluster:
         ]
 
     def follow(self, journal: Journal) -> None:
-        """Records every change from now on."""
+        """Write every later object change to the journal."""
 
         def record(resource: str, namespace: str, name: str, document: Object | None, version: int) -> None:
             if journal.wants_compaction:
-                journal.compact(self.entries())  # before the change, which the new journal then has
+                journal.compact(self.entries())  # first, so the change goes into the new journal
             journal.record(resource, namespace, name, document, version)
 
         self.registry.journal = record
         self.server.health.add("journal", lambda: journal.problem or None, live=False)
 
-    # --- what a cluster has from the start ---
+    # --- bootstrap ---
 
     def furnish(self) -> None:
-        """Creates what is missing of namespaces, roles, and the API's own objects."""
+        """Create any missing system Namespaces, bootstrap roles and API server objects."""
         for name in NAMESPACES:
             self.ensure({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
         self.reactor.drain()
@@ -199,11 +210,12 @@ class Cluster:
         self.reactor.drain()
 
     def aggregate(self, supervisor: Supervisor) -> None:
-        """Passes on what APIServices give to other servers. Needs a running loop."""
+        """Enable proxying to aggregated servers. Requires a running event loop."""
         backends = self._backends
         LocalServices(self.registry, self.reactor, self.server)
         availability = Availability(self.registry, self.reactor, backends, supervisor)
         self.server.fallback = workloads.after(AggregatingProxy(backends, availability).serve)
+        self.server.unknown_resource = workloads.explain
         self.server.discovery.external = availability.discovery
         self.server.discovery.rank = availability.rank
         descriptions = Descriptions(self.registry, backends, availability)
@@ -213,7 +225,7 @@ class Cluster:
         self.reactor.drain()
 
     def ensure(self, document: Object) -> None:
-        """Creates the object unless one of its name is there."""
+        """Create the object unless it already exists."""
         kind = self.registry.kind_of(document["apiVersion"], document["kind"])
         assert kind is not None
         metadata = document["metadata"]
@@ -222,7 +234,7 @@ class Cluster:
             self.registry.create(kind, body)
 
     def _authentication_config(self) -> Object:
-        """How aggregated servers recognize the API and its users."""
+        """Build the ConfigMap that aggregated servers use to authenticate the API and its users."""
         data = {
             "client-ca-file": self.keys.authority.pem.decode(),
             "requestheader-client-ca-file": self.keys.front_proxy.pem.decode(),

@@ -29,7 +29,7 @@ def _b64(data: bytes) -> str:
 def kubeconfig(
     server: str, ca: bytes, user: str, credentials: dict[str, Any], name: str = "antrea-lab"
 ) -> bytes:
-    """A kubeconfig with everything inside. ``server`` is the URL."""
+    """Build a kubeconfig with embedded credentials. ``server`` is the URL."""
     document = {
         "apiVersion": "v1",
         "kind": "Config",
@@ -46,7 +46,7 @@ def _keys(state_dir: pathlib.Path) -> ClusterKeys:
 
 
 def write_admin(state_dir: pathlib.Path, server: str, path: pathlib.Path, name: str = "antrea-lab") -> None:
-    """The administrator's kubeconfig, 0600."""
+    """Write the administrator's kubeconfig with mode 0600."""
     keys = _keys(state_dir)
     write_private(path, kubeconfig(server, keys.authority.pem, "admin", {"token": keys.admin_token}, name))
 
@@ -54,7 +54,7 @@ def write_admin(state_dir: pathlib.Path, server: str, path: pathlib.Path, name: 
 def write_user(
     state_dir: pathlib.Path, server: str, path: pathlib.Path, user: str, groups: Sequence[str] = ()
 ) -> None:
-    """A kubeconfig with a client certificate for a user, such as system:node:NAME in system:nodes."""
+    """Write a kubeconfig with a client certificate, for example for system:node:NAME in system:nodes."""
     keys = _keys(state_dir)
     certificate, key = keys.authority.issue(user, groups, valid=datetime.timedelta(seconds=LONG))
     credentials = {"client-certificate-data": _b64(certificate), "client-key-data": _b64(key)}
@@ -70,8 +70,10 @@ def write_service_account(
     uid: str,
     node: str = "",
 ) -> None:
-    """A kubeconfig with a token for a ServiceAccount that exists (``uid`` is that of the object).
-    ``node``: where the token says that its holder runs."""
+    """Write a kubeconfig with a token for the existing ServiceAccount with this ``uid``.
+
+    ``node`` sets the token's Node claim.
+    """
     keys = _keys(state_dir)
     bound = {"kind": "Node", "name": node, "uid": ""} if node else None
     token = TokenSigner(keys.service_accounts).issue(namespace, name, uid, seconds=LONG, bound=bound)

@@ -36,7 +36,7 @@ def from_core(obj: Object) -> Object:
 
 
 class _GroupKind(Events):
-    """How bodies of the group are decoded, and its rows printed."""
+    """The Event kind of events.k8s.io, used to decode bodies and print table rows."""
 
     group = "events.k8s.io"
     type_name = "events.Event"
@@ -47,7 +47,9 @@ class _GroupKind(Events):
 
 
 class GroupEvents(DocumentEndpoint):
-    """The group's endpoint: writes go to the v1 Events, reads come from the mirror."""
+    """Serves events.k8s.io/v1. Writes go to the v1 Events, and reads come from a store of converted
+    copies.
+    """
 
     def __init__(self, registry: Registry) -> None:
         super().__init__(_GroupKind(), registry)

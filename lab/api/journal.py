@@ -1,17 +1,15 @@
-"""The objects on disk: a snapshot and a journal of what came after it.
+"""Persist objects as a snapshot and a journal of later changes.
 
-Every change is appended to the journal with one write before its writer gets an answer; the kernel has it
-then, so a killed process loses nothing that it has acknowledged (a crash of the machine may cost the last
-seconds). A line that was cut off is ignored. When the journal has grown past the state by a good deal, a new
-snapshot is written beside it in a thread; documents are immutable, so nothing has to stop meanwhile.
+Each change is appended before the client gets a response, so killing the process loses no acknowledged write
+(a machine crash may lose the last seconds). A truncated line is ignored. When the journal is much larger than
+the state, a thread writes a new snapshot; documents are immutable, so serving continues.
 
-    snapshot-N     one object a line: {"r": resource, "v": version, "o": document}
-    journal-N      one change a line: the same, or {"r":…, "v":…, "k": [namespace, name]} for a removal
+    snapshot-N     one object per line: {"r": resource, "v": version, "o": document}
+    journal-N      one change per line: the same, or {"r":…, "v":…, "k": [namespace, name]} for a deletion
 
-Both have a number: a snapshot N is complete once it is there, and journals N and later apply to it.
+Snapshot N is written atomically; journals N and later apply to it.
 
-When the disk is full (or fails) a change that cannot be appended is refused, its writer told, and nothing
-has happened; what is there is still read. The next change tries again: writing goes on once there is room.
+If the disk is full or fails, changes are rejected but reads still work. Writes resume once there is space.
 """
 
 from __future__ import annotations
@@ -43,8 +41,8 @@ class Line(msgspec.Struct, omit_defaults=True):
     k: tuple[str, str] | None = None
 
 
-class UnwrittenError(StatusError):
-    """A change that the disk did not take. Nothing has happened; later it may be taken."""
+class JournalWriteError(StatusError):
+    """A change could not be written to disk and was not applied. It can be retried."""
 
     def __init__(self, folder: pathlib.Path, error: OSError) -> None:
         why = (
@@ -65,7 +63,7 @@ _decoder = msgspec.json.Decoder(Line)
 
 
 class Journal:
-    """``load`` first, then ``begin``, then ``record`` for every change."""
+    """The on-disk object store. Call ``load``, then ``begin``, then ``record`` for every change."""
 
     def __init__(self, folder: pathlib.Path) -> None:
         self._folder = folder
@@ -75,7 +73,7 @@ class Journal:
         self._size = 0
         self._base = 0  # bytes of the snapshot
         self._compacting: asyncio.Task[None] | None = None
-        self._compact_after = 0.0  # a moment of the monotonic clock
+        self._compact_after = 0.0  # monotonic time
         self.problem = ""  # why the last change could not be written
 
     # --- reading ---
@@ -85,7 +83,7 @@ class Journal:
         return sorted(int(match[2]) for match in found if match is not None and match[1] == kind)
 
     def load(self) -> tuple[list[Entry], int]:
-        """The objects, and the highest version that was ever given out."""
+        """Return the stored objects and the highest resource version ever issued."""
         snapshots, journals = self._numbers("snapshot"), self._numbers("journal")
         first = snapshots[-1] if snapshots else 0
         state: dict[tuple[str, str, str], Entry] = {}
@@ -119,11 +117,11 @@ class Journal:
     # --- writing ---
 
     def begin(self, entries: Iterable[Entry]) -> None:
-        """Starts a new generation with the state as its snapshot."""
+        """Write ``entries`` as a new snapshot, and start an empty journal after it."""
         try:
             self._write_snapshot(self._number + 1, entries)
         except OSError as error:
-            # What there was is still there, and journals that follow apply to it.
+            # The previous snapshot remains, and later journals apply to it.
             _log.error("no snapshot could be written to %s: %s", self._folder, error.strerror)
             self._open(self._number + 1)
             return
@@ -131,7 +129,7 @@ class Journal:
         self._remove_older(self._number)
 
     def _open(self, number: int) -> None:
-        """Turns to a new journal. Raises OSError, and then goes on with the one it has."""
+        """Switch to a new journal file. On OSError, the current file stays in use."""
         path = self._folder / f"journal-{number}"
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
         if self._descriptor >= 0:
@@ -162,18 +160,18 @@ class Journal:
     def record(
         self, resource: str, namespace: str, name: str, document: dict[str, Any] | None, version: int
     ) -> None:
-        """Appends one change. Raises UnwrittenError, and then nothing of it is there."""
+        """Append one change atomically. Raises JournalWriteError."""
         key = (namespace, name) if document is None else None
         data = _encode(Line(resource, version, document, key)) + b"\n"
         try:
             if self.problem:
-                os.ftruncate(self._descriptor, self._size)  # else the next line would be joined to a part
+                os.ftruncate(self._descriptor, self._size)  # drop any partial line
             written = 0
             while written < len(data):
                 written += os.write(self._descriptor, data[written:])
         except OSError as error:
             self._failed(error)
-            raise UnwrittenError(self._folder, error) from None
+            raise JournalWriteError(self._folder, error) from None
         self._size += len(data)
         if self.problem:
             _log.warning("changes are written to %s again", self._folder)
@@ -212,7 +210,7 @@ class Journal:
             self._not_compacted(error)
 
     def _not_compacted(self, error: OSError) -> None:
-        """The older snapshot and all journals after it stay, and say the same."""
+        """Log a failed compaction and delay the next. The old snapshot and journals remain valid."""
         self._compact_after = time.monotonic() + _COMPACT_AGAIN
         _log.error("the journal in %s could not be compacted: %s", self._folder, error.strerror)
 

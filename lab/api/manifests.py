@@ -1,8 +1,8 @@
-"""Objects as files: applied at the first start, written at the end.
+"""Load objects from manifests on first start, and save them at shutdown.
 
-A directory is read in the order of its file names, YAML and JSON, any number of documents in a file; kinds
-that others need go first (definitions, namespaces, accounts, nodes). Saving writes one file for each
-resource, with nothing in it that a cluster makes by itself, so that what was saved can be loaded.
+YAML and JSON files are read in name order. Kinds that others depend on (CRDs, Namespaces, ServiceAccounts,
+Nodes) are created first. Saving writes one file per resource and omits cluster-generated data, so the result
+can be loaded again.
 """
 
 from __future__ import annotations
@@ -38,16 +38,15 @@ _OWN = (
     ("services", "kubernetes"),
 )
 _NOT_SAVED = ("events", "leases.coordination.k8s.io", "endpoints", "endpointslices.discovery.k8s.io")
-_OWN_STATUS = ("namespaces", "customresourcedefinitions.apiextensions.k8s.io")  # the controllers' business
+_OWN_STATUS = ("namespaces", "customresourcedefinitions.apiextensions.k8s.io")  # set by controllers
 
 
 class ManifestError(Exception):
-    """A file that cannot be loaded: which, which object, why."""
+    """A manifest failed to load. The message names the file, object and reason."""
 
 
 def read(path: pathlib.Path) -> list[tuple[pathlib.Path, Object]]:
-    """Every object in a file, or in a directory and those below; Lists are taken apart. Raises
-    ManifestError."""
+    """Read all objects in a file or directory tree, expanding Lists. Raises ManifestError."""
     try:
         return manifestfiles.read([path], below=True)
     except LabError as error:
@@ -73,7 +72,7 @@ def _rank(document: Object) -> int:
 
 
 def put(cluster: Cluster, document: Object) -> None:
-    """Creates the object, or replaces it but for its status, which is kept or (if given) written."""
+    """Create or replace an object. Its status is kept unless the document provides one."""
     registry = cluster.registry
     kind = registry.kind_of(document["apiVersion"], document["kind"])
     if kind is None:

@@ -1,13 +1,13 @@
-"""The cluster's keys and certificates, made once and kept in the state directory.
+"""The cluster's keys and certificates, generated once and stored in the state directory.
 
     ca.crt ca.key                    signs serving and client certificates
-    serving.crt serving.key          made anew when the addresses change or the end is near
-    front-proxy-ca.crt .key          signs the certificate with which the API calls aggregated servers
+    serving.crt serving.key          reissued when the addresses change or expiry is near
+    front-proxy-ca.crt .key          signs the client certificate for calling aggregated servers
     front-proxy-client.crt .key
-    sa.key                           signs service-account tokens
-    admin.token                      the bearer token of the cluster's administrator
+    sa.key                           signs ServiceAccount tokens
+    admin.token                      the administrator's bearer token
 
-EC keys (P-256) throughout: made in under a millisecond. Private files are 0600.
+All keys are P-256, which takes under a millisecond to generate. Private files have mode 0600.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _MARGIN = datetime.timedelta(days=30)
 
 
 def write_private(path: pathlib.Path, data: bytes) -> None:
-    """Writes a file that only its owner can read, whole or not at all."""
+    """Atomically write a file with mode 0600."""
     temporary = path.with_name(path.name + ".new")
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "wb") as file:
@@ -69,7 +69,7 @@ class Authority:
 
     @staticmethod
     def ensure(folder: pathlib.Path, name: str, common_name: str) -> Authority:
-        """The authority kept in NAME.crt and NAME.key, made if it is not there."""
+        """Load the CA from NAME.crt and NAME.key, creating it if missing."""
         certificate_path, key_path = folder / f"{name}.crt", folder / f"{name}.key"
         if certificate_path.exists() and key_path.exists():
             return Authority(
@@ -106,7 +106,7 @@ class Authority:
         server: bool = False,
         valid: datetime.timedelta = _YEAR,
     ) -> tuple[bytes, bytes]:
-        """Certificate and key as PEM. ``names`` are DNS names and IP addresses."""
+        """Issue a certificate and return it and its key as PEM. ``names`` are DNS names and IPs."""
         key = ec.generate_private_key(ec.SECP256R1())
         attributes = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, item) for item in organizations]
         attributes.append(x509.NameAttribute(NameOID.COMMON_NAME, common_name))
@@ -142,7 +142,7 @@ def _name(text: str) -> x509.GeneralName:
 
 @dataclass(frozen=True)
 class ClusterKeys:
-    """Everything above, loaded."""
+    """The cluster's CAs, token signing key and administrator token."""
 
     folder: pathlib.Path
     authority: Authority
@@ -165,7 +165,7 @@ class ClusterKeys:
         return ClusterKeys(folder, authority, front_proxy, _load_key(signing), token.read_text().strip())
 
     def serving_context(self, names: Sequence[str]) -> ssl.SSLContext:
-        """TLS for the listening sockets: our certificate, and client certificates of our CA if offered."""
+        """Build the server's TLS context. Optional client certificates must be signed by the cluster CA."""
         _ensure_pair(self.folder, "serving", self.authority, "kube-apiserver", tuple(names), server=True)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -185,7 +185,7 @@ def _ensure_pair(
     *,
     server: bool,
 ) -> None:
-    """Keeps NAME.crt and NAME.key while they are valid, of this authority, and for these names."""
+    """Issue NAME.crt and NAME.key, unless the existing pair is valid for this CA and these names."""
     certificate_path, key_path, mark = folder / f"{name}.crt", folder / f"{name}.key", folder / f"{name}.for"
     wanted = hashlib.sha256(repr((sorted(names), authority.pem)).encode()).hexdigest()
     if certificate_path.exists() and key_path.exists() and mark.exists() and mark.read_text() == wanted:

@@ -1,14 +1,13 @@
-"""The process: flags, state on disk, sockets, an orderly end.
+"""The API process: flags, on-disk state, sockets and graceful shutdown.
 
-State directory: pki/ (see lab.api.pki), objects/ (see lab.api.journal), kubeconfig (0600), ready (the
-addresses it listens on, one a line; there once it serves). A process that was killed is started again with
-the same flags and goes on where it was.
+The state directory holds pki/ (see lab.api.pki), objects/ (see lab.api.journal), kubeconfig (0600) and ready
+(one listening address per line, written once serving). A killed process resumes when restarted with the same
+flags.
 """
 
 from __future__ import annotations
 
 import argparse
-import gc
 import ipaddress
 import pathlib
 import socket
@@ -22,7 +21,7 @@ from lab.api import credentials, manifests
 from lab.api.cluster import Cluster, Network
 from lab.api.journal import Journal
 from lab.api.pki import ClusterKeys, write_private
-from runtime import log, process
+from runtime import garbage, log, process
 from runtime.errors import ConfigurationError
 from runtime.tasks import OnCrash, Supervisor
 
@@ -38,7 +37,7 @@ _NAMES = (
 
 @dataclass
 class Options:
-    """What the command line says."""
+    """Command-line options."""
 
     state_dir: pathlib.Path
     listen_fds: list[int] = field(default_factory=list)
@@ -58,7 +57,7 @@ def _address(text: str) -> tuple[str, int]:
         number = int(port)
     except ValueError:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no ADDRESS:PORT (an IPv6 address goes in brackets)"
+            f"{text!r} is not ADDRESS:PORT (an IPv6 address goes in brackets)"
         ) from None
     return host, number
 
@@ -67,7 +66,7 @@ def _networks(text: str) -> list[Network]:
     try:
         networks = [ipaddress.ip_network(part.strip()) for part in text.split(",") if part.strip()]
     except ValueError as error:
-        raise argparse.ArgumentTypeError(f"{text!r} is no list of CIDRs: {error}") from None
+        raise argparse.ArgumentTypeError(f"{text!r} is not a list of CIDRs: {error}") from None
     if len({network.version for network in networks}) != len(networks):
         raise argparse.ArgumentTypeError(f"{text!r} names more than one CIDR of an address family")
     return networks
@@ -112,7 +111,7 @@ def parse(arguments: Sequence[str] | None = None) -> Options:
         "--no-scheduler",
         dest="scheduler",
         action="store_false",
-        help="leave pods without a node to somebody else",
+        help="do not assign pods to nodes",
     )
     given = parser.parse_args(arguments)
     if not given.listen and not given.listen_fd:
@@ -143,10 +142,9 @@ def main() -> int:
 
 
 async def serve(options: Options, supervisor: Supervisor) -> Cluster:
-    """Starts everything; returns once it serves. The supervisor ends it."""
-    # Documents are trees: reference counting frees them, and the collector need not walk them all the time.
-    gc.set_threshold(100_000, 50, 1000)
-    # Large objects are worked on in threads; each of the loop's system calls has to win the interpreter back.
+    """Start the API and return once it is serving. The supervisor stops it."""
+    garbage.collect_rarely()
+    # Threads process large objects, and the event loop must reacquire the GIL after each system call.
     sys.setswitchinterval(0.0005)
     state = options.state_dir
     state.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -170,7 +168,7 @@ async def serve(options: Options, supervisor: Supervisor) -> Cluster:
     supervisor.start("reactor", cluster.reactor.run, OnCrash.END)
     supervisor.start("housekeeping", cluster.housekeeping.run, OnCrash.RESTART)
     supervisor.start("node-life", cluster.node_life.run, OnCrash.RESTART)
-    gc.freeze()
+    garbage.freeze()
 
     sockets = [_inherited(number) for number in options.listen_fds]
     names = [*_NAMES, "127.0.0.1", "::1", *(str(network[1]) for network in options.service_cidrs)]

@@ -1,21 +1,19 @@
-"""What follows from a change, done after it: one queue for all controllers of this process.
+"""The work queue shared by all built-in controllers.
 
-Controllers observe the registry and put work in here under a key; work of one key that waits already is not
-queued twice. One task drains the queue in slices, so that a flood of changes never holds the event loop. Work
-that fails is reported and tried again with back-off; it never ends the process.
+Work is deduplicated by key. One task drains the queue in time slices, so a burst of changes cannot block the
+event loop. Failed work is logged and retried with backoff; it never ends the process.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Callable, Hashable
 
-from lab.api.journal import UnwrittenError
+from lab.api.journal import JournalWriteError
+from runtime.pace import SLICE_SECONDS, Pace
 
 _log = logging.getLogger(__name__)
-_SLICE_SECONDS = 0.005
 _RETRIES = 8
 _FULL_SECONDS = 1.0
 Work = Callable[[], None]
@@ -28,35 +26,35 @@ class Reactor:
         self._wake = asyncio.Event()
 
     def soon(self, key: Hashable, work: Work) -> None:
-        """Queues the work, unless some is waiting under the key."""
+        """Queue the work unless its key is already queued."""
         if key not in self._waiting:
             self._waiting[key] = work
             self._wake.set()
 
     def drain(self, seconds: float | None = None) -> bool:
-        """Does what is waiting, and what follows from it. False if time ran out before it was done."""
-        until = None if seconds is None else time.monotonic() + seconds
+        """Run queued work until none is left. Returns False if ``seconds`` elapse first."""
+        pace = None if seconds is None else Pace(seconds)
         while self._waiting:
             key = next(iter(self._waiting))
             work = self._waiting.pop(key)
             try:
                 work()
                 self._failures.pop(key, None)
-            except UnwrittenError:
-                self._later(_FULL_SECONDS, key, work)  # the disk is full: the journal says so
+            except JournalWriteError:
+                self._later(_FULL_SECONDS, key, work)  # disk full; the journal has logged it
             except Exception:
                 self._failed(key, work)
-            if until is not None and time.monotonic() >= until:
+            if pace is not None and pace.due():
                 return not self._waiting
         return True
 
     def _failed(self, key: Hashable, work: Work) -> None:
         count = self._failures[key] = self._failures.get(key, 0) + 1
         if count > _RETRIES:
-            _log.exception("the work %s failed %d times and is given up until its object changes", key, count)
+            _log.exception("Failed to reconcile %s %d times, giving up until its object changes", key, count)
             del self._failures[key]
             return
-        _log.warning("the work %s failed and will be tried again", key, exc_info=count == 1)
+        _log.warning("Failed to reconcile %s, retrying", key, exc_info=count == 1)
         self._later(0.05 * 2**count, key, work)
 
     def _later(self, seconds: float, key: Hashable, work: Work) -> None:
@@ -67,9 +65,9 @@ class Reactor:
         loop.call_later(seconds, self.soon, key, work)
 
     async def run(self) -> None:
-        """Drains for as long as the task lives."""
+        """Drain the queue until cancelled."""
         while True:
             await self._wake.wait()
             self._wake.clear()
-            while not self.drain(_SLICE_SECONDS):
+            while not self.drain(SLICE_SECONDS):
                 await asyncio.sleep(0)

@@ -1,4 +1,4 @@
-"""The kinds that only answer: TokenReview, the access reviews, SelfSubjectReview."""
+"""Kinds that are never stored: TokenReview, the access reviews and SelfSubjectReview."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from apiserver.request import Context
 from apiserver.resources import Object, ResourceInfo
 from lab.api.access.authentication import Reviewer
 from lab.api.access.authorization import who
-from lab.api.access.rbac import Ask, Rbac, Who
+from lab.api.access.rbac import Rbac, RequestAttributes, UserInfo
 from lab.api.access.tokens import TokenError
 from lab.api.schema.decode import decode
 
@@ -88,7 +88,7 @@ class Reviews:
             user["extra"] = {key: list(values) for key, values in ctx.user.extra.items()}
         return {"metadata": {"creationTimestamp": stamp()}, "status": {"userInfo": user}}
 
-    def _decide(self, subject: Who, spec: Object) -> Object:
+    def _decide(self, subject: UserInfo, spec: Object) -> Object:
         reason = self._rbac.allowed(subject, _ask(spec))
         return {"allowed": True, "reason": reason} if reason is not None else {"allowed": False}
 
@@ -98,7 +98,7 @@ class Reviews:
         if not spec.get("user") and not spec.get("groups"):
             missing = errors.invalid_value("spec.user", "", "at least one of user or group must be specified")
             raise errors.invalid("SubjectAccessReview", _AUTHORIZATION, "", [missing])
-        subject = Who(spec.get("user", ""), tuple(spec.get("groups", ())), spec.get("uid", ""))
+        subject = UserInfo(spec.get("user", ""), tuple(spec.get("groups", ())), spec.get("uid", ""))
         return {"spec": spec, "status": self._decide(subject, spec)}
 
     async def _local_access(self, ctx: Context, namespace: str, body: Object) -> Object:
@@ -137,12 +137,12 @@ def _check_attributes(kind: str, spec: Object) -> None:
         raise errors.invalid(kind, _AUTHORIZATION, "", [wrong])
 
 
-def _ask(spec: Object) -> Ask:
+def _ask(spec: Object) -> RequestAttributes:
     path = spec.get("nonResourceAttributes")
     if path is not None:
-        return Ask(path.get("verb", ""), path=path.get("path", "") or "/")
+        return RequestAttributes(path.get("verb", ""), path=path.get("path", "") or "/")
     item = spec.get("resourceAttributes", {})
-    return Ask(
+    return RequestAttributes(
         item.get("verb", ""),
         item.get("group", ""),
         item.get("resource", ""),

@@ -1,6 +1,6 @@
-"""Subresources besides status: what each answers.
+"""Handlers for subresources other than status.
 
-What needs a kubelet (exec, logs, port-forward) answers with the command that does it in a lab.
+Those that need a kubelet (exec, logs, port-forward) return an error that names the equivalent lab command.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class PodEndpoint(DocumentEndpoint):
 
 class SigningRequestEndpoint(DocumentEndpoint):
     async def _create(self, ctx: Context, obj: Object, operation: Operation) -> web.StreamResponse:
-        """Who asks is the API's to say."""
+        """Create a CertificateSigningRequest, overwriting its user fields with the authenticated user."""
         user, spec = ctx.user, obj.setdefault("spec", {})
         extra = {key: list(values) for key, values in user.extra.items()}
         spec.update(username=user.name, uid=user.uid, groups=list(user.groups), extra=extra)
@@ -75,7 +75,7 @@ def _not_here(registry: Registry, ctx: Context) -> StatusError:
         "proxy": f"to reach the pod {run}, or antrea-lab probe",
     }
     sub = ctx.info.subresource
-    message = f"pods/{sub} is not served: a lab has no kubelet that could; {hints[sub]}"
+    message = f"pods/{sub} is not served: a lab has no real kubelet; {hints[sub]}"
     return StatusError(405, "MethodNotAllowed", message, {"name": name, "kind": "pods"})
 
 

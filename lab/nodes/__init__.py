@@ -1,1 +1,1 @@
-"""A lab's nodes. This file is imported by every pod's process and stays empty of imports."""
+"""The lab's simulated nodes. Every Pod process imports this file, so it must have no imports."""

@@ -33,7 +33,7 @@ DEPLOY = plan.PROJECT / "deploy" / "external-node"
 
 
 def addresses_of(number: int, facts: LabFacts) -> NodeAddresses:
-    """In the underlay's first subnet, behind those of all nodes: vm-1 has 172.31.0.201."""
+    """Return a machine's addresses, in the first underlay subnet after the nodes' (vm-1: 172.31.0.201)."""
     index = MAX_NODES + number
     subnets = [ip_interface(router).network for router in routers(0, facts.family, facts.subnets)]
     plain = tuple(str(subnet[index]) for subnet in subnets)
@@ -74,7 +74,7 @@ class ExternalMachine:
         supervise(self._process("antrea-agent", plan.script("antrea-agent"), *options))
 
     async def wait_ready(self, client: RestClient, timeout: float) -> None:
-        """Until controller and agent both say so. Raises LabError."""
+        """Wait until both controller and agent report the ExternalNode ready. Raises LabError."""
         deadline = asyncio.get_running_loop().time() + timeout
         while True:
             found = (await client.request("GET", EXTERNAL_NODES.path(self.name, NAMESPACE))).json()
@@ -90,12 +90,12 @@ class ExternalMachine:
             await asyncio.sleep(0.1)
 
     async def _plug_in(self, journal: Journal) -> None:
-        """eth0 is the kernel's, whichever datapath the lab has."""
+        """Connect the machine to the underlay. eth0 is a kernel interface with either datapath."""
         control, family = self._directory.control_netns, self._facts.family
         await topology.make_node(control, self._netns, self.addresses, journal, "kernel")
         await topology.address_underlay(self._netns, self.addresses, "kernel")
         await topology.connect_router(control, self._netns, self.addresses, family, 1)
-        if family != "ipv6":  # the control plane has IPv4 alone
+        if family != "ipv6":  # the control plane is IPv4-only
             await netns.batch(self._netns, "link del mgmt0\n")
 
     async def _register(self, client: RestClient) -> None:

@@ -1,6 +1,6 @@
-"""Named network namespaces: made, entered and removed; each is in a journal before it exists.
+"""Create, enter and remove named network namespaces. Each is recorded in a journal before it is created.
 
-Only namespaces that a journal names are ever removed, and only if the inode is the recorded one.
+A namespace is removed only if a journal records both its name and its inode.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def enter(path: str | Path) -> None:
 
 
 def inode(name: str) -> int | None:
-    """The inode of the namespace behind a name; None if there is none (or a mere file)."""
+    """Return the inode of a named network namespace, or None if the name is missing or a plain file."""
     try:
         return path_of(name).stat().st_ino
     except FileNotFoundError:
@@ -42,7 +42,7 @@ def inode(name: str) -> int | None:
 
 
 async def make(name: str, journal: Journal) -> None:
-    """Make the namespace with its loopback up. Raises LabError if somebody else's bears the name."""
+    """Create a namespace with loopback up. Raises LabError if the name is taken."""
     if path_of(name).exists():
         raise LabError(
             f"a network namespace {name} exists that this lab did not make. "
@@ -55,7 +55,7 @@ async def make(name: str, journal: Journal) -> None:
 
 
 async def remove(name: str, journal: Journal) -> None:
-    """Remove a namespace that the journal names; nothing happens where it is gone already."""
+    """Remove a namespace if the journal records it and it still exists."""
     entry = journal.remaining().get(("netns", name))
     if entry is None:
         return
@@ -65,13 +65,13 @@ async def remove(name: str, journal: Journal) -> None:
 
 
 def removable(entry: Entry) -> bool:
-    """Whether what now bears the name is what the journal's owner made."""
+    """Return whether the named namespace exists and is the one that the journal recorded."""
     there = inode(entry.name)
     return there is not None and entry.inode in (None, there)
 
 
 async def batch(name: str, commands: str) -> None:
-    """Several ``ip`` commands (one per line, without the word ip) inside the namespace, in one process."""
+    """Run ``ip -batch`` in the namespace, with one command per line."""
     await run(["ip", "-n", name, "-batch", "-"], stdin=commands.encode())
 
 

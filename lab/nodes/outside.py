@@ -1,4 +1,4 @@
-"""The world outside of the cluster: answers over TCP and UDP with the address by which it knows who asks.
+"""A host outside the cluster that replies over TCP and UDP with the client's source IP.
 
 python -S -m lab.nodes.outside
 """

@@ -1,8 +1,7 @@
-"""A node's own pair of ovsdb-server and ovs-vswitchd, with its run directory, and the bridge br-phy that
-carries the node's address on the userspace datapath.
+"""Run a node's ovsdb-server and ovs-vswitchd, and create br-phy for the userspace datapath.
 
-Both run in the foreground as children of the lab's supervisor: Open vSwitch's own monitor does not
-restart after SIGKILL. br-int is the agent's business and is not touched here.
+br-phy carries the node's IP; the agent manages br-int. Both daemons run in the foreground under the lab's
+supervisor, because OVS's own monitor does not restart them after SIGKILL.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ _SBIN = "/usr/sbin:/sbin:/usr/local/sbin"
 
 
 def program(name: str) -> str:
-    """The path of an Open vSwitch program; /usr/sbin counts also where PATH lacks it."""
+    """Find an Open vSwitch program in PATH or the sbin directories. Raises LabError."""
     found = shutil.which(name) or shutil.which(name, path=_SBIN)
     if found is None:
         raise LabError(
@@ -45,20 +44,20 @@ def require() -> None:
 
 
 def require_kernel_datapath() -> None:
-    """Raise LabError if this kernel has no Open vSwitch; load its module if it is only not loaded yet."""
+    """Load the openvswitch kernel module if needed. Raises LabError if it is unavailable."""
     modprobe = shutil.which("modprobe") or shutil.which("modprobe", path=_SBIN)
     if modprobe:  # fails where it is built into the kernel
         subprocess.run([modprobe, "openvswitch"], capture_output=True, timeout=20)
     asked = subprocess.run([program("ovs-dpctl"), "dump-dps"], capture_output=True, text=True, timeout=20)
     if asked.returncode:
         raise LabError(
-            "this kernel has no Open vSwitch: the module openvswitch is neither loaded nor to be found; "
+            "this kernel has no Open vSwitch: the module openvswitch is not loaded and was not found; "
             "take the userspace datapath (--datapath userspace), which has no --encryption"
         )
 
 
 def environment(node: NodeDirectory) -> dict[str, str]:
-    """What points every Open vSwitch program at this node's pair."""
+    """Return the environment that points OVS programs at this node's daemons."""
     return {"OVS_RUNDIR": str(node.ovs), "OVS_LOGDIR": str(node.log), "OVS_DBDIR": str(node.ovs)}
 
 
@@ -75,9 +74,12 @@ def database_command(node: NodeDirectory) -> list[str]:
 
 
 def switch_command(node: NodeDirectory, datapath: str) -> list[str]:
-    """On the kernel datapath vswitchd is told to wait for the agent at each start: until the agent has put
-    the flows back it leaves alone what the kernel forwards. On the userspace datapath nothing is there to be
-    left alone, and br-phy would wait as well."""
+    """Return the ovs-vswitchd command line.
+
+    On the kernel datapath, each start sets flow-restore-wait, which preserves datapath flows until the agent
+    has reinstalled its flows. The userspace datapath has nothing to preserve, and the flag would block br-phy
+    too.
+    """
     run_dir = node.ovs
     command = [
         program("ovs-vswitchd"),
@@ -96,19 +98,19 @@ def switch_command(node: NodeDirectory, datapath: str) -> list[str]:
 
 
 async def create_database(node: NodeDirectory) -> None:
-    """An empty configuration database; one that is there is kept (a node that comes back keeps its ports)."""
+    """Create the OVSDB file if it is missing. A restarted node keeps its ports."""
     database = node.ovs / "conf.db"
     if not database.exists():
         await run([program("ovsdb-tool"), "create", str(database), str(SCHEMA)])
 
 
 def _vsctl(node: NodeDirectory) -> list[str]:
-    """It tries again: ovsdb-server's socket is there a moment before anybody listens on it."""
+    """Return the ovs-vsctl prefix. It retries, since the socket exists before ovsdb-server listens."""
     return [program("ovs-vsctl"), "--timeout=15", "--retry", f"--db=unix:{node.ovs / 'db.sock'}"]
 
 
 async def initialize(node: NodeDirectory) -> None:
-    """Wait for the database and put its first row in."""
+    """Wait for ovsdb-server and initialize its database."""
     socket = node.ovs / "db.sock"
     deadline = asyncio.get_running_loop().time() + 60.0
     while not socket.exists():
@@ -140,5 +142,5 @@ async def make_underlay_bridge(node: NodeDirectory, namespace: str) -> None:
 
 
 def in_netns(namespace: str, argv: list[str]) -> list[str]:
-    """The command, run in a namespace: nsenter replaces itself with it, so the pid stays the child's."""
+    """Wrap a command to run in a network namespace. nsenter execs it, so the PID is unchanged."""
     return ["nsenter", f"--net={netns.path_of(namespace)}", "--", *argv]

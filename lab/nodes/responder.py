@@ -27,7 +27,7 @@ IDLE_LIMIT = 3600.0
 
 
 def _listening(kind: int, port: int) -> socket.socket:
-    """A socket for both families, or for IPv4 alone where the namespace has no IPv6."""
+    """Bind a dual-stack socket, or an IPv4 socket if the namespace has no IPv6."""
     try:
         sock = socket.socket(socket.AF_INET6, kind)
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
@@ -47,9 +47,12 @@ def _listening(kind: int, port: int) -> socket.socket:
 
 
 class Responder:
-    """Serves until it is killed. ``alone`` says that the namespace is the pod's own: then SCTP to an
-    undeclared port is refused; in a node's namespace it may be another pod's port. Without a name it answers
-    over TCP and UDP with the address by which it knows who asks."""
+    """Replies on the given ports until killed.
+
+    If ``name`` is None, TCP and UDP replies contain the client's IP. ``alone`` means the Pod has its own
+    network namespace, so SCTP to an undeclared port gets an ABORT; on the host network, another Pod may own
+    that port.
+    """
 
     def __init__(self, name: str | None, ports: list[Port], alone: bool = True) -> None:
         self._name = name.encode() + b"\n" if name is not None else None
@@ -73,7 +76,7 @@ class Responder:
                 try:
                     sock = socket.socket(family, socket.SOCK_RAW, sctp.PROTOCOL)
                 except OSError:
-                    continue  # no raw sockets of this family here: no SCTP over it
+                    continue  # skip SCTP for a family without raw sockets
                 sock.setblocking(False)
                 self._watch(self._raw, sock)
 
@@ -97,7 +100,7 @@ class Responder:
                     elif descriptor in self._connections:
                         self._converse(descriptor)
                 except OSError:
-                    self._close(descriptor)  # a peer that is gone, an unreachable one: nobody to tell
+                    self._close(descriptor)  # the peer disconnected or is unreachable
             self._push()
 
     def _accept(self, listener: socket.socket) -> None:
@@ -152,13 +155,13 @@ class Responder:
                     connection, _ = self._connections[descriptor]
                     connection.send(self._reply(connection.getpeername()))
                 except BlockingIOError:
-                    pass  # the peer does not take it at the moment
+                    pass  # the send buffer is full
                 except OSError:
                     self._close(descriptor)
 
     def _datagram(self, sock: socket.socket) -> None:
         _, ancillary, _, peer = sock.recvmsg(4096, 64)
-        # Answer from the address that was asked: a node has several.
+        # Reply from the request's destination address, since a node has several.
         control = [
             (level, kind, data[:16] + struct.pack("@I", 0))
             for level, kind, data in ancillary

@@ -24,7 +24,6 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
-import gc
 import json
 import os
 import select
@@ -35,6 +34,7 @@ import time
 from typing import IO, Any
 
 from lab.nodes.responder import Responder
+from runtime import garbage
 
 _CLONE_NEWNET = 0x40000000
 _PR_SET_PDEATHSIG, _PR_SET_NAME, _PR_SET_NO_NEW_PRIVS = 1, 15, 38
@@ -53,7 +53,7 @@ class Container:
         self.kill_at: float | None = None
 
     def end(self) -> str:
-        """The end of what it has printed, as much as a Pod's status shows."""
+        """Return the tail of the container's output, for the Pod status."""
         self._said.seek(max(0, self._said.seek(0, os.SEEK_END) - _SHOWN))
         return self._said.read().decode(errors="replace")
 
@@ -80,8 +80,7 @@ class Runtime:
             self._poll.register(sock.fileno(), select.POLLIN)
 
     def run(self) -> None:
-        gc.collect()
-        gc.disable()  # neither this process nor the responders make cycles; collecting would unshare pages
+        garbage.disable()  # a collection would unshare the forked responders' pages
         while True:
             for descriptor, _ in self._poll.poll(self._timeout()):
                 if descriptor == self._listener.fileno():
@@ -137,7 +136,7 @@ class Runtime:
             return self._start(identifier, request)
         container = self._containers.get(identifier)
         if operation == "stop" and container and container.exit is None:
-            os.kill(container.pid, signal.SIGTERM)  # our own child and not reaped: the pid is still its
+            os.kill(container.pid, signal.SIGTERM)  # not reaped yet, so the PID is valid
             container.kill_at = time.monotonic() + float(request.get("grace", 0))
         elif operation == "stop" and container is None:
             return {"event": "exit", "id": identifier, "exit": 0}
@@ -161,14 +160,14 @@ class Runtime:
         self._containers[identifier] = Container(pid, said)
         with os.fdopen(ready, "rb") as pipe:
             complaint = pipe.read().decode(errors="replace")  # empty once the ports are open
-        if complaint:  # it never ran: nobody is to hear of its end
+        if complaint:  # it never ran, so send no exit event
             os.waitpid(pid, 0)
             del self._containers[identifier]
             return {"id": identifier, "error": complaint}
         return {"id": identifier, "pid": pid}
 
     def _become_pod(self, request: dict[str, Any], report: int, said: int) -> None:
-        """In the forked child: never returns."""
+        """Run the responder or command in the forked child. Never returns."""
         try:
             _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
             _libc.prctl(_PR_SET_NAME, b"pod:" + request["name"].rpartition("/")[2].encode()[:11])
@@ -196,7 +195,7 @@ class Runtime:
         finally:
             os._exit(1)
 
-    # -- deaths ------------------------------------------------------------------------------------
+    # -- container exits --
     def _reap(self) -> None:
         while True:
             try:
@@ -226,14 +225,14 @@ class Runtime:
 
 
 def _run(command: list[str], said: int) -> None:
-    """Become a program of this machine, which sees its files as nobody in particular does. Raises OSError."""
+    """Exec a host program as the unprivileged user 65534. Raises OSError."""
     for stream in (1, 2):
         os.dup2(said, stream)
     os.setgroups([])
     os.setgid(_NOBODY)
     os.setuid(_NOBODY)
     _libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)  # a change of the user has undone it
+    _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)  # setuid cleared it
     os.execvpe(command[0], command, {"PATH": "/usr/local/bin:/usr/bin:/bin", "HOME": "/tmp"})  # noqa: S606
 
 

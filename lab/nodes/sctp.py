@@ -1,8 +1,7 @@
-"""Just enough SCTP for a probe, without sockets: INIT, INIT-ACK and ABORT as bytes (RFC 9260).
+"""Encode and decode the SCTP chunks that a probe needs: INIT, INIT-ACK and ABORT (RFC 9260).
 
-The kernels that labs run on often lack the sctp module; raw sockets (protocol 132) can play the first
-exchange of an association all the same. The answering side puts its name into the state cookie of the
-INIT-ACK, so that the prober knows who answered.
+Many kernels lack the sctp module, so the lab performs the first exchange over raw sockets (protocol 132). The
+responder identifies itself by putting its name in the INIT-ACK's state cookie.
 """
 
 from __future__ import annotations
@@ -37,8 +36,11 @@ def crc32c(data: bytes) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Packet:
-    """A packet with one chunk. ``tag`` is the header's verification tag, ``initiate_tag`` what an INIT or
-    INIT-ACK chooses for its own side; ``cookie`` is the state cookie of an INIT-ACK."""
+    """An SCTP packet with one chunk.
+
+    ``tag`` is the header's verification tag. ``initiate_tag`` is the tag that the sender of an INIT or
+    INIT-ACK chooses. ``cookie`` is the state cookie of an INIT-ACK.
+    """
 
     source_port: int
     destination_port: int
@@ -65,7 +67,7 @@ def encode(packet: Packet) -> bytes:
 
 
 def decode(data: bytes) -> Packet | None:
-    """The packet, or None for anything that is not a whole packet of one of the three kinds."""
+    """Parse an SCTP INIT, INIT-ACK or ABORT packet. Return None for other or truncated packets."""
     if len(data) < 16:
         return None
     source, destination, tag = struct.unpack_from("!HHI", data)
@@ -91,5 +93,5 @@ def decode(data: bytes) -> Packet | None:
 
 
 def ip_payload(data: bytes) -> bytes:
-    """What a raw IPv4 socket delivers begins with the IP header; IPv6 ones deliver the payload alone."""
+    """Strip the IPv4 header that a raw IPv4 socket delivers. Raw IPv6 sockets omit the header."""
     return data[(data[0] & 0x0F) * 4 :] if data else data

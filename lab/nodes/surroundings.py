@@ -1,5 +1,4 @@
-"""What a network around a cluster has, and a lab's world outside needs as well: gateways of the subnets that
-ExternalIPPools name, and ways to the addresses of load balancers. Pure: from objects to what should be."""
+"""Compute the external router's desired state: ExternalIPPool gateways and routes to LoadBalancer IPs."""
 
 from __future__ import annotations
 
@@ -27,8 +26,8 @@ class Gateway:
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Way:
-    """To an address that no node announces: over these nodes, as a load balancer would choose them."""
+class LoadBalancerRoute:
+    """A multipath route through the given nodes to a LoadBalancer IP that no node announces."""
 
     address: str
     nodes: tuple[str, ...]
@@ -47,8 +46,11 @@ def ways(
     services: Iterable[Mapping[str, Any]],
     slices: Iterable[Mapping[str, Any]],
     nodes: Mapping[str, Iterable[str]],
-) -> set[Way]:
-    """``nodes``: the addresses of each. With externalTrafficPolicy Local only those with a ready endpoint."""
+) -> set[LoadBalancerRoute]:
+    """Return the routes to LoadBalancer IPs. ``nodes`` maps node names to addresses.
+
+    With externalTrafficPolicy Local, only nodes with a ready endpoint are next hops.
+    """
     having: dict[str, set[str]] = {}
     for each in slices:
         metadata = each["metadata"]
@@ -70,20 +72,20 @@ def ways(
             hops = [hop for name in sorted(chosen & set(nodes)) for hop in nodes[name]]
             through = tuple(hop for hop in hops if ipaddress.ip_address(hop).version == version)
             if through:
-                found.add(Way(address, through))
+                found.add(LoadBalancerRoute(address, through))
     return found
 
 
-def commands(before: set[Gateway | Way], after: set[Gateway | Way]) -> list[str]:
-    """For ``ip -batch -force``: what is no longer wanted goes first."""
+def commands(before: set[Gateway | LoadBalancerRoute], after: set[Gateway | LoadBalancerRoute]) -> list[str]:
+    """Return the ``ip -batch -force`` commands that turn ``before`` into ``after``, deletions first."""
     lines = []
     for old in sorted(before - after, key=repr):
         if isinstance(old, Gateway):
             lines.append(f"addr del {old.address} dev {old.device}")
-        elif old.address not in {new.address for new in after if isinstance(new, Way)}:
+        elif old.address not in {new.address for new in after if isinstance(new, LoadBalancerRoute)}:
             lines.append(f"route del {old.address}")
     for new in sorted(after - before, key=repr):
-        if isinstance(new, Way):
+        if isinstance(new, LoadBalancerRoute):
             hops = " ".join(f"nexthop via {node}" for node in new.nodes)
             lines.append(f"route replace {new.address} {hops}")
             continue

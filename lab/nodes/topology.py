@@ -1,18 +1,17 @@
-"""The links of a lab: a management bridge and an underlay switch in the control namespace, and a node's
-two links to them.
+"""Build the lab's network: the bridges in the control namespace, and each node's links to them.
 
     LAB-ctl:   mgmt (bridge, 172.30.0.1)     underlay (bridge, 172.31.0.254)
                  |                              |
     LAB-node:  mgmt0                          eth0 -- br-phy (OVS, carries the node's own address)
 
-Control traffic never passes OVS, so a node whose vswitchd is dead still reaches API and controller. On the
-userspace datapath these are nodes whose own interface is a bridge of Open vSwitch. Agents do not need that
-(agent.nodes.underlay). On the kernel datapath there is no br-phy, and eth0 carries the node's own address.
+Each node also has trunk0, without an address, on the bridge ``secondary``. It passes all VLANs.
 
-The control namespace also stands for the world outside of the cluster: at its address in the underlay
-lab/nodes/outside says by which address pods are seen. It is the nodes' router, too, and finds addresses of
-any subnet on the underlay, so that every Egress IP leads back. An underlay of two subnets is two such
-switches, underlay and underlay1, with the control namespace as the router between them.
+Control traffic bypasses OVS, so a node reaches the API and controller even if vswitchd is down. br-phy exists
+only on the userspace datapath, and agents do not require it. On the kernel datapath, eth0 has the node's IP.
+
+The control namespace is also the external network, where lab.nodes.outside reports source IPs, and the nodes'
+router. It treats any subnet as on-link on the underlay, so replies reach every Egress IP. With two subnets,
+it routes between the bridges underlay and underlay1.
 """
 
 from __future__ import annotations
@@ -28,14 +27,16 @@ SWITCHES = ("underlay", "underlay1")  # by subnet
 UNROUTED, AFTER_MAIN = 31, 32800  # a routing table, and the priority of the rule that leads there
 
 
-async def make_control(name: str, journal: Journal, family: str, subnets: int) -> None:
-    """The control namespace with its bridges: one for management, one for each subnet of the underlay."""
+async def make_control(name: str, journal: Journal, family: str, subnets: int, cluster: int = 1) -> None:
+    """Create the control namespace, with a management bridge and one bridge per underlay subnet."""
     await netns.make(name, journal)
     await netns.batch(
         name,
         """\
 link add mgmt type bridge
 link set mgmt up
+link add secondary type bridge mcast_snooping 0
+link set secondary up
 """
         + "".join(f"addr add {address}/16 dev mgmt\n" for address in controller_addresses(MAX_CONTROLLERS))
         + "".join(
@@ -44,28 +45,30 @@ link set mgmt up
         ),
     )
     sysctls = {"net/ipv4/ip_forward": "1", "net/ipv6/conf/all/forwarding": "1"}
-    # Back through the switch that a packet came from, it is sent on without a word to the sender.
+    # Send no ICMP redirects when forwarding a packet out of the bridge it arrived on.
     sysctls |= {f"net/ipv4/conf/{device}/send_redirects": "0" for device in ("all", *SWITCHES[:subnets])}
     await netns.write_sysctls(name, sysctls)
     for switch in SWITCHES[:subnets]:
-        # The userspace datapath passes on checksums that this kernel leaves to the hardware.
+        # The userspace datapath does not complete offloaded checksums.
         await run(["nsenter", f"--net={netns.path_of(name)}", "ethtool", "-K", switch, "tx", "off"])
     await netns.batch(
         name,
         "".join(
             f"addr add {address} dev {SWITCHES[subnet]}{' nodad' if ':' in address else ''}\n"
             for subnet in range(subnets)
-            for address in routers(subnet, family, subnets)
+            for address in routers(subnet, family, subnets, cluster)
         ),
     )
     if subnets == 1:
-        for address in routers(0, family, subnets):
-            await _look_on_the_underlay(name, address)
+        for address in routers(0, family, subnets, cluster):
+            await _add_on_link_fallback(name, address)
 
 
-async def _look_on_the_underlay(control: str, router: str) -> None:
-    """For addresses without a route, where the router or somebody in its subnet sends to them. API and
-    controller are told at once that there is nobody."""
+async def _add_on_link_fallback(control: str, router: str) -> None:
+    """Treat unrouted destinations as on-link for sources in the router's subnet.
+
+    The API and controller use other source addresses, so their connections still fail immediately.
+    """
     subnet = ip_interface(router).network
     commands = f"""\
 route add default dev {SWITCHES[0]} table {UNROUTED}
@@ -77,8 +80,7 @@ rule add pref {AFTER_MAIN} from {subnet} lookup {UNROUTED}
 async def make_node(
     control: str, name: str, addresses: NodeAddresses, journal: Journal, datapath: str
 ) -> None:
-    """A node's namespace, linked to the control namespace. On the userspace datapath OVS takes eth0
-    afterwards (lab/nodes/ovs)."""
+    """Create a node's namespace and links. On the userspace datapath, eth0 later joins br-phy."""
     index = addresses.index
     await netns.make(name, journal)
     await netns.batch(
@@ -88,6 +90,8 @@ link add m{index} type veth peer name mgmt0 netns {name}
 link set m{index} master mgmt up
 link add u{index} mtu {UNDERLAY_MTU} type veth peer name eth0 mtu {UNDERLAY_MTU} netns {name}
 link set u{index} master {SWITCHES[addresses.subnet]} up
+link add s{index} type veth peer name trunk0 netns {name}
+link set s{index} master secondary up
 """,
     )
     await netns.batch(
@@ -98,12 +102,11 @@ link set mgmt0 up
 link set eth0 up
 """,
     )
-    # A node of a cluster forwards; what the agent needs beyond that it sets itself.
+    # Enable forwarding, as on a real Node. The agent sets the other sysctls it needs.
     sysctls = {"net/ipv4/ip_forward": "1", "net/ipv6/conf/all/forwarding": "1"}
     if datapath == "userspace":
-        # What arrives on eth0 is for OVS alone: it only taps the device, and the kernel would answer ARP for
-        # br-phy's address with the wrong MAC. No route leads back over eth0, so that the strict filter drops
-        # all IPv4.
+        # OVS only taps eth0, so the kernel also sees its packets and would answer ARP for br-phy's IP with
+        # the wrong MAC. No route uses eth0, so strict rp_filter drops all IPv4 on it.
         sysctls |= {
             "net/ipv4/conf/eth0/arp_ignore": "8",
             "net/ipv4/conf/eth0/rp_filter": "1",
@@ -113,18 +116,19 @@ link set eth0 up
 
 
 async def remove_node(control: str, name: str, index: int, journal: Journal) -> None:
-    """Remove the node's namespace; its links in the control namespace vanish with their peers.
+    """Remove a node's veth pairs and namespace.
 
-    They are removed first all the same: the kernel ends a namespace some time after its name is gone,
-    and a node that joins meanwhile under the same index needs the names."""
-    for link in (f"m{index}", f"u{index}"):
+    The links are deleted explicitly because the kernel destroys namespaces asynchronously, and a new node
+    with the same index needs their names.
+    """
+    for link in (f"m{index}", f"u{index}", f"s{index}"):
         await run(["ip", "-n", control, "link", "del", link], check=False)
     await netns.remove(name, journal)
 
 
 async def plug(control: str, index: int, state: str) -> None:
-    """A node's wires, ``up`` or ``down`` at their other end."""
-    await netns.batch(control, "".join(f"link set {link}{index} {state}\n" for link in "mu"))
+    """Set the bridge side of a node's veth pairs ``up`` or ``down``."""
+    await netns.batch(control, "".join(f"link set {link}{index} {state}\n" for link in "mus"))
 
 
 async def address_underlay(name: str, addresses: NodeAddresses, datapath: str) -> None:
@@ -137,13 +141,18 @@ async def address_underlay(name: str, addresses: NodeAddresses, datapath: str) -
 
 
 async def connect_router(
-    control: str, name: str, addresses: NodeAddresses, family: str, subnets: int
+    control: str,
+    name: str,
+    addresses: NodeAddresses,
+    family: str,
+    subnets: int,
+    bridging: bool = False,
+    cluster: int = 1,
 ) -> None:
-    """The node sends to the router what is for other subnets. With two of them, the router sends to the node
-    what is for its pods."""
-    to_router = (address.partition("/")[0] for address in routers(addresses.subnet, family, subnets))
+    """Set the node's default route. With two subnets or bridging, the router also learns its Pod CIDRs."""
+    to_router = (address.partition("/")[0] for address in routers(addresses.subnet, family, subnets, cluster))
     await netns.batch(name, "".join(f"route replace default via {address}\n" for address in to_router))
-    if subnets == 1:
+    if subnets == 1 and not bridging:
         return
     to_pods = zip(addresses.pod_cidrs, addresses.underlay, strict=True)
     await netns.batch(control, "".join(f"route replace {cidr} via {address}\n" for cidr, address in to_pods))

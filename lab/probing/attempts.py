@@ -1,8 +1,7 @@
-"""One probe's packets on their way: sockets, and what their events mean. No waiting happens here.
+"""Non-blocking TCP, UDP and SCTP connection attempts, and the classification of their results.
 
-A probe sends again while it waits, because a single lost packet is not policy: TCP tries once more from
-another port, UDP and SCTP repeat the packet. Each repetition is judged by policy anew, so that repeating
-can only reveal a hole, never hide one.
+Probes retransmit so that packet loss is not mistaken for a policy drop: TCP reconnects from another port, and
+UDP and SCTP resend. Policy applies to each retransmission, so retrying cannot hide a leak.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from lab.nodes import sctp
 from lab.probing.model import Outcome, Probe
 
 QUESTION = b"?\n"
-_LINGER_RESET = struct.pack("ii", 1, 0)  # close with RST: no TIME_WAIT, and connection tracking forgets soon
+_LINGER_RESET = struct.pack("ii", 1, 0)  # close with RST: no TIME_WAIT, and conntrack expires soon
 _UNREACHABLE = {errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EACCES, errno.EPERM}
 PORT_TRIES = 20
 
@@ -26,15 +25,15 @@ Verdict = tuple[Outcome, str, str]  # outcome, answer, detail
 def refused(probe: Probe) -> Verdict:
     if probe.listening:
         return (Outcome.REFUSED, "", "a policy rejects it")
-    # Only of pods does the lab know the ports.
+    # The lab knows the listening ports only of Pods.
     return (
         Outcome.REFUSED,
         "",
-        "nobody listens there" + ("" if probe.expect else ", or a policy rejects it"),
+        "the port is closed" + ("" if probe.expect else ", or a policy rejects it"),
     )
 
 
-def judge_error(probe: Probe, code: int) -> Verdict:
+def classify_error(probe: Probe, code: int) -> Verdict:
     if code in (errno.ECONNREFUSED, errno.ENOPROTOOPT):  # the latter: the host has no SCTP at all
         return refused(probe)
     if code in _UNREACHABLE:
@@ -43,7 +42,7 @@ def judge_error(probe: Probe, code: int) -> Verdict:
     return (Outcome.FAILED, "", errno.errorcode.get(code, str(code)))
 
 
-def judge_answer(probe: Probe, data: bytes) -> Verdict:
+def classify_reply(probe: Probe, data: bytes) -> Verdict:
     answer = data.decode(errors="replace").strip().partition("\n")[0]
     if probe.expect is None or answer == probe.expect:
         return (Outcome.ALLOWED, answer, "")
@@ -51,7 +50,7 @@ def judge_answer(probe: Probe, data: bytes) -> Verdict:
 
 
 def _bound(probe: Probe, kind: int, next_port: Callable[[str], int]) -> socket.socket:
-    """A non-blocking socket on a fresh port, made in the namespace in which the thread is."""
+    """Bind a non-blocking socket to a fresh port in the thread's current network namespace."""
     family = socket.AF_INET6 if ":" in probe.address else socket.AF_INET
     sock = socket.socket(family, kind)
     sock.setblocking(False)
@@ -70,7 +69,7 @@ def _bound(probe: Probe, kind: int, next_port: Callable[[str], int]) -> socket.s
 
 
 class TcpAttempt:
-    """A connection attempt: writable means that the handshake ended, readable that the answer is there."""
+    """A TCP probe. The socket becomes writable after the handshake and readable on a reply."""
 
     def __init__(self, probe: Probe, next_port: Callable[[str], int]) -> None:
         self.probe = probe
@@ -78,14 +77,14 @@ class TcpAttempt:
         self.sock = _bound(probe, socket.SOCK_STREAM, next_port)
         self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_RESET)
         code = self.sock.connect_ex((probe.address, probe.port))
-        self.early: Verdict | None = None if code in (0, errno.EINPROGRESS) else judge_error(probe, code)
+        self.early: Verdict | None = None if code in (0, errno.EINPROGRESS) else classify_error(probe, code)
 
     def on_event(self) -> Verdict | None:
         code = self.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-        if code == errno.ECONNRESET and self.connected:  # as a layer 7 rule does with the question
+        if code == errno.ECONNRESET and self.connected:  # a layer 7 rule may reset the request
             return (Outcome.MUTE, "", errno.errorcode[code])
         if code:
-            return judge_error(self.probe, code)
+            return classify_error(self.probe, code)
         try:
             if not self.connected:
                 self.sock.send(QUESTION)
@@ -97,8 +96,8 @@ class TcpAttempt:
         except OSError as error:
             if self.connected:
                 return (Outcome.MUTE, "", errno.errorcode.get(error.errno or 0, ""))
-            return judge_error(self.probe, error.errno or 0)
-        return judge_answer(self.probe, data) if data else (Outcome.MUTE, "", "closed without an answer")
+            return classify_error(self.probe, error.errno or 0)
+        return classify_reply(self.probe, data) if data else (Outcome.MUTE, "", "closed without an answer")
 
     @property
     def wants_write(self) -> bool:
@@ -109,7 +108,7 @@ class TcpAttempt:
 
 
 class UdpAttempt:
-    """A datagram and its repetitions, from one port. Connected, so that ICMP errors come back."""
+    """A UDP probe from one source port. The socket is connected in order to receive ICMP errors."""
 
     def __init__(self, probe: Probe, next_port: Callable[[str], int]) -> None:
         self.probe = probe
@@ -118,7 +117,7 @@ class UdpAttempt:
         try:
             self.sock.connect((probe.address, probe.port))
         except OSError as error:
-            self.early = judge_error(probe, error.errno or 0)
+            self.early = classify_error(probe, error.errno or 0)
         self.repeat()
 
     def repeat(self) -> None:
@@ -127,15 +126,15 @@ class UdpAttempt:
         except BlockingIOError:
             pass
         except OSError as error:
-            self.early = self.early or judge_error(self.probe, error.errno or 0)
+            self.early = self.early or classify_error(self.probe, error.errno or 0)
 
     def on_event(self) -> Verdict | None:
         try:
-            return judge_answer(self.probe, self.sock.recv(512))
+            return classify_reply(self.probe, self.sock.recv(512))
         except BlockingIOError:
             return None
         except OSError as error:
-            return judge_error(self.probe, error.errno or 0)
+            return classify_error(self.probe, error.errno or 0)
 
     @property
     def wants_write(self) -> bool:
@@ -146,7 +145,7 @@ class UdpAttempt:
 
 
 class SctpAttempt:
-    """An INIT and its repetitions over a raw socket of its own; everything else that arrives is skipped."""
+    """An SCTP probe that sends INIT over its own raw socket and ignores unrelated packets."""
 
     def __init__(self, probe: Probe, next_port: Callable[[str], int]) -> None:
         self.probe = probe
@@ -158,9 +157,9 @@ class SctpAttempt:
         self.sock.setblocking(False)
         self.early: Verdict | None = None
         try:
-            self.sock.connect((probe.address, 0))  # the kernel hands over only what this peer sends
+            self.sock.connect((probe.address, 0))  # receive only this peer's packets
         except OSError as error:
-            self.early = judge_error(probe, error.errno or 0)
+            self.early = classify_error(probe, error.errno or 0)
         self.repeat()
 
     def repeat(self) -> None:
@@ -170,7 +169,7 @@ class SctpAttempt:
         except BlockingIOError:
             pass
         except OSError as error:
-            self.early = self.early or judge_error(self.probe, error.errno or 0)
+            self.early = self.early or classify_error(self.probe, error.errno or 0)
 
     def on_event(self) -> Verdict | None:
         try:
@@ -186,13 +185,13 @@ class SctpAttempt:
                 ):
                     continue
                 if packet.chunk == sctp.INIT_ACK:
-                    return judge_answer(self.probe, packet.cookie)
+                    return classify_reply(self.probe, packet.cookie)
                 if packet.chunk == sctp.ABORT:
                     return refused(self.probe)
         except BlockingIOError:
             return None
         except OSError as error:
-            return judge_error(self.probe, error.errno or 0)
+            return classify_error(self.probe, error.errno or 0)
 
     @property
     def wants_write(self) -> bool:

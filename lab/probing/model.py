@@ -1,4 +1,4 @@
-"""What is asked and what is found."""
+"""Probe requests and results."""
 
 from __future__ import annotations
 
@@ -10,31 +10,32 @@ PROTOCOLS = ("TCP", "UDP", "SCTP")
 
 class Outcome(enum.Enum):
     ALLOWED = "allowed"  # the expected pod answered with its name
-    STRANGER = "answered by another"  # packets pass, but not to the pod that was meant
-    MUTE = "connected without an answer"  # the TCP handshake passed, no word came back
-    REFUSED = "refused"  # nobody listens there, or a policy rejects (RST, port unreachable, ABORT)
-    UNREACHABLE = "unreachable"  # no route, or a router or a policy on the way said so
+    STRANGER = "answered by another"  # a different Pod replied
+    MUTE = "connected without an answer"  # the TCP handshake completed, but no data came back
+    REFUSED = "refused"  # closed port or policy Reject (RST, port unreachable, ABORT)
+    UNREACHABLE = "unreachable"  # no route, or ICMP unreachable from a router or policy
     TIMEOUT = "timeout"  # what a dropped packet looks like
     FAILED = "failed"  # the probe could not be sent: says nothing about policy
 
 
-# Packets went through in both directions: what must never happen to a denied pair.
+# Outcomes in which packets passed in both directions. A denied pair must never have one.
 PASSED = frozenset({Outcome.ALLOWED, Outcome.STRANGER, Outcome.MUTE})
 
 
 @dataclass(frozen=True, slots=True)
 class Probe:
-    source: str  # a name for people and for the bookkeeping of source ports: "ns/pod"
+    source: str  # "ns/pod", for display and source port allocation
     netns: str  # path of the source's network namespace
     address: str
     port: int
     protocol: str = "TCP"  # TCP, UDP, SCTP
     expect: str | None = None  # the name that should answer; None: any
-    listening: bool = False  # the destination is known to listen there: who is refused is refused by policy
+    listening: bool = False  # the port is known to be open, so a refusal means a policy Reject
+    destination: str = ""  # for display, if it differs from ``expect``
 
     def __str__(self) -> str:
         host = f"[{self.address}]" if ":" in self.address else self.address
-        return f"{self.source} → {self.expect or host}:{self.port}/{self.protocol}"
+        return f"{self.source} → {self.destination or self.expect or host}:{self.port}/{self.protocol}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,12 +53,12 @@ class Result:
 
     @property
     def rejected(self) -> bool:
-        """Refused although the destination listens: a policy's Reject looks like that."""
+        """Whether an open port refused the probe, which indicates a policy Reject."""
         return self.outcome is Outcome.REFUSED and self.probe.listening
 
     @property
     def passed(self) -> bool:
-        """Whether anything of the probe got through and back; wider than ``allowed``."""
+        """Whether packets passed in both directions, even if the probe was not ``allowed``."""
         return self.outcome in PASSED
 
     @property

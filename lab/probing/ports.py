@@ -1,9 +1,8 @@
-"""Source ports that no probe has used lately, also not a probe of another process.
+"""Allocate source ports that no probe in any process has used recently.
 
-Connection tracking keeps a flow for seconds to minutes after it ended, and what it knows passes without
-asking any policy. A probe must therefore come from a port that was not used for a while. Ports are taken
-in blocks from a counter in a file that all probers of a lab share; within its blocks each prober counts
-per source, since two pods may use the same number at the same time.
+Conntrack entries outlive a flow by seconds to minutes, and matching packets bypass policy. Probers reserve
+blocks of ports from a counter file shared across the lab. Within its blocks, a prober counts per source,
+since two Pods can use the same port.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ _blocks = itertools.count(random.randrange((LAST - FIRST) // BLOCK))
 
 
 class SourcePorts:
-    """``path`` is the shared counter's file; without one the probers of this process share a counter."""
+    """Allocates source ports from the counter file at ``path``, or from a per-process counter."""
 
     def __init__(self, path: Path | None = None) -> None:
         self._path = path

@@ -1,8 +1,7 @@
-"""The prober: one thread that enters namespace after namespace, opens sockets there and waits for all.
+"""Send probes from many network namespaces with one thread and one epoll.
 
-A socket belongs to the namespace in which it was made, whatever its thread does afterwards. So a single
-thread with one epoll can have probes out from every pod of the lab at the same time; and entering a
-namespace moves only that thread, not the process.
+A socket stays in the namespace where it was created, and setns affects only the calling thread. One thread
+can therefore have probes in flight from every Pod.
 """
 
 from __future__ import annotations
@@ -26,13 +25,13 @@ from lab.probing.model import Outcome, Probe, Result
 from lab.probing.ports import SourcePorts
 
 DEFAULT_TIMEOUT = 1.0  # seconds until silence counts as "dropped"
-REPEATS = (0.2, 0.5)  # when, as parts of the time-out, a packet is sent again
-WINDOW = 200  # probes out at a time; each has at most three sockets
-LOCAL_RETRIES = 5  # of what is not policy: no buffers, no port
+REPEATS = (0.2, 0.5)  # retransmission times, as fractions of the timeout
+WINDOW = 200  # probes in flight; each has at most three sockets
+LOCAL_RETRIES = 5  # for local errors, such as running out of buffers or ports
 
 
 class _Flight:
-    """One probe that is out, with all its sockets."""
+    """An in-flight probe and its sockets."""
 
     __slots__ = ("attempts", "deadline", "done", "probe", "sent_at")
 
@@ -45,9 +44,7 @@ class _Flight:
 
 
 class Stream:
-    """A fresh probe at a fixed rate, until stopped. Results are kept in order of their sending.
-
-    Thread-safe. Times are those of time.monotonic()."""
+    """Collects the results of a probe repeated at a fixed rate. Thread-safe; times are monotonic."""
 
     def __init__(self, probe: Probe, rate: float, timeout: float) -> None:
         self.probe = probe
@@ -71,7 +68,7 @@ class Stream:
             return [result for result in self._results if result.sent_at >= since]
 
     def leaks(self, since: float = 0.0) -> list[Result]:
-        """Those through which anything passed: for a denied pair there must be none."""
+        """Return the results in which packets passed. A denied pair must have none."""
         return [result for result in self.results(since) if result.passed]
 
     def wait_for_answer(self, since: float, timeout: float) -> Result | None:
@@ -91,7 +88,10 @@ class Stream:
 
 
 class Prober:
-    """``ports`` is the lab's shared file of source ports. Use as a context manager."""
+    """Tests connectivity in a lab with real packets. Use it as a context manager.
+
+    ``ports`` is a file in which the lab's probers record the next unused source port.
+    """
 
     def __init__(self, ports: Path | None = None) -> None:
         self._ports = SourcePorts(ports)
@@ -114,7 +114,7 @@ class Prober:
         self.close()
 
     def close(self) -> None:
-        """End the thread; streams stop, probes that are out are dropped."""
+        """Stop the thread and all streams, discarding in-flight probes."""
         self._commands.put(None)
         os.eventfd_write(self._wake, 1)
         self._thread.join(timeout=5)
@@ -146,9 +146,10 @@ class Prober:
     def stream(
         self, probe: Probe, rate: float = 10.0, timeout: float = DEFAULT_TIMEOUT, repeat: bool = True
     ) -> Stream:
-        """Probe again and again, ``rate`` times a second, without waiting for the previous one's end.
+        """Start a probe ``rate`` times per second, without waiting for earlier ones.
 
-        Without ``repeat`` each probe sends one packet only: then an answer dates the policy exactly."""
+        Without ``repeat``, each probe sends one packet, so a reply shows exactly when policy allowed it.
+        """
         stream = Stream(probe, rate, timeout)
 
         def tick(due: float) -> None:
@@ -223,7 +224,7 @@ class Prober:
         self._at(flight.deadline, lambda: self._expire(flight))
 
     def _send(self, flight: _Flight, retries: int) -> None:
-        """Open a socket in the source's namespace; local trouble is tried again: it is not policy."""
+        """Start an attempt in the source's namespace. Local errors are retried, as they are not verdicts."""
         if flight not in self._out:
             return
         try:

@@ -1,1 +1,1 @@
-"""The one process per lab that starts everything else and starts it again when it dies."""
+"""The lab's supervisor, which starts all other lab processes and restarts them when they exit."""

@@ -25,11 +25,11 @@ from runtime.timeouts import wait_for
 Progress = Callable[[str], None]
 Handler = Callable[[dict[str, Any], Progress], Awaitable[Any]]
 REQUEST_LIMIT = 1_000_000  # bytes
-REQUEST_TIMEOUT = 10.0  # seconds for a client to say what it wants
+REQUEST_TIMEOUT = 10.0  # seconds for a client to send its request
 
 
 def text(request: Mapping[str, Any], key: str, default: str | None = None) -> str:
-    """A field of a request that must be text. Raises LabError with a sentence."""
+    """Return a request's non-empty string field. Raises LabError."""
     value = request.get(key, default)
     if not isinstance(value, str) or not value:
         raise LabError(f"{request.get('op')} needs {key!r}, a text; it got {_shown(value)}")
@@ -37,7 +37,7 @@ def text(request: Mapping[str, Any], key: str, default: str | None = None) -> st
 
 
 def number(request: Mapping[str, Any], key: str, default: float) -> float:
-    """A field of a request that must be a number, not negative. Raises LabError with a sentence."""
+    """Return a request's non-negative numeric field. Raises LabError."""
     value = request.get(key, default)
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < 1e9:
         raise LabError(f"{request.get('op')} needs {key!r}, a number from 0 on; it got {_shown(value)}")
@@ -57,8 +57,8 @@ class ControlServer:
         self._server: asyncio.Server | None = None
 
     async def start(self) -> None:
-        """The socket gets its name once somebody listens: who finds it may connect."""
-        unnamed = self._path.with_suffix(".new")  # not longer than the name: that of a socket is limited
+        """Listen, then rename the socket into place, so clients can connect as soon as it exists."""
+        unnamed = self._path.with_suffix(".new")  # no longer than the final path, whose length is limited
         unnamed.unlink(missing_ok=True)
         previous = os.umask(0o177)
         try:
@@ -107,7 +107,7 @@ class ControlServer:
 def call(
     path: Path, request: Mapping[str, Any], progress: Progress | None = None, timeout: float = 120.0
 ) -> Any:
-    """Ask a lab's supervisor and wait for its answer. Raises LabError with its sentence."""
+    """Send a request to a lab's supervisor and return the result. Raises LabError."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(timeout)
         try:
@@ -136,4 +136,4 @@ def call(
 
 
 class SupervisorGone(LabError):
-    """Nobody answers on the control socket."""
+    """The supervisor is not listening on its control socket."""

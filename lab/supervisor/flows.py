@@ -1,4 +1,4 @@
-"""flow-aggregator in a lab: a process beside the controller, with the account and the Service of deploy/."""
+"""Run flow-aggregator in the controller's namespace, with the ServiceAccount and Service from deploy/."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from runtime import userfiles, yamlwriting
 from runtime.child import ProcessSpec
 
 NAME = "flow-aggregator"
-MANIFESTS = [plan.PROJECT / "deploy" / NAME / name for name in ("access.yaml", "service.yaml")]
+ACCESS = plan.PROJECT / "deploy" / NAME / "access.yaml"
+MANIFESTS = [ACCESS, ACCESS.with_name("service.yaml")]
 POD = {"POD_NAME": NAME, "POD_NAMESPACE": NAME}
 _QUICK = {
     "flowCollectorAddr": f"{NAME}/{NAME}:14739:grpc",
@@ -28,12 +29,12 @@ _QUICK = {
 
 
 def exporting(settings: agentsettings.Settings) -> dict[str, Any]:
-    """The agents' settings with ``--flows``: those of the user, and short timeouts where these are silent."""
+    """Enable flow export in the agent settings for ``--flows``, defaulting to short timeouts."""
     return {**settings, "flowExporter": {**_QUICK, **_exporter(settings), "enable": True}}
 
 
 def wanted(facts: LabFacts) -> bool:
-    """Whether agents export, and not to a collector of the user's own."""
+    """Return whether agents export flows to the lab's own flow-aggregator."""
     gates = {**(facts.agent_settings.get("featureGates") or {}), **facts.feature_gates}
     exporter = _exporter(facts.agent_settings)
     return bool(
@@ -44,7 +45,7 @@ def wanted(facts: LabFacts) -> bool:
 
 
 def _exporter(settings: agentsettings.Settings) -> dict[str, Any]:
-    """With the keys that Antrea 1.x has at the top of the file."""
+    """Return the flowExporter settings, including the top-level keys of Antrea 1.x."""
     keys = [*((key, settings.get(key)) for key in _QUICK), *(settings.get("flowExporter") or {}).items()]
     return {key: value for key, value in keys if value not in (None, "")}
 
@@ -76,6 +77,7 @@ async def prepare(client: RestClient, directory: LabDirectory, facts: LabFacts) 
         "flowAggregatorAddress": address,
         "recordContents": {"podLabels": True},
         "flowStore": {"path": str(path.parent), "maxSize": 256},
+        "flowStreamService": {"enable": False, "requireAuthentication": True},
         "apiServer": {"apiPort": api},
         "listen": {"address": address, "ipfixPort": ipfix, "grpcPort": grpc, "streamPort": stream},
         "clientConnection": {"kubeconfig": str(kubeconfig)},
@@ -91,7 +93,7 @@ async def prepare(client: RestClient, directory: LabDirectory, facts: LabFacts) 
 
 
 def environment(directory: LabDirectory) -> dict[str, str]:
-    """What a command finds that is run "in the aggregator's Pod"."""
+    """Return the environment for a command run as if in the aggregator's Pod."""
     path = configuration_file(directory)
     written = userfiles.document(userfiles.read(path), str(path))
     server = f"https://{written['listen']['address']}:{written['apiServer']['apiPort']}"
@@ -99,7 +101,7 @@ def environment(directory: LabDirectory) -> dict[str, str]:
 
 
 def _objects(facts: LabFacts, api_port: int) -> list[apply.Document]:
-    """The Service leads to a process instead of a Pod, as in ``bootstrap.controller_service``."""
+    """Build the manifests, pointing the Service at a process as ``bootstrap.controller_service`` does."""
     documents = apply.read(MANIFESTS)
     service = next(each for each in documents if each["kind"] == "Service")
     if not facts.with_nodes:

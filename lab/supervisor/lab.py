@@ -1,4 +1,4 @@
-"""A running lab: its processes, its nodes, and what the control socket can ask of it."""
+"""A running lab: its processes, nodes and control socket handlers."""
 
 from __future__ import annotations
 
@@ -7,34 +7,34 @@ import json
 import os
 import re
 import shutil
-import signal
 import socket
 import time
 import traceback
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 from client import kubeconfig as kubeconfigs
 from client.errors import ApiError, ConnectionFailed
 from client.resources import AGENT_INFOS, LEASES, NODES, PODS, TIERS
 from client.rest import RestClient
-from lab import bootstrap, ports
+from lab import bootstrap, gates, ports
 from lab.addressing import MAX_NODES, NodeAddresses, node_addresses
 from lab.directory import LabDirectory
 from lab.errors import LabError
 from lab.journal import Journal
-from lab.nodes import netns, ovs, topology
+from lab.nodes import interconnect, netns, ovs, topology
 from lab.nodes.external import ExternalMachine
 from lab.processes import TOKEN_VARIABLE, resident_megabytes
-from lab.supervisor import flows, ipsec, plan
-from lab.supervisor.control import Progress, number, text
+from lab.supervisor import bgp, flows, ipsec, multicluster, plan
+from lab.supervisor.children import Children
+from lab.supervisor.control import Progress, text
 from lab.supervisor.outside import Outside
 from lab.supervisor.power import Power
 from runtime.child import Child, ProcessSpec
+from runtime.version import VERSION
 
-START_TIMEOUT = 150.0  # seconds for the API, the controller or a node, on a machine that has no time for them
-START_TRIES = 4  # of each: one that ends again and again will not come up
+START_TIMEOUT = 150.0  # seconds for the API, the controller or a node to start on a busy machine
+START_TRIES = 4  # starts per process before giving up
 API_LOAD_TIMEOUT = 1200.0  # with manifests to read before it serves
 _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
 
@@ -44,7 +44,7 @@ class RunningLab:
         self.directory = directory
         self.facts = directory.facts()
         self.journal = Journal(directory.journal)
-        self.children: dict[str, Child] = {}
+        self.children = Children()
         self.nodes: dict[str, int] = {}  # name → index
         self.machines = [
             ExternalMachine(directory, self.facts, number + 1) for number in range(self.facts.external_nodes)
@@ -53,7 +53,7 @@ class RunningLab:
         self.ready = False
         self.failed = ""
         self.stopping = asyncio.Event()
-        self._steps: list[str] = []  # what was done so far, for whoever asks later
+        self._steps: list[str] = []  # progress messages, replayed to later clients
         self._listeners: list[Progress] = []
         self._listen: socket.socket | None = None
         self._client: RestClient | None = None
@@ -76,12 +76,7 @@ class RunningLab:
         return child
 
     def child(self, name: str) -> Child:
-        try:
-            return self.children[name]
-        except KeyError:
-            raise LabError(
-                f"the lab has no process {name!r}; it has {', '.join(sorted(self.children))}"
-            ) from None
+        return self.children.named(name)
 
     async def _stop_children(self, wanted: Callable[[str], bool]) -> None:
         names = [name for name in self.children if wanted(name)]
@@ -99,7 +94,7 @@ class RunningLab:
         except (LabError, ApiError, ConnectionFailed, OSError) as error:
             self.failed = str(error)
             self.say(f"failed: {error}")
-        except Exception as error:  # a mistake in the lab itself: whoever waits must hear of it too
+        except Exception as error:  # report bugs to waiting clients too
             traceback.print_exc()
             self.failed = f"{type(error).__name__}: {error} (details in {self.directory.supervisor_log})"
             self.say(f"failed: {self.failed}")
@@ -109,9 +104,21 @@ class RunningLab:
         if self.facts.with_nodes:
             self.say("control network namespace")
             await topology.make_control(
-                self.directory.control_netns, self.journal, self.facts.family, self.facts.subnets
+                self.directory.control_netns,
+                self.journal,
+                self.facts.family,
+                self.facts.subnets,
+                self.facts.cluster,
             )
+            if self.facts.clusterset:
+                await interconnect.prepare(self.directory, self.facts)
             self.supervise(plan.outside(self.directory))
+        if gates.has_bgp(self.facts):
+            if bgp.is_installed():
+                self.say(f"BGP router, AS {bgp.ROUTER_ASN}")
+                self.supervise(bgp.router(self.directory))
+            else:
+                self.say(bgp.NOT_INSTALLED)
         self.say("Kubernetes API")
         bootstrap.write_kubeconfigs(self.directory, self.facts)
         self.supervise(plan.api(self.directory, self.facts, self._listen.fileno()))
@@ -125,6 +132,10 @@ class RunningLab:
             self.say("bootstrap objects: namespaces, accounts, roles, CRDs, APIServices")
             await bootstrap.apply_all(client, self.facts)
             await bootstrap.write_component_kubeconfigs(client, self.directory, self.facts)
+            if self.facts.clusterset:
+                for spec in await multicluster.prepare(client, self.directory, self.facts):
+                    self.supervise(spec)
+                    self.say(spec.name)
             for replica in range(self.facts.controllers):
                 self.supervise(plan.controller(self.directory, self.facts, replica))
                 self.say(plan.controller_name(replica))
@@ -145,9 +156,12 @@ class RunningLab:
         for machine in self.machines:
             await machine.wait_ready(client, START_TIMEOUT)
         await self._wait_tiers()
+        if self.facts.clusterset:
+            for name in names:
+                await multicluster.set_gateway_candidate(client, name, True)
 
     async def _wait_tiers(self, timeout: float = 10.0) -> None:
-        """Wait until the controller has made a Tier: its webhooks answer by then, and policies name Tiers."""
+        """Wait for a built-in Tier. Policies need Tiers, and by then the webhooks are serving."""
         deadline = time.monotonic() + timeout
         while True:
             try:
@@ -164,7 +178,7 @@ class RunningLab:
             await asyncio.sleep(0.1)
 
     async def _wait_aggregated(self, timeout: float = START_TIMEOUT) -> None:
-        """Wait until the controller's API groups are there: kubectl remembers for long which ones are not."""
+        """Wait until all aggregated API groups are available, since kubectl caches their absence."""
         path = "/apis/apiregistration.k8s.io/v1/apiservices"
         deadline = time.monotonic() + timeout
         while True:
@@ -172,7 +186,7 @@ class RunningLab:
             for item in (await self.client.request("GET", path)).json()["items"]:
                 conditions = (item.get("status") or {}).get("conditions") or [{}]
                 if "service" in item["spec"] and conditions[0].get("status") != "True":
-                    absent[item["metadata"]["name"]] = conditions[0].get("message", "not asked yet")
+                    absent[item["metadata"]["name"]] = conditions[0].get("message", "not probed yet")
             if not absent:
                 return
             name, reason = max(absent.items())
@@ -185,7 +199,7 @@ class RunningLab:
             await asyncio.sleep(0.1)
 
     def _open_api_socket(self) -> socket.socket:
-        """The API's address on the host: loopback only. It stays open over the API's restarts."""
+        """Open the API's loopback socket on the host. It stays open across API restarts."""
         listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind(("127.0.0.1", self.facts.api_port))
@@ -228,10 +242,10 @@ class RunningLab:
         raise LabError(f"a lab has at most {MAX_NODES} nodes")
 
     def _addresses(self, name: str) -> NodeAddresses:
-        return node_addresses(self.nodes[name], self.facts.family, self.facts.subnets)
+        return node_addresses(self.nodes[name], self.facts.family, self.facts.subnets, self.facts.cluster)
 
     def _running_nodes(self) -> dict[str, tuple[str, ...]]:
-        """With their addresses."""
+        """Return the underlay addresses of each node whose agent is not stopped."""
         running = [name for name in self.nodes if f"{name}/antrea-agent" in self.children]
         return {
             name: self._addresses(name).underlay
@@ -240,7 +254,7 @@ class RunningLab:
         }
 
     async def _make_switch(self, name: str) -> None:
-        """Namespace, links, the OVS pair and the underlay's address of a node that has its index."""
+        """Set up a node's namespace, links, OVS daemons and underlay IP. It must already have an index."""
         node = self.directory.node(name)
         addresses = self._addresses(name)
         node.create()
@@ -248,31 +262,43 @@ class RunningLab:
         self.say(f"{name}: network namespace and Open vSwitch")
         namespace = self.directory.node_netns(name)
         await topology.make_node(
-            self.directory.control_netns, namespace, addresses, self.journal, self.facts.datapath
+            self.directory.control_netns, namespace, addresses, self.journal, self.facts.underlay_datapath
         )
         await ovs.create_database(node)
         for spec in plan.open_vswitch(self.directory, self.facts, node):
             self.supervise(spec)
         self.supervise(plan.runtime(self.directory, node))
         await ovs.initialize(node)
-        if self.facts.datapath == "userspace":
+        if self.facts.underlay_datapath == "userspace":
             await ovs.make_underlay_bridge(node, namespace)
         await self.connect_underlay(name)
 
     async def connect_underlay(self, name: str) -> None:
-        """The node's addresses and routes; they go with the device when vswitchd ends."""
+        """Configure the node's addresses and routes, which are lost with br-phy when vswitchd exits."""
         namespace, addresses = self.directory.node_netns(name), self._addresses(name)
-        await topology.address_underlay(namespace, addresses, self.facts.datapath)
+        await topology.address_underlay(namespace, addresses, self.facts.underlay_datapath)
         await topology.connect_router(
-            self.directory.control_netns, namespace, addresses, self.facts.family, self.facts.subnets
+            self.directory.control_netns,
+            namespace,
+            addresses,
+            self.facts.family,
+            self.facts.subnets,
+            self.facts.bridging,
+            self.facts.cluster,
         )
 
     async def _start_node_processes(self, name: str) -> None:
         node = self.directory.node(name)
         addresses = self._addresses(name)
+        await bootstrap.write_agent_kubeconfig(self.client, self.directory, self.facts, node)
         if self.facts.encryption == "ipsec":
-            await ipsec.write_agent_kubeconfig(self.client, self.directory, self.facts, node)
             self.supervise(ipsec.daemons(self.directory, node))
+        if self.facts.agent_settings.get("protectNFTables"):
+            self.supervise(plan.nft_owner(self.directory, node))
+        if gates.has_layer7(self.facts):
+            self.supervise(plan.suricata_runner(self.directory, node))
+        if bgp.ROUTER in self.children:
+            self.supervise(bgp.speaker(self.directory, node))
         self.supervise(plan.kubelet(self.directory, self.facts, node, addresses))
         self.supervise(plan.agent(self.directory, self.facts, node, addresses))
         if self.outside:
@@ -303,7 +329,7 @@ class RunningLab:
         raise LabError(f"{name} is not ready after {timeout:g} s: {reason}{hint}")
 
     async def add_node(self, name: str | None) -> str:
-        """A node joins. Returns its name once it is ready."""
+        """Add a node and return its name once it is ready."""
         if not self.facts.with_nodes:
             raise LabError(
                 "this lab has only the control plane (--nodes 0) and takes no nodes; make one with nodes"
@@ -325,10 +351,12 @@ class RunningLab:
                 await asyncio.shield(self._dismantle(name))
                 raise
         await self._wait_node_ready(name)
+        if self.facts.clusterset:
+            await multicluster.set_gateway_candidate(self.client, name, True)
         return name
 
     async def remove_node(self, name: str) -> None:
-        """A node leaves for good: its pods and its objects are deleted, then its processes and namespace."""
+        """Remove a node: delete its Pods and API objects, then its processes and namespace."""
         if name not in self.nodes:
             raise LabError(f"the lab has no node {name!r}; it has {', '.join(sorted(self.nodes)) or 'none'}")
         async with self._joining:
@@ -338,7 +366,7 @@ class RunningLab:
             self.say(f"{name}: gone")
 
     async def _evict(self, name: str) -> None:
-        """Delete the node's pods at once (a node that is gone has no grace to give), and its objects."""
+        """Delete the node's Pods and API objects without a grace period."""
         body = (
             await self.client.request("GET", PODS.path(), query={"fieldSelector": f"spec.nodeName={name}"})
         ).json()
@@ -346,7 +374,7 @@ class RunningLab:
         paths = [
             PODS.path(p["metadata"]["name"], p["metadata"]["namespace"]) for p in body.get("items") or []
         ]
-        # The kubelet stops first: it would register the node anew.
+        # Stop the kubelet first, or it would register the Node again.
         await self._stop_children(lambda child: child == f"{name}/kubelet")
         paths += [NODES.path(name), AGENT_INFOS.path(name), LEASES.path(name, "kube-node-lease")]
         for path in paths:
@@ -372,14 +400,14 @@ class RunningLab:
 
     # -- going down --------------------------------------------------------------------------------
     async def stop(self) -> None:
-        """End all processes: those that use the others first. What remains is removed by lab/teardown."""
+        """Stop all processes, clients before servers. lab.teardown removes the rest."""
         self.say("stopping")
         if self._keeping_outside:
             self._keeping_outside.cancel()
             await asyncio.gather(self._keeping_outside, return_exceptions=True)
         if self._client:
             await self._client.close()
-        for kind in ("kubelet", "antrea-agent", flows.NAME, plan.CONTROLLER, ""):
+        for kind in ("kubelet", "antrea-agent", flows.NAME, "antrea-mc-", plan.CONTROLLER, ""):
             await self._stop_children(
                 lambda name, kind=kind: name.rpartition("/")[2].startswith(kind)  # type: ignore[misc]
             )
@@ -393,16 +421,13 @@ class RunningLab:
             "status": self._on_status,
             "add-node": self._on_add_node,
             "remove-node": self._on_remove_node,
-            "signal": self._on_signal,
-            "stop-process": self._on_stop_process,
-            "start-process": self._on_start_process,
-            "replace-process": self._on_replace_process,
+            **self.children.handlers(),
             **Power(self).handlers(),
             "down": self._on_down,
         }
 
     async def _on_wait(self, request: dict[str, Any], progress: Progress) -> None:
-        """Wait until the lab is up; tells every step on the way."""
+        """Wait until the lab is up, reporting each step to the client."""
         for step in self._steps:
             progress(step)
         self._listeners.append(progress)
@@ -415,19 +440,6 @@ class RunningLab:
             raise LabError(self.failed)
 
     async def _on_status(self, request: dict[str, Any], progress: Progress) -> dict[str, Any]:
-        processes = [
-            {
-                "name": name,
-                "state": child.state,
-                "pid": child.pid,
-                "uptime": child.uptime,
-                "restarts": max(0, child.starts - 1),
-                "lastExit": child.last_exit,
-                "memory": resident_megabytes(child.pid) if child.pid else 0.0,
-                "log": str(child.spec.log),
-            }
-            for name, child in self.children.items()
-        ]
         return {
             "name": self.directory.name,
             "pid": os.getpid(),
@@ -443,7 +455,8 @@ class RunningLab:
                 {"name": name, "addresses": self._addresses(name).underlay}
                 for name in sorted(self.nodes, key=self.nodes.__getitem__)
             ],
-            "processes": processes,
+            "processes": self.children.status(),
+            "version": VERSION,
         }
 
     async def _on_add_node(self, request: dict[str, Any], progress: Progress) -> str:
@@ -459,37 +472,6 @@ class RunningLab:
             await self.remove_node(text(request, "name"))
         finally:
             self._listeners.remove(progress)
-
-    async def _on_signal(self, request: dict[str, Any], progress: Progress) -> dict[str, Any]:
-        """Signal a process; it is started again if that ends it. Returns the pid that was meant."""
-        child = self.child(text(request, "process"))
-        pid = child.pid
-        name = text(request, "signal", "SIGKILL")
-        if name not in signal.Signals.__members__:
-            raise LabError(f"there is no signal {name!r}; SIGTERM and SIGKILL are the usual ones")
-        child.signal(signal.Signals[name])
-        return {"pid": pid, "starts": child.starts}
-
-    async def _on_stop_process(self, request: dict[str, Any], progress: Progress) -> float:
-        """Stop a process and keep it stopped; returns how many seconds it took."""
-        child = self.child(text(request, "process"))
-        before = time.monotonic()
-        await child.stop(number(request, "grace", 5.0))
-        return time.monotonic() - before
-
-    async def _on_start_process(self, request: dict[str, Any], progress: Progress) -> int | None:
-        child = self.child(text(request, "process"))
-        child.start()
-        return child.pid
-
-    async def _on_replace_process(self, request: dict[str, Any], progress: Progress) -> int | None:
-        """Start a process again from another installation, from which it is restarted from then on."""
-        child = self.child(text(request, "process"))
-        spec = plan.of_installation(child.spec, Path(text(request, "environment")))
-        await child.stop()
-        child.spec = spec
-        child.start()
-        return child.pid
 
     async def _on_down(self, request: dict[str, Any], progress: Progress) -> None:
         self._listeners.append(progress)

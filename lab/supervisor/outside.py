@@ -1,4 +1,4 @@
-"""Keeps the world outside of a lab's cluster as pools and Services need it (lab/nodes/surroundings)."""
+"""Reconcile the external router with ExternalIPPools and Services (see lab.nodes.surroundings)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from client.table import Table
 from lab.errors import LabError
 from lab.nodes import surroundings
 from lab.nodes.netns import path_of
-from lab.nodes.surroundings import Gateway, Way
+from lab.nodes.surroundings import Gateway, LoadBalancerRoute
 from lab.shell import run
 
 _decode = msgspec.json.Decoder(dict[str, Any]).decode
@@ -28,7 +28,7 @@ class Outside:
         self._control = control
         self._nodes = nodes
         self._changed = asyncio.Event()
-        self._there: set[Gateway | Way] = set()
+        self._there: set[Gateway | LoadBalancerRoute] = set()
         self._tables = [Table(resource.plural, _decode) for resource in _RESOURCES]
         self._reflectors = [
             Reflector(client, resource.path(), table, optional=True)
@@ -41,7 +41,7 @@ class Outside:
         self._changed.set()
 
     async def run(self) -> None:
-        """Never returns; cancel it."""
+        """Watch and reconcile until cancelled."""
         async with asyncio.TaskGroup() as group:
             for reflector in self._reflectors:
                 group.create_task(reflector.run())
@@ -51,18 +51,18 @@ class Outside:
                 try:
                     await self._apply()
                 except (LabError, ValueError, KeyError, TypeError) as error:
-                    print(f"the world outside is not as it should be: {error}", flush=True)
+                    print(f"Failed to configure the external router: {error}", flush=True)
 
     async def _apply(self) -> None:
         pools, services, slices = (table.objects.values() for table in self._tables)
-        wanted: set[Gateway | Way] = {
+        wanted: set[Gateway | LoadBalancerRoute] = {
             *surroundings.gateways(pools),
             *surroundings.ways(services, slices, self._nodes()),
         }
         lines = surroundings.commands(self._there, wanted)
         self._there = wanted
         if lines:
-            # With -force one that fails (a VLAN that is there already) does not keep the others back.
+            # -force continues after a failed command, such as adding an existing VLAN.
             argv = ["nsenter", f"--net={path_of(self._control)}", "ip", "-force", "-batch", "-"]
             _, _, err = await run(argv, stdin="\n".join(lines).encode(), check=False)
             if err and b"File exists" not in err:

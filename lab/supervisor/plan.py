@@ -1,4 +1,4 @@
-"""Which processes a lab has, and what each is told: the one place that knows the others' command lines."""
+"""Build the command line, environment and configuration of each lab process."""
 
 from __future__ import annotations
 
@@ -17,9 +17,10 @@ from lab.addressing import (
     NodeAddresses,
     cluster_cidrs,
     controller_addresses,
+    link_address,
     service_cidrs,
 )
-from lab.bootstrap import component_kubeconfig, write_node_kubeconfig
+from lab.bootstrap import agent_kubeconfig, component_kubeconfig, write_node_kubeconfig
 from lab.directory import LabDirectory, LabFacts, NodeDirectory, write_atomically
 from lab.errors import LabError
 from lab.nodes import netns, ovs
@@ -30,7 +31,7 @@ from runtime.child import ProcessSpec
 
 PROJECT = Path(__file__).resolve().parents[2]
 # The plugin's file is also its executable; it starts in 10 ms because it uses neither site nor packages.
-CNI_PLUGIN = PROJECT / "agent" / "cni" / "plugin.py"
+CNI_PLUGIN = PROJECT / "agent" / "core" / "cni" / "plugin.py"
 CNI_CONFIG = {
     "cniVersion": "1.0.0",
     "name": "antrea",
@@ -40,7 +41,7 @@ CONTROLLER = "antrea-controller"
 
 
 def controller_name(replica: int) -> str:
-    """Of the process, and of its Pod: antrea-controller, antrea-controller-1, antrea-controller-2 …"""
+    """Return a replica's process and Pod name: antrea-controller, antrea-controller-1 and so on."""
     return f"{CONTROLLER}-{replica}" if replica else CONTROLLER
 
 
@@ -53,19 +54,27 @@ def controller_pod(replica: int) -> dict[str, str]:
 
 
 def script(name: str) -> str:
-    """A command of this distribution, beside the interpreter that runs it."""
+    """Return the path of a console script in the running interpreter's directory."""
     return str(Path(sys.executable).parent / name)
 
 
-def of_installation(spec: ProcessSpec, environment: Path) -> ProcessSpec:
-    """The same process from another virtual environment. Raises LabError if that has no such command."""
-    program = environment / "bin" / Path(spec.argv[0]).name
+def with_virtualenv(spec: ProcessSpec, environment: Path) -> ProcessSpec:
+    """Return the process spec, changed to run from another virtual environment.
+
+    Raises LabError if that environment lacks the command.
+    """
+    return replace(spec, argv=(program_in(environment, Path(spec.argv[0]).name), *spec.argv[1:]))
+
+
+def program_in(environment: Path, name: str) -> str:
+    """Return the path of a virtual environment's command. Raises LabError if it is missing."""
+    program = environment / "bin" / name
     if not os.access(program, os.X_OK):
         raise LabError(
-            f"{program} is no command: name a virtual environment with antrea-py in it, "
+            f"{program} is not executable: name a virtual environment with antrea-py in it, "
             "such as the .venv of another checkout"
         )
-    return replace(spec, argv=(str(program), *spec.argv[1:]))
+    return str(program)
 
 
 def control_netns(directory: LabDirectory, facts: LabFacts) -> Path | None:
@@ -82,14 +91,16 @@ def api(directory: LabDirectory, facts: LabFacts, listen_fd: int) -> ProcessSpec
         "--listen-fd",
         str(listen_fd),
         "--cluster-cidr",
-        ",".join(cluster_cidrs(facts.family)),
+        "" if facts.node_ipam else ",".join(cluster_cidrs(facts.family, facts.cluster)),
         "--service-cidr",
-        ",".join(service_cidrs(facts.family)),
+        ",".join(service_cidrs(facts.family, facts.cluster)),
     ]
     if facts.load:
         argv += ["--load", facts.load]
     if facts.with_nodes:
         argv += ["--listen", f"{CONTROL_ADDRESS}:{API_PORT}"]
+    if facts.clusterset:
+        argv += ["--listen", f"{link_address(facts.cluster)}:{API_PORT}"]
     return ProcessSpec(
         "api",
         tuple(argv),
@@ -107,6 +118,13 @@ def controller(directory: LabDirectory, facts: LabFacts, replica: int = 0) -> Pr
         "runDir": str(directory.controller_of(replica)),
         "featureGates": gates.of_controller(facts),
     }
+    if facts.clusterset:
+        configuration["multicluster"] = {"enableStretchedNetworkPolicy": has_stretched_policies(facts)}
+    if facts.node_ipam:
+        configuration["nodeIPAM"] = {
+            "enableNodeIPAM": True,
+            "clusterCIDRs": list(cluster_cidrs(facts.family, facts.cluster)),
+        }
     directory.controller_of(replica).mkdir(exist_ok=True)
     path = directory.controller_of(replica) / "antrea-controller.conf"
     write_atomically(path, yamlwriting.dump(configuration))
@@ -119,8 +137,14 @@ def controller(directory: LabDirectory, facts: LabFacts, replica: int = 0) -> Pr
     )
 
 
+def has_stretched_policies(facts: LabFacts) -> bool:
+    """Return whether policies can select Pods of other clusters. The default is yes in encap mode."""
+    chosen = facts.agent_settings.get("multicluster") or {}
+    return bool(chosen.get("enableStretchedNetworkPolicy", facts.traffic_mode == "encap"))
+
+
 def controller_environment(directory: LabDirectory, facts: LabFacts, replica: int = 0) -> dict[str, str]:
-    """What a command that is run "in the controller's Pod" finds: antctl in controller mode."""
+    """Return the controller Pod's environment, which puts antctl in controller mode."""
     return {
         **controller_pod(replica),
         "KUBECONFIG": str(directory.inner_kubeconfig if facts.with_nodes else directory.kubeconfig),
@@ -134,7 +158,7 @@ def _controller_address(facts: LabFacts, replica: int = 0) -> str:
 
 
 def open_vswitch(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) -> list[ProcessSpec]:
-    """The pair, database first."""
+    """Return the process specs of ovsdb-server and ovs-vswitchd, in that order."""
     namespace = netns.path_of(directory.node_netns(node.name))
     return [
         ProcessSpec(
@@ -164,7 +188,7 @@ def outside(directory: LabDirectory) -> ProcessSpec:
 def runtime(directory: LabDirectory, node: NodeDirectory) -> ProcessSpec:
     return ProcessSpec(
         f"{node.name}/runtime",
-        # Without site: a responder in each pod carries what this process has imported.
+        # Skip site, because every Pod's responder inherits this process's imports.
         (sys.executable, "-S", "-m", "lab.nodes.runtime", str(node.runtime_socket)),
         node.log / "runtime.log",
         env={"PYTHONPATH": str(PROJECT)},
@@ -182,7 +206,7 @@ def kubelet(
         netns=directory.node_netns(node.name),
         kubeconfig=str(write_node_kubeconfig(directory, facts, node)),
         addresses=list(addresses.underlay),
-        pod_cidrs=list(addresses.pod_cidrs),
+        pod_cidrs=[] if facts.node_ipam else list(addresses.pod_cidrs),
         cni_command=[sys.executable, "-I", "-S", str(CNI_PLUGIN)],
         cni_config=json.dumps(cni_configuration(facts, node, addresses)),
         cni_environment=cni_environment(node),
@@ -200,8 +224,11 @@ def kubelet(
 
 
 def cni_configuration(facts: LabFacts, node: NodeDirectory, addresses: NodeAddresses) -> dict[str, Any]:
-    """In the mode networkPolicyOnly the CNI project's ptp gives pods their network, and the lab's router
-    knows where their addresses are, as a cloud's does."""
+    """Return the node's CNI conflist.
+
+    In networkPolicyOnly mode, ptp provides Pod networking and the lab's router has the Pod routes, as in a
+    cloud.
+    """
     if facts.traffic_mode != "networkPolicyOnly":
         return CNI_CONFIG
     ipam = {
@@ -218,7 +245,7 @@ def cni_socket(node: NodeDirectory) -> Path:
 
 
 def cni_environment(node: NodeDirectory) -> dict[str, str]:
-    """How the plugin finds its node's agent: on a real node the path is fixed."""
+    """Return the environment that points the CNI plugin at this node's agent socket."""
     return {"ANTREA_CNI_SOCKET": str(cni_socket(node))}
 
 
@@ -228,7 +255,7 @@ def agent(
     write_atomically(node.agent_config, yamlwriting.dump(agent_configuration(directory, facts, node)))
     return ProcessSpec(
         f"{node.name}/antrea-agent",
-        # Its own lines go to stderr; the log of policies goes to a file there.
+        # The agent logs to stderr; --log_dir is for the policy audit log.
         (script("antrea-agent"), "--config", str(node.agent_config), "--log_dir", str(node.log)),
         node.log / "antrea-agent.log",
         env={"NODE_NAME": node.name, "POD_NAME": f"antrea-agent-{node.name}", "POD_NAMESPACE": "kube-system"}
@@ -237,21 +264,47 @@ def agent(
     )
 
 
+def nft_owner(directory: LabDirectory, node: NodeDirectory) -> ProcessSpec:
+    # Another user may own the checkout.
+    limited = ("setpriv", "--bounding-set", "-all,+net_admin,+dac_override")
+    return ProcessSpec(
+        f"{node.name}/antrea-nftables",
+        (*limited, sys.executable, "-m", "agent.host.nft_owner", "--run-dir", str(node.run)),
+        node.log / "antrea-nftables.log",
+        netns=netns.path_of(directory.node_netns(node.name)),
+    )
+
+
+def suricata_runner(directory: LabDirectory, node: NodeDirectory) -> ProcessSpec:
+    limited = ("setpriv", "--bounding-set", "-all,+net_admin,+net_raw,+setuid,+setgid,+dac_override,+kill")
+    return ProcessSpec(
+        f"{node.name}/antrea-suricata",
+        (*limited, sys.executable, "-m", "agent.features.layer7.runner", "--run-dir", str(node.run)),
+        node.log / "antrea-suricata.log",
+        netns=netns.path_of(directory.node_netns(node.name)),
+    )
+
+
 def agent_configuration(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) -> dict[str, Any]:
     own = own_settings(directory, facts, node)
-    # Without kube-proxy nothing else leads from outside to a pod.
+    # Without kube-proxy, NodePortLocal is the only default path from outside to a Pod.
     preferred: dict[str, Any] = {"nodePortLocal": {"enable": True}}
     if facts.encryption == "ipsec" and facts.feature_gates.get("IPsecCertAuth"):
         preferred["ipsec"] = {"authenticationMode": "cert"}
+    if facts.clusterset:
+        preferred["multicluster"] = {
+            "enableGateway": True,
+            "enablePodToPodConnectivity": True,
+            "enableStretchedNetworkPolicy": has_stretched_policies(facts),
+        }
     return agentsettings.merged(own, agentsettings.merged(facts.agent_settings, preferred))
 
 
 def own_settings(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) -> dict[str, Any]:
-    """What is the lab's to decide: its options, and where things are."""
-    kubeconfig = str(component_kubeconfig(directory, "antrea-agent"))
-    if facts.encryption == "ipsec":
-        kubeconfig = str(ipsec.agent_kubeconfig(node))
+    """Return the agent settings that the lab controls: its own options and paths."""
+    kubeconfig = str(agent_kubeconfig(node))
     userspace = facts.datapath == "userspace"
+    captures = {"directory": str(node.path / "captures")}
     return {
         "clientConnection": {"kubeconfig": kubeconfig},
         "ovsDatapathType": "netdev" if userspace else "system",
@@ -269,11 +322,13 @@ def own_settings(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) 
         "cniDataDir": str(node.cni),
         "antreaNamespace": "kube-system",
         "featureGates": gates.of_agents(facts),
+        # Nodes share /tmp. Older agents do not know the key.
+        **({"packetCapture": captures} if facts.feature_gates.get("PacketCapture") else {}),
     }
 
 
 def node_environment(directory: LabDirectory, node: NodeDirectory) -> dict[str, str]:
-    """What a command that is run "on" a node finds in its environment: OVS tools and antctl in agent mode."""
+    """Return the environment that points OVS tools and antctl (agent mode) at a node."""
     return {
         **ovs.environment(node),
         "NODE_NAME": node.name,

@@ -1,4 +1,4 @@
-"""Nodes that lose their power, and get it back: nothing is told to anybody, and nothing tidied up."""
+"""Simulate a node's power loss and recovery, without notification or cleanup."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Power:
-    """What the control socket can ask of a lab's nodes in this matter."""
+    """The control socket's power-off and power-on handlers."""
 
     def __init__(self, lab: RunningLab) -> None:
         self._lab = lab
@@ -24,10 +24,10 @@ class Power:
 
     async def _on_off(self, request: dict[str, Any], progress: Progress) -> None:
         name = self._node(request)
-        # The wires first: what the processes say in their last moment reaches nobody.
+        # Take the links down first, so that exiting processes cannot notify their peers.
         await topology.plug(self._lab.directory.control_netns, self._lab.nodes[name], "down")
         await asyncio.gather(*(child.stop(grace=0) for child in self._children(name)))
-        self._tell_outside()
+        self._notify_outside()
         self._say(f"{name}: has no power", progress)
 
     async def _on_on(self, request: dict[str, Any], progress: Progress) -> None:
@@ -38,22 +38,22 @@ class Power:
         for child in self._children(name):
             child.start()
         await ovs.initialize(node)
-        if lab.facts.datapath == "userspace":
+        if lab.facts.underlay_datapath == "userspace":
             await ovs.make_underlay_bridge(node, namespace)
         await lab.connect_underlay(name)
-        self._tell_outside()
+        self._notify_outside()
         self._say(f"{name}: has power", progress)
 
     def _say(self, step: str, progress: Progress) -> None:
         self._lab.say(step)
         progress(step)
 
-    def _tell_outside(self) -> None:
+    def _notify_outside(self) -> None:
         if self._lab.outside:
             self._lab.outside.nodes_changed()
 
     def _children(self, node: str) -> list[Any]:
-        """Its processes in the order in which they were started."""
+        """Return a node's processes in start order."""
         return [child for name, child in self._lab.children.items() if name.startswith(f"{node}/")]
 
     def _node(self, request: dict[str, Any]) -> str:

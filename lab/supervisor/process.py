@@ -1,4 +1,4 @@
-"""The supervisor's process: its lock, its control socket, its end."""
+"""The supervisor's entry point: locking, control socket and shutdown."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from lab.supervisor.lab import RunningLab
 
 
 @contextlib.contextmanager
-def only_supervisor(directory: LabDirectory) -> Iterator[None]:
-    """Holds the lab's lock, which the kernel gives back however this process ends. Raises LabError."""
+def lock_lab(directory: LabDirectory) -> Iterator[None]:
+    """Hold the lab's lock, which the kernel releases even after a crash. Raises LabError if taken."""
     with open(directory.path / "supervisor.lock", "w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -30,7 +30,7 @@ def only_supervisor(directory: LabDirectory) -> Iterator[None]:
 async def run(path: Path, nodes: int) -> None:
     directory = LabDirectory(path.name, path.parent)
     try:
-        with only_supervisor(directory):
+        with lock_lab(directory):
             await supervise(directory, nodes)
     except LabError as error:
         sys.exit(f"lab.supervisor: {error}")

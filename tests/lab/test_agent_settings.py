@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from agent import config, features
+from agent import config, registry
 from controller.features import FEATURES
 from lab import agentsettings, gates
 from lab.directory import LabDirectory, LabFacts
@@ -42,7 +42,8 @@ def test_agents_take_the_settings_of_a_file(tmp_path: Path) -> None:
     assert found.gates.enabled("Egress")
     assert found.config.traffic_encap_mode == "encap"
     own = plan.own_settings(directory, facts, node)
-    assert agentsettings.without_effect(own, given) == ["trafficEncapMode"]
+    assert agentsettings.overridden_keys(own, given) == ["trafficEncapMode"]
+    assert agentsettings.overridden_keys(own, {"trafficEncapMode": "encap"}) == []
 
 
 def test_mistakes_are_told_before_anything_is_made(tmp_path: Path) -> None:
@@ -53,7 +54,7 @@ def test_mistakes_are_told_before_anything_is_made(tmp_path: Path) -> None:
 
 
 def test_each_daemon_gets_the_gates_that_it_heeds() -> None:
-    agents = {gate for each in features.FEATURES for gate in each.gates}
+    agents = {gate for each in registry.FEATURES for gate in each.gates}
     controllers = {gate for each in FEATURES for gate in (*each.gates, *each.admission_gates)}
     facts = LabFacts("lab", "t", feature_gates=dict.fromkeys({*agents, *controllers, "AllBeta"}, True))
     assert gates.of_controller(facts).keys() == {*controllers, "AllBeta"}

@@ -24,7 +24,7 @@ def commands(group: click.Command = main) -> Iterator[click.Command]:
 
 
 def test_help_is_whole_sentences_at_80_columns() -> None:
-    for words in ("--help", "node --help"):
+    for words in ("--help", "node --help", "cluster --help"):
         listed = CliRunner().invoke(main, words, terminal_width=78).output.partition("Commands:")[2]
         assert listed
         assert "..." not in listed

@@ -158,6 +158,24 @@ async def test_a_pod_outlives_its_kubelet_and_is_restarted_when_it_dies(lab: Lab
         await applier_delete(client, "life", "tough")
 
 
+async def test_a_node_stays_ready_while_its_agent_is_down(lab: Lab) -> None:
+    async with lab.client() as client:
+
+        async def ready() -> tuple[str, str]:
+            status = (await client.request("GET", "/api/v1/nodes/node-1")).json()["status"]
+            (condition,) = (each for each in status["conditions"] if each["type"] == "Ready")
+            return condition["status"], condition["lastTransitionTime"]
+
+        before = await ready()
+        lab.stop_process("node-1/antrea-agent")
+        try:
+            await asyncio.sleep(2.0)  # the kubelet checks every second
+            assert await ready() == before
+        finally:
+            lab.start_process("node-1/antrea-agent")
+        await asyncio.to_thread(until, (lab.directory.node("node-1").run / "cni.sock").exists)
+
+
 def test_a_second_supervisor_is_refused_and_disturbs_nothing(lab: Lab) -> None:
     second = subprocess.run(
         [sys.executable, "-m", "lab.supervisor", str(lab.directory.path), "1"],
@@ -202,7 +220,7 @@ def test_a_process_of_another_installation_takes_its_place(lab: Lab, tmp_path: P
 
     cli(*restart, str(tmp_path))
     until(is_other)
-    assert "is no command: name a virtual environment" in cli(*restart, "/nowhere", check=False).stderr
+    assert "is not executable: name a virtual environment" in cli(*restart, "/nowhere", check=False).stderr
     cli(*restart, str(own.parents[1]))
     assert not is_other()
 

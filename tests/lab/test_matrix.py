@@ -48,7 +48,7 @@ def test_the_table_shows_each_outcome_and_marks_what_is_wrong() -> None:
     console.print(matrix().legend())
     text = console.export_text()
     assert "✗ wrong" in text
-    assert "nobody listens" in text
+    assert "port closed" in text
     assert "no route" not in text
 
 
@@ -57,7 +57,7 @@ def test_who_is_refused_where_somebody_listens_is_rejected_by_a_policy() -> None
         return Result(Probe("x/a", "/none", "10.0.0.1", 80, listening=listening), Outcome.REFUSED, 1.0, 1.5)
 
     shown = Matrix("80", "TCP", {"x/a": {"x/b": refused(True), "x/c": refused(False)}}, 0.5)
-    assert shown.legend().plain == "○ nobody listens   ⊘ rejected by a policy"
+    assert shown.legend().plain == "○ port closed   ⊘ rejected by a policy"
     assert shown.allowed() == {"x/a": {"x/b": False, "x/c": False}}
 
 

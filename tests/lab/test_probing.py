@@ -16,10 +16,11 @@ from typing import Any
 import pytest
 
 from lab.probing import Outcome, Probe, Prober
-from lab.probing.attempts import judge_error
+from lab.probing.attempts import classify_error
 from lab.probing.ports import BLOCK, FIRST, LAST, SourcePorts
 from lab.supervisor.plan import PROJECT
 from tests.support.ovs import Namespace, run, unique
+from tests.support.patience import stretched
 
 # Of the two ends: (address, an address that routes there and that nobody has).
 ADDRESSES = {4: ("10.77.0.2", "10.77.0.9"), 6: ("fd77::2", "fd77::9")}
@@ -108,21 +109,24 @@ def test_outcomes(
         probes = [
             Probe("x/a", ends[0].path, address, port, protocol, expect) for address, port, expect, _ in cases
         ]
-        found = [result.outcome for result in prober.probe_all(probes, timeout=0.5)]
-    assert found == [outcome for *_, outcome in cases]
+        expected = [outcome for *_, outcome in cases]
+        silent = probes.pop(expected.index(Outcome.TIMEOUT))
+        expected.remove(Outcome.TIMEOUT)
+        assert [result.outcome for result in prober.probe_all(probes, stretched(5))] == expected
+        assert prober.probe(silent, 0.5).outcome is Outcome.TIMEOUT
 
 
 @pytest.mark.parametrize(
     ("code", "listening", "detail"),
     [
-        (errno.ECONNREFUSED, False, "nobody listens there, or a policy rejects it"),
+        (errno.ECONNREFUSED, False, "the port is closed, or a policy rejects it"),
         (errno.ECONNREFUSED, True, "a policy rejects it"),
         (errno.EHOSTUNREACH, False, "EHOSTUNREACH"),
         (errno.EHOSTUNREACH, True, "EHOSTUNREACH, as when a policy rejects it"),
     ],
 )
 def test_a_refusal_is_a_policys_where_somebody_listens(code: int, listening: bool, detail: str) -> None:
-    assert judge_error(Probe("x/a", "/none", "10.0.0.1", 80, listening=listening), code)[2] == detail
+    assert classify_error(Probe("x/a", "/none", "10.0.0.1", 80, listening=listening), code)[2] == detail
 
 
 @pytest.mark.lab
@@ -149,14 +153,14 @@ def test_a_stream_sees_a_server_go_and_come_back(runtime: Runtime, ends: tuple[N
     runtime.ask(**start)
     with Prober() as prober:
         stream = prober.stream(Probe("x/a", ends[0].path, "10.77.0.2", 90, "TCP", name), rate=50, timeout=0.3)
-        assert stream.wait_for_answer(0, 5)
+        assert stream.wait_for_answer(0, stretched(5))
         exit_event = runtime.ask(op="stop", id="c", grace=1)
         assert (exit_event["event"], exit_event["id"]) == ("exit", "c")
         gone = time.monotonic()
         assert stream.wait_for_answer(gone + 0.1, 0.5) is None
         assert stream.leaks(gone + 0.1) == []
         runtime.ask(**start)
-        assert stream.wait_for_answer(time.monotonic(), 5)
+        assert stream.wait_for_answer(time.monotonic(), stretched(5))
         stream.stop()
         assert len(stream.results()) > 10
 

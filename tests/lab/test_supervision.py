@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from runtime.child import Child, ProcessSpec
+from tests.support.patience import stretched
 
 FOREVER = "import time\nwhile True: time.sleep(1)"
 
@@ -20,7 +21,7 @@ def child(tmp_path: Path, code: str) -> Child:
 
 
 async def until(condition: Callable[[], bool], timeout: float = 10.0) -> None:
-    deadline = time.monotonic() + timeout
+    deadline = time.monotonic() + stretched(timeout)
     while not condition():
         assert time.monotonic() < deadline, "it did not come about in time"
         await asyncio.sleep(0.005)

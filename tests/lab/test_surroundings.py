@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from lab.nodes.surroundings import Gateway, Way, commands, gateways, ways
+from lab.nodes.surroundings import Gateway, LoadBalancerRoute, commands, gateways, ways
 
 NODES = {"n1": ("172.31.0.1", "fd00:31::1"), "n2": ("172.31.0.2", "fd00:31::2")}
 
@@ -32,14 +32,16 @@ def test_pools_with_a_subnet_have_its_gateway() -> None:
 def test_load_balancers_send_to_nodes_that_take_it() -> None:
     found = ways([service("all", "203.0.113.1"), service("six", "2001:db8::1")], [], NODES)
     assert found == {
-        Way("203.0.113.1", ("172.31.0.1", "172.31.0.2")),
-        Way("2001:db8::1", ("fd00:31::1", "fd00:31::2")),
+        LoadBalancerRoute("203.0.113.1", ("172.31.0.1", "172.31.0.2")),
+        LoadBalancerRoute("2001:db8::1", ("fd00:31::1", "fd00:31::2")),
     }
     local = [
         service("local", "203.0.113.2", policy="Local"),
         service("nobody", "203.0.113.3", policy="Local"),
     ]
-    assert ways(local, [slice_of("local", "n2")], NODES) == {Way("203.0.113.2", ("172.31.0.2",))}
+    assert ways(local, [slice_of("local", "n2")], NODES) == {
+        LoadBalancerRoute("203.0.113.2", ("172.31.0.2",))
+    }
 
 
 def test_addresses_that_a_node_announces_need_no_way() -> None:
@@ -48,12 +50,12 @@ def test_addresses_that_a_node_announces_need_no_way() -> None:
 
 
 def test_only_what_differs_is_changed() -> None:
-    gateway, way = Gateway("10.10.0.1/24", 10), Way("203.0.113.1", ("172.31.0.1",))
+    gateway, way = Gateway("10.10.0.1/24", 10), LoadBalancerRoute("203.0.113.1", ("172.31.0.1",))
     assert commands(set(), {gateway}) == [
         "link add link underlay name vlan10 type vlan id 10",
         "link set vlan10 up",
         "addr replace 10.10.0.1/24 dev vlan10",
     ]
-    moved = Way(way.address, ("172.31.0.2",))
+    moved = LoadBalancerRoute(way.address, ("172.31.0.2",))
     assert commands({gateway, way}, {gateway, moved}) == ["route replace 203.0.113.1 nexthop via 172.31.0.2"]
     assert commands({gateway, way}, set()) == ["addr del 10.10.0.1/24 dev vlan10", "route del 203.0.113.1"]

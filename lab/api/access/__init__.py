@@ -1,1 +1,1 @@
-"""Who is asking, and may they: RBAC evaluation, the roles a cluster starts with, tokens."""
+"""Authentication and authorization: RBAC evaluation, bootstrap roles and tokens."""

@@ -1,4 +1,4 @@
-"""Who is asking: client certificates, static tokens and service-account tokens."""
+"""Authenticate client certificates, static tokens and ServiceAccount tokens."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from apiserver import errors
 from apiserver.auth import User
 from apiserver.documents.registry import Registry
 from lab.api.access.rbac import SERVICE_ACCOUNT
-from lab.api.access.tokens import TokenError, TokenSigner
+from lab.api.access.tokens import ISSUER, TokenError, TokenSigner
 
 
 class Reviewer:
-    """Tells whose token it is: for requests and for TokenReviews alike."""
+    """Resolves bearer tokens to users, for both requests and TokenReviews."""
 
     def __init__(self, registry: Registry, signer: TokenSigner, static: Mapping[str, User]) -> None:
         self._registry = registry
@@ -24,12 +24,12 @@ class Reviewer:
         self._static = static
 
     def review(self, token: str, audiences: list[str] | None = None) -> User:
-        """The user. Raises TokenError."""
+        """Return the token's user. Raises TokenError."""
         known = self._static.get(token)
         if known is not None:
             return known
         claims = self._signer.verify(token)
-        if audiences and not set(audiences) & set(claims.get("aud", ())):
+        if not set(audiences or [ISSUER]) & set(claims.get("aud", ())):
             raise TokenError("the token is meant for other audiences")
         private: dict[str, Any] = claims.get("kubernetes.io", {})
         namespace, account = private.get("namespace", ""), private.get("serviceaccount", {})
@@ -53,7 +53,7 @@ class Reviewer:
 
 
 class ClusterAuthenticator:
-    """All of a cluster's ways in one: certificate, then token."""
+    """Authenticates by client certificate first, then by bearer token."""
 
     def __init__(self, reviewer: Reviewer) -> None:
         self._reviewer = reviewer

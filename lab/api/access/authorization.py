@@ -1,14 +1,13 @@
-"""May they: requests against RBAC."""
+"""Authorize requests with RBAC."""
 
 from __future__ import annotations
 
-from apiserver.auth import Decision, User
-from apiserver.request import RequestInfo
-from lab.api.access.rbac import Ask, Rbac, Who
+from apiserver.auth import Decision, RequestInfo, User
+from lab.api.access.rbac import Rbac, RequestAttributes, UserInfo
 
 
-def who(user: User) -> Who:
-    return Who(user.name, user.groups, user.uid, user.extra)
+def who(user: User) -> UserInfo:
+    return UserInfo(user.name, user.groups, user.uid, user.extra)
 
 
 class ClusterAuthorizer:
@@ -19,9 +18,11 @@ class ClusterAuthorizer:
         if info.is_resource:
             namespace = info.namespace
             if info.resource == "namespaces" and not info.group:
-                namespace = info.name  # a Role in a namespace may speak of the namespace itself
-            ask = Ask(info.verb, info.group, info.resource, info.subresource, namespace, info.name)
+                namespace = info.name  # a Role can grant access to its own Namespace object
+            ask = RequestAttributes(
+                info.verb, info.group, info.resource, info.subresource, namespace, info.name
+            )
         else:
-            ask = Ask(info.verb, path=info.path)
+            ask = RequestAttributes(info.verb, path=info.path)
         reason = self._rbac.allowed(who(user), ask)
         return Decision(True, reason) if reason is not None else Decision(False)

@@ -1,4 +1,4 @@
-"""The roles and bindings that a cluster starts with, as far as the kinds served here need them."""
+"""The default RBAC roles and bindings of a new cluster, limited to the kinds that the lab serves."""
 
 from __future__ import annotations
 
@@ -26,7 +26,14 @@ _VIEW = [
     _rule(_READ, "", "bindings", "events", "namespaces/status", "pods/log", "pods/status", "namespaces"),
     _rule(_READ, "discovery.k8s.io", "endpointslices"),
     _rule(
-        _READ, "apps", "daemonsets", "daemonsets/status", "deployments", "deployments/status", "replicasets"
+        _READ,
+        "apps",
+        "daemonsets",
+        "daemonsets/status",
+        "deployments",
+        "deployments/status",
+        "replicasets",
+        "statefulsets",
     ),
     _rule(_READ, "networking.k8s.io", "networkpolicies"),
 ]
@@ -39,7 +46,7 @@ _EDIT = [
     _rule(["create"], "", "pods/eviction"),
     _rule(_WRITE, "", "configmaps", "events", "secrets", "serviceaccounts", "services", "services/proxy"),
     _rule(["create"], "", "serviceaccounts/token"),
-    _rule(_WRITE, "apps", "daemonsets", "deployments", "replicasets"),
+    _rule(_WRITE, "apps", "daemonsets", "deployments", "replicasets", "statefulsets"),
     _rule(_WRITE, "networking.k8s.io", "networkpolicies"),
     _rule([*_READ, *_WRITE], "coordination.k8s.io", "leases"),
 ]

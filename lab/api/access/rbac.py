@@ -1,8 +1,7 @@
-"""Evaluates RBAC: Roles and ClusterRoles through their bindings.
+"""Evaluate RBAC Roles and ClusterRoles through their bindings.
 
-The evaluator keeps indexes (bindings by subject, roles by name) that follow the store, so that a decision
-costs in proportion to the bindings of the asking user and groups. ClusterRoles with an aggregationRule take
-the rules of the roles that they select (Kubernetes' aggregation controller, done here on change).
+Bindings are indexed by subject and roles by name, so a decision's cost depends only on the bindings of the
+user and their groups. lab.api.controllers.access updates the indexes and resolves aggregationRules.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ SERVICE_ACCOUNT = "system:serviceaccount:"
 
 
 @dataclass(frozen=True, slots=True)
-class Who:
+class UserInfo:
     """An authenticated user."""
 
     name: str
@@ -27,8 +26,8 @@ class Who:
 
 
 @dataclass(frozen=True, slots=True)
-class Ask:
-    """What somebody wants to do: to a resource, or (path set) to a non-resource URL."""
+class RequestAttributes:
+    """The attributes of a resource request or, if ``path`` is set, a non-resource request."""
 
     verb: str
     group: str = ""
@@ -39,8 +38,8 @@ class Ask:
     path: str = ""
 
 
-def rule_allows(rule: Object, ask: Ask) -> bool:
-    """One rule of a role against one request (Kubernetes' RuleAllows)."""
+def rule_allows(rule: Object, ask: RequestAttributes) -> bool:
+    """Return whether a role's rule allows the request (Kubernetes' RuleAllows)."""
     verbs = rule.get("verbs", ())
     if "*" not in verbs and ask.verb not in verbs:
         return False
@@ -66,7 +65,7 @@ def _path_matches(pattern: str, path: str) -> bool:
 
 
 def covers(owned: Sequence[Object], wanted: Object) -> bool:
-    """Whether the owned rules together allow everything that the wanted rule does (escalation check)."""
+    """Return whether the ``owned`` rules grant every permission of another rule (escalation check)."""
     for verb in wanted.get("verbs", ()):
         for path in wanted.get("nonResourceURLs", ()):
             if not any(
@@ -79,14 +78,14 @@ def covers(owned: Sequence[Object], wanted: Object) -> bool:
             for resource in wanted.get("resources", ()):
                 base, _, sub = resource.partition("/")
                 for name in wanted.get("resourceNames", ()) or ("",):
-                    ask = Ask(verb, group, base, sub, name=name)
+                    ask = RequestAttributes(verb, group, base, sub, name=name)
                     if not any(rule_allows(r, ask) for r in owned):
                         return False
     return True
 
 
 def selects(selector: Object, labels: Mapping[str, str]) -> bool:
-    """A label selector against labels; an empty selector selects everything."""
+    """Return whether a label selector matches. An empty selector matches everything."""
     if any(labels.get(key) != value for key, value in (selector.get("matchLabels") or {}).items()):
         return False
     for term in selector.get("matchExpressions") or ():
@@ -107,7 +106,7 @@ def selects(selector: Object, labels: Mapping[str, str]) -> bool:
 
 
 class Rbac:
-    """Answers for the objects it has been told of; `role_changed` and `binding_changed` keep it current."""
+    """The RBAC evaluator. Call `role_changed` and `binding_changed` to keep it current."""
 
     def __init__(self) -> None:
         self._roles: dict[tuple[str, str], Object] = {}  # (namespace or "", name)
@@ -142,8 +141,8 @@ class Rbac:
             else:
                 yield subject.get("kind", ""), subject.get("name", "")
 
-    def rules(self, who: Who, namespace: str = "") -> Iterator[tuple[Object, str]]:
-        """The rules that hold for the user in the namespace ("": everywhere), each with its binding."""
+    def rules(self, who: UserInfo, namespace: str = "") -> Iterator[tuple[Object, str]]:
+        """Yield the user's rules in a namespace ("" for cluster-wide), each with its binding."""
         keys: set[tuple[str, str]] = set(self._by_subject.get(("User", who.name), ()))
         for group in who.groups:
             keys |= self._by_subject.get(("Group", group), set())
@@ -161,8 +160,8 @@ class Rbac:
             for rule in role.get("rules") or ():
                 yield rule, why
 
-    def allowed(self, who: Who, ask: Ask) -> str | None:
-        """The reason why it is allowed, or None."""
+    def allowed(self, who: UserInfo, ask: RequestAttributes) -> str | None:
+        """Return the reason the request is allowed, or None if it is denied."""
         if MASTERS in who.groups:
             return "the user is in system:masters"
         for rule, why in self.rules(who, ask.namespace):
@@ -172,5 +171,5 @@ class Rbac:
         return None
 
 
-def _subject_text(who: Who, why: str) -> str:
+def _subject_text(who: UserInfo, why: str) -> str:
     return f' to User "{who.name}"' if why else ""

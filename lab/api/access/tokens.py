@@ -1,6 +1,6 @@
-"""Service-account tokens: JWTs signed with the cluster's own key, as TokenRequest gives them out.
+"""ServiceAccount tokens: JWTs signed with the cluster's key, as issued by TokenRequest.
 
-A token names its ServiceAccount by uid, so one of a deleted account is worth nothing.
+A token contains the ServiceAccount's UID, so deleting the account invalidates it.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _SIZE = 32  # bytes of a P-256 coordinate
 
 
 class TokenError(ValueError):
-    """Why a token is not accepted."""
+    """A token was rejected."""
 
 
 def _encode(data: bytes) -> str:
@@ -46,7 +46,7 @@ class TokenSigner:
         seconds: int = 3600,
         bound: dict[str, str] | None = None,
     ) -> str:
-        """A token for the ServiceAccount. ``bound``: {kind, name, uid} of the object that it dies with."""
+        """Issue a ServiceAccount token. ``bound`` is the {kind, name, uid} of its bound object."""
         now = int(time.time())
         private: dict[str, Any] = {"namespace": namespace, "serviceaccount": {"name": name, "uid": uid}}
         if bound is not None:
@@ -68,7 +68,7 @@ class TokenSigner:
         return f"{head}.{body}.{_encode(r.to_bytes(_SIZE, 'big') + s.to_bytes(_SIZE, 'big'))}"
 
     def verify(self, token: str) -> dict[str, Any]:
-        """The claims of a token of ours that has not expired. Raises TokenError."""
+        """Verify a token's signature and expiry and return its claims. Raises TokenError."""
         claims = self._seen.get(token)
         if claims is None:
             claims = self._check_signature(token)
@@ -91,5 +91,5 @@ class TokenSigner:
         except (InvalidSignature, msgspec.MsgspecError, ValueError) as error:
             raise TokenError("the token is not signed by this cluster") from error
         if claims.get("iss") != ISSUER:
-            raise TokenError("the token is of another issuer")
+            raise TokenError("the token has a different issuer")
         return claims

@@ -1,1 +1,1 @@
-"""Aggregated API servers: APIServices, whether they answer, and the requests passed on to them."""
+"""API aggregation: APIServices, their availability and request proxying."""

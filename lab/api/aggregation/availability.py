@@ -1,8 +1,8 @@
-"""Whether aggregated servers answer: the Available condition of each APIService, and their discovery.
+"""Probe aggregated servers to maintain each APIService's Available condition and discovery data.
 
-A server is asked for its group version again and again: soon while it is not there (0.1 s to 1 s), every 10 s
-while it is, at once when the APIService, its Service or Endpoints change, when a call to it fails, and when
-somebody wants to know (discovery waits a moment for the answer). What it serves is read at the same time.
+A server is polled every 0.1 to 1 s while unavailable, and every 10 s otherwise. It is probed immediately when
+its APIService, Service or Endpoints change, when a call fails, or on a discovery request, which waits briefly
+for the result.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from apiserver.documents import clock
 from apiserver.documents.kind import Kind
 from apiserver.documents.registry import Registry
 from apiserver.resources import Object
-from lab.api.aggregation.backends import BackendError, Backends, complaint
+from lab.api.aggregation.backends import BackendError, Backends, format_call_error
 from lab.api.reactor import Reactor
 from runtime.tasks import OnCrash, Supervisor
 from runtime.timeouts import wait_for
 
 OWN_GROUP = "apiregistration.k8s.io"  # of the aggregator, which has no APIService for itself
 RESOURCE = f"apiservices.{OWN_GROUP}"
-_FOREMOST = 20_001  # above what an APIService may ask for
+_FOREMOST = 20_001  # above the maximum APIService priority
 _STEADY = 10.0
 _FIRST, _SLOWEST, _GROWTH = 0.1, 1.0, 1.2
 _DISCOVERY_WAIT = 0.3
@@ -37,7 +37,7 @@ class _Probe:
 
     def __init__(self) -> None:
         self.wake = asyncio.Event()
-        self.asked = asyncio.Event()  # set after each question
+        self.asked = asyncio.Event()  # set after each probe
         self.available = False
         self.resources: Object | None = None  # its APIResourceList
         self.task: asyncio.Task[None] | None = None
@@ -56,7 +56,7 @@ class Availability:
         for api_service in registry.items(RESOURCE):
             self._follow(api_service["metadata"]["name"])
 
-    # --- what changes ---
+    # --- change handling ---
 
     def _observe(self, kind: Kind, old: Object | None, new: Object | None) -> None:
         obj = new if new is not None else old
@@ -72,13 +72,13 @@ class Availability:
                     self.check(api_service["metadata"]["name"])
 
     def check(self, name: str) -> None:
-        """Asks the server again now: a call to it has failed, or something about it has changed."""
+        """Trigger an immediate probe, after a failed call or a configuration change."""
         probe = self._probes.get(name)
         if probe is not None:
             probe.wake.set()
 
     def is_available(self, name: str) -> bool:
-        """Whether the server answered when it was last asked."""
+        """Return whether the last probe succeeded."""
         probe = self._probes.get(name)
         return probe is not None and probe.available
 
@@ -101,7 +101,7 @@ class Availability:
         else:
             probe.wake.set()
 
-    # --- asking ---
+    # --- probing ---
 
     async def _run(self, name: str, probe: _Probe) -> None:
         delay = _FIRST
@@ -109,7 +109,7 @@ class Availability:
             probe.wake.clear()
             reason, message = await self._ask(name, probe)
             if self._probes.get(name) is not probe:
-                return  # about an APIService that is no more
+                return  # the APIService was deleted
             available = reason == "Passed"
             self._report_soon(name, available, reason, message)
             probe.asked.set()
@@ -124,7 +124,7 @@ class Availability:
                 pass
 
     async def _ask(self, name: str, probe: _Probe) -> tuple[str, str]:
-        """The condition's reason (Passed: it answers) and message."""
+        """Probe the server and return the condition's reason ("Passed" on success) and message."""
         api_service = self._registry.get(RESOURCE, "", name)
         if api_service is None or "service" not in api_service["spec"]:
             return "ServiceNotFound", "the APIService names no Service"
@@ -147,7 +147,7 @@ class Availability:
         except BackendError as error:
             return error.reason, str(error)
         except (aiohttp.ClientError, OSError, TimeoutError, ValueError, msgspec.MsgspecError) as error:
-            text = complaint(error)
+            text = format_call_error(error)
             service = spec["service"].get("name")
             words = f"failing or missing response from {path} of service/{service}: {text}"
             return "FailedDiscoveryCheck", words
@@ -185,10 +185,10 @@ class Availability:
         kind = self._registry.kinds[RESOURCE]
         self._registry.update(kind, "", name, change, subresource="status", unconditional=True)
 
-    # --- what they serve ---
+    # --- discovery ---
 
     def remote(self, group: str, version: str) -> tuple[str, Object] | None:
-        """Name and object of the APIService behind a group version that another server has."""
+        """Return the name and APIService of an aggregated group version, or None."""
         name = f"{version}.{group}"
         api_service = self._registry.get(RESOURCE, "", name)
         if api_service is None or "service" not in api_service["spec"]:
@@ -196,7 +196,7 @@ class Availability:
         return name, api_service
 
     async def discovery(self) -> Sequence[Object]:
-        """An APIGroupDiscovery for each group of other servers; ``rank`` orders them among the others."""
+        """Return an APIGroupDiscovery for each aggregated group. ``rank`` gives the sort order."""
         await self._ask_the_absent()
         groups: dict[str, list[Object]] = {}
         for api_service in self._registry.items(RESOURCE):
@@ -220,7 +220,7 @@ class Availability:
         return -max(priorities, default=0), group
 
     async def _ask_the_absent(self) -> None:
-        """A server that has just come up is in the answer already."""
+        """Probe unavailable servers, so that discovery includes any that have just started."""
         absent = [probe for probe in self._probes.values() if not probe.available]
         if not absent:
             return
@@ -246,7 +246,7 @@ class Availability:
 
 
 def _discovery_resources(listed: Object, group: str, version: str) -> list[Object]:
-    """An APIResourceList in the form of aggregated discovery."""
+    """Convert an APIResourceList to the aggregated discovery format."""
     entries: dict[str, Object] = {}
     items = listed.get("resources") or []
     for item in items:

@@ -1,8 +1,8 @@
-"""Where an APIService's server is, and how it is called.
+"""Resolve APIServices to server addresses and TLS settings.
 
-A Service is resolved as kube-apiserver does without a pod network of its own: ExternalName by its name and
-the APIService's port, anything else through its Endpoints (ready addresses, the target of that port). The
-server's certificate must be of the caBundle and for NAME.NAMESPACE.svc; ours is the front-proxy client's.
+An ExternalName Service resolves to its name and the APIService's port; any other Service resolves through its
+ready Endpoints. The server certificate must be signed by caBundle and valid for NAME.NAMESPACE.svc. The API
+authenticates with the front-proxy client certificate.
 """
 
 from __future__ import annotations
@@ -23,8 +23,10 @@ from lab.api.pki import ClusterKeys
 
 
 class BackendError(Exception):
-    """Why there is nobody to call: the condition's reason, and a sentence; and, if it differs, the one about
-    the Service alone that a caller of webhooks gets."""
+    """A Service has no usable backend.
+
+    ``reason`` and the message go into the Available condition. Webhook errors use ``service_text``, if set.
+    """
 
     def __init__(self, reason: str, message: str, service_text: str = "") -> None:
         super().__init__(message)
@@ -32,8 +34,8 @@ class BackendError(Exception):
         self.service_text = service_text
 
 
-def complaint(error: Exception) -> str:
-    """Why a call failed, in words for the client of the API."""
+def format_call_error(error: Exception) -> str:
+    """Format a failed call's error for the API client."""
     if type(error) is aiohttp.ClientConnectorError and error.errno:
         return f"dial tcp {error.host}:{error.port}: {os.strerror(error.errno)}"
     return str(error) or type(error).__name__
@@ -77,7 +79,7 @@ class Backends:
             await asyncio.sleep(0)
 
     def resolve(self, api_service: Object) -> Backend:
-        """An address to call. Raises BackendError."""
+        """Return a backend for the APIService. Raises BackendError."""
         spec = api_service["spec"]
         reference = spec["service"]
         namespace, name = reference.get("namespace", ""), reference.get("name", "")
@@ -85,7 +87,7 @@ class Backends:
         return Backend(host, port, f"{name}.{namespace}.svc", self._context(spec))
 
     def address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
-        """Where a port of a Service is answered; ready addresses take turns. Raises BackendError."""
+        """Pick a ready endpoint of a Service port, round-robin. Raises BackendError."""
         service = self._registry.get("services", namespace, name)
         if service is None:
             words = f'service/{name} in "{namespace}" is not present'
@@ -97,23 +99,23 @@ class Backends:
             words = f'service/{name} in "{namespace}" is not listening on port {port}'
             text = f'no service port {port} found for service "{name}"'
             raise BackendError("ServicePortError", words, text)
-        nobody = f'no endpoints available for service "{name}"'
+        no_endpoint = f'no endpoints available for service "{name}"'
         endpoints = self._registry.get("endpoints", namespace, name)
         if endpoints is None:
             words = f'cannot find endpoints for service/{name} in "{namespace}"'
-            raise BackendError("EndpointsNotFound", words, nobody)
+            raise BackendError("EndpointsNotFound", words, no_endpoint)
         port_name = chosen.get("name", "")
         found: list[tuple[str, int]] = []
         for subset in endpoints.get("subsets", ()):
             ports = subset.get("ports", ())
-            # A Service with one port may call it differently from its hand-made Endpoints.
+            # Manually created Endpoints may name their only port differently from the Service.
             fitting = [p for p in ports if p.get("name", "") == port_name] or (
                 list(ports) if len(ports) == 1 else []
             )
             found += [(a["ip"], p["port"]) for p in fitting for a in subset.get("addresses", ())]
         if not found:
             words = f'endpoints for service/{name} in "{namespace}" have no address with port "{port_name}"'
-            raise BackendError("MissingEndpoints", words, nobody)
+            raise BackendError("MissingEndpoints", words, no_endpoint)
         self._turn += 1
         return found[self._turn % len(found)]
 

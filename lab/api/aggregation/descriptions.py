@@ -1,7 +1,6 @@
-"""The aggregated servers' part of OpenAPI: without it kubectl explain does not find their kinds.
+"""Fetch the OpenAPI documents of aggregated servers, which kubectl explain needs.
 
-The index of v3 names documents; the documents themselves are passed on like any other request. v2 is one
-document, into which theirs are merged.
+For v3, only the index is merged and the documents are proxied. The v2 documents are merged into one.
 """
 
 from __future__ import annotations
@@ -28,12 +27,12 @@ class Descriptions:
         self._availability = availability
 
     async def entries(self) -> dict[str, Object]:
-        """The entry of each group version whose server answers, by its key in the index."""
+        """Return the v3 index entries of all available aggregated group versions."""
         asked = [self._ask(members) for members in self._servers()]
         return {key: entry for found in await asyncio.gather(*asked) for key, entry in found.items()}
 
     async def documents(self) -> dict[tuple[str, ...], bytes]:
-        """The v2 document of each server that answers, under the beginnings of its paths."""
+        """Return each available server's v2 document, keyed by its path prefixes."""
         servers = self._servers()
         texts = await asyncio.gather(*(self._get(members, WHOLE) for members in servers))
         return {
@@ -43,7 +42,7 @@ class Descriptions:
         }
 
     def _servers(self) -> list[list[Object]]:
-        """The APIServices that answer, by the server behind them."""
+        """Return the available APIServices, grouped by server."""
         servers: dict[tuple[str, ...], list[Object]] = {}
         for item in self._registry.items(RESOURCE):
             if self._availability.is_available(item["metadata"]["name"]):
@@ -53,7 +52,7 @@ class Descriptions:
         return list(servers.values())
 
     async def _ask(self, api_services: list[Object]) -> dict[str, Object]:
-        """What one server has of the group versions that it was given."""
+        """Fetch one server's v3 index entries for the given APIServices."""
         keys = {f"apis/{item['spec']['group']}/{item['spec']['version']}" for item in api_services}
         try:
             index = msgspec.json.decode(
@@ -64,7 +63,7 @@ class Descriptions:
         return {key: entry for key, entry in index.get("paths", {}).items() if key in keys}
 
     async def _get(self, api_services: list[Object], path: str) -> bytes:
-        """What the server answers; nothing if it does not, or not in time."""
+        """GET a path from the server. Returns empty bytes on failure or timeout."""
         try:
             backend = self._backends.resolve(api_services[0])
             async with self._backends.session.get(
@@ -73,6 +72,7 @@ class Descriptions:
                 server_hostname=backend.server_name,
                 headers={"X-Remote-User": "system:kube-aggregator", "X-Remote-Group": "system:masters"},
                 timeout=_TIMEOUT,
+                auto_decompress=True,  # servers compress large documents
             ) as response:
                 text = bytearray()
                 async for chunk in response.content.iter_chunked(1 << 16):

@@ -7,7 +7,7 @@ from apiserver.server import ApiServer
 from lab.api.aggregation.availability import AUTOMANAGED, OWN_GROUP, RESOURCE
 from lab.api.reactor import Reactor
 
-# groupPriorityMinimum of Kubernetes 1.34. It decides whose "networkpolicies" kubectl means by that word.
+# groupPriorityMinimum of Kubernetes 1.34. kubectl uses it to resolve ambiguous names like "networkpolicies".
 _GROUP_PRIORITY = {
     "": 18000,
     "events.k8s.io": 17750,

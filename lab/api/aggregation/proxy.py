@@ -1,7 +1,7 @@
-"""Passes requests on to aggregated servers, streaming both ways.
+"""Proxy requests to aggregated servers, streaming in both directions.
 
-The user goes along in X-Remote-User, X-Remote-Group and X-Remote-Extra-*, which the server believes because
-our client certificate is of the front-proxy CA; the user's own credentials stay here.
+The user's credentials are replaced by X-Remote-User, X-Remote-Group and X-Remote-Extra-* headers. The server
+trusts them because the front-proxy CA signed the proxy's client certificate.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from apiserver.auth import User
 from apiserver.errors import StatusError, unavailable
 from apiserver.request import Context
 from lab.api.aggregation.availability import Availability
-from lab.api.aggregation.backends import Backend, BackendError, Backends, complaint
+from lab.api.aggregation.backends import Backend, BackendError, Backends, format_call_error
 
 _HOP = frozenset(
     (
@@ -36,12 +36,12 @@ _HOP = frozenset(
         "content-length",
     )
 )
-_PATIENCE = 60.0  # seconds until an answer begins, as kube-apiserver's for requests that are no watches
-_LITTLE_PATIENCE = 2.0  # with a server that did not answer when it was last asked
+_PATIENCE = 60.0  # seconds to wait for response headers, as in kube-apiserver for non-watch requests
+_LITTLE_PATIENCE = 2.0  # if the server's last probe failed
 
 
 class AggregatingProxy:
-    """The API server's fallback: answers for group versions that an APIService gives to another server."""
+    """The fallback handler that proxies group versions delegated by an APIService."""
 
     def __init__(self, backends: Backends, availability: Availability) -> None:
         self._backends = backends
@@ -83,7 +83,7 @@ class AggregatingProxy:
                 )
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             self._availability.check(name)
-            text = complaint(error)
+            text = format_call_error(error)
             raise unavailable(f"error trying to reach service of APIService {name}: {text}") from None
         try:
             return await _answer(request, upstream)
@@ -141,7 +141,7 @@ async def _answer(request: web.BaseRequest, upstream: aiohttp.ClientResponse) ->
             await response.write(chunk)
         await response.write_eof()
     except (aiohttp.ClientError, ConnectionError, asyncio.IncompleteReadError):
-        # One side has gone in the middle of a stream: the other learns it by the connection's end.
+        # One side disconnected mid-stream. Abort the connection so that the other notices.
         if request.transport is not None:
             request.transport.abort()
     return response

@@ -1,1 +1,1 @@
-"""What a cluster's controllers do about the objects: each observes the registry and writes through it."""
+"""Built-in controllers. Each observes the registry and writes through it."""

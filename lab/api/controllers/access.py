@@ -33,7 +33,7 @@ class AccessController:
             self._rbac.binding_changed(namespace, name, new)
 
     def _aggregate(self) -> None:
-        """Queued again by its own writes: aggregated roles are aggregated in turn (view, edit, admin)."""
+        """Recompute aggregated ClusterRoles. Each write requeues this, resolving view, edit, admin chains."""
         roles = sorted(self._registry.items(_CLUSTER_ROLES), key=lambda role: role["metadata"]["name"])
         for role in roles:
             selectors = role.get("aggregationRule", {}).get("clusterRoleSelectors")

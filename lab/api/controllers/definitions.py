@@ -1,4 +1,4 @@
-"""CustomResourceDefinitions: names accepted, established, served; and cleaned up after when they go."""
+"""The CRD controller: accept names, serve versions and delete custom resources with their CRD."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Withdraw = Callable[[str, str, str], None]  # group, version, plural
 
 
 class DefinitionController:
-    """``serve`` and ``withdraw`` put a version on the API and take it off."""
+    """Reconciles CRDs. ``serve`` registers a version with the API server and ``withdraw`` removes it."""
 
     def __init__(self, registry: Registry, reactor: Reactor, serve: Serve, withdraw: Withdraw) -> None:
         self._registry = registry
@@ -42,6 +42,11 @@ class DefinitionController:
             if definition is not None and definition["metadata"].get("deletionTimestamp"):
                 self._reactor.soon(("definition", name), lambda: self._sync(name))
 
+    def sync_all(self) -> None:
+        """Register the kinds of all CRDs now, without running any other controller."""
+        for definition in list(self._registry.items(RESOURCE)):
+            self._sync(definition["metadata"]["name"])
+
     def _sync(self, name: str) -> None:
         definition = self._registry.get(RESOURCE, "", name)
         if definition is None:
@@ -61,7 +66,7 @@ class DefinitionController:
         versions = [v for v in definition["spec"]["versions"] if v.get("served")]
         before = self._served.get(name, {})
         storage = next((v["name"] for v in definition["spec"]["versions"] if v.get("storage")), "")
-        ordered = sorted(versions, key=lambda v: v["name"] == storage)  # the last one added is the registry's
+        ordered = sorted(versions, key=lambda v: v["name"] == storage)  # the registry keeps the last added
         for version in ordered:
             kind = CustomKind(definition, version)
             self._registry.add_kind(kind)
@@ -149,7 +154,7 @@ class DefinitionController:
         kind = self._registry.kinds[RESOURCE]
         self._registry.update(kind, "", name, change, subresource=subresource, unconditional=True)
 
-    # --- the end ---
+    # --- deletion ---
 
     def _clean_up(self, name: str, definition: Object) -> None:
         kind = self._registry.kinds.get(name)
@@ -163,7 +168,7 @@ class DefinitionController:
                     gone = error.code == 404
                 left += not gone
         if left:
-            return  # objects with finalizers: this runs again when one goes
+            return  # finalizers are pending; each object's removal requeues this
 
         def release(obj: Object, _version: int) -> Object:
             obj["metadata"]["finalizers"] = [f for f in obj["metadata"].get("finalizers", ()) if f != CLEANUP]

@@ -1,4 +1,4 @@
-"""Endpoints and EndpointSlices: which pods stand behind a Service, and at which of their ports."""
+"""The Endpoints and EndpointSlice controller."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _MANAGER = "endpointslice-controller.k8s.io"
 
 
 class EndpointController:
-    """Endpoints and EndpointSlices of Services with selectors."""
+    """Maintains the Endpoints and EndpointSlices of Services that have selectors."""
 
     def __init__(self, registry: Registry, reactor: Reactor) -> None:
         self._registry = registry
@@ -82,7 +82,7 @@ class EndpointController:
         ]
 
     def _write_endpoints(self, service: Object, pods: list[Object]) -> None:
-        """Each port with the addresses that have it; ports of the same addresses share a subset."""
+        """Write the Service's Endpoints. Ports with the same addresses share a subset."""
         family = (service["spec"].get("ipFamilies") or ["IPv4"])[0]
         having: dict[str, tuple[Object, list[tuple[bool, Object]]]] = {}
         for pod in pods:
@@ -114,7 +114,7 @@ class EndpointController:
         self._put("endpoints", body)
 
     def _write_slices(self, service: Object, pods: list[Object]) -> None:
-        """One slice for each set of ports that pods have: a named port may be another number in each."""
+        """Write one EndpointSlice per distinct port set, since named ports can differ between Pods."""
         namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
         present = self._slices(namespace, name)
         families = service["spec"].get("ipFamilies") or ["IPv4"]
@@ -191,7 +191,7 @@ def _ready(pod: Object) -> bool:
 
 
 def _ports(service: Object, pod: Object) -> list[Object]:
-    """The service's ports as this pod has them; a named target that the pod lacks is left out."""
+    """Resolve the Service's target ports for a Pod, omitting named ports that it lacks."""
     found: list[Object] = []
     for port in service["spec"].get("ports", ()):
         target: Any = port.get("targetPort")
@@ -207,7 +207,7 @@ def _ports(service: Object, pod: Object) -> list[Object]:
 
 
 def _number(pod: Object, name: str, protocol: str) -> int | None:
-    """Of a port by its name; sidecars (init containers that restart always) have ports like any container."""
+    """Resolve a named port in a Pod's containers and sidecars (restartable init containers)."""
     sidecars = [c for c in pod["spec"].get("initContainers", ()) if c.get("restartPolicy") == "Always"]
     for container in [*pod["spec"].get("containers", ()), *sidecars]:
         for port in container.get("ports", ()):
@@ -219,8 +219,10 @@ def _number(pod: Object, name: str, protocol: str) -> int | None:
 def _slice_names(
     service: str, family: str, wanted: list[list[Object]], present: list[Object]
 ) -> tuple[list[str], list[Object]]:
-    """A name for the slice of each set of ports, and the slices that nobody needs. Those that are there keep
-    their ports where they can: who watches them then sees nothing go and come."""
+    """Return a slice name for each port set, and the existing slices that are no longer needed.
+
+    Existing slices keep their ports where possible, to avoid churn for watchers.
+    """
     free = [each for each in present if each["addressType"] == family]
     names: list[str] = [""] * len(wanted)
     for same in (True, False):

@@ -1,8 +1,7 @@
-"""Collection by ownerReferences: background, foreground, orphan.
+"""Garbage collection by ownerReferences, with background, foreground and orphan propagation.
 
-The graph keeps, for each owner's uid, the keys of its dependents. A dependent goes when its last owner has
-gone; an owner with the finalizer foregroundDeletion waits for the dependents that block it; one with the
-finalizer orphan lets go of its dependents first. References to owners that never existed count as gone ones.
+A dependent is deleted after its last owner. An owner with the foregroundDeletion finalizer waits for blocking
+dependents; one with the orphan finalizer releases them first. Owners that never existed count as deleted.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ class GarbageCollector:
             self._reactor.soon(("owner", *key), lambda: self._sync_owner(key))
 
     def _owner_soon(self, dependent: Object | None, uid: str) -> None:
-        """A dependent has gone: an owner that waits for it may go on."""
+        """Queue the owner of a removed dependent, since its deletion may now proceed."""
         for reference in (dependent or {}).get("metadata", {}).get("ownerReferences", ()):
             if reference.get("uid") == uid:
                 owner = self._find(reference, (dependent or {})["metadata"].get("namespace", ""))
@@ -69,7 +68,7 @@ class GarbageCollector:
         self._reactor.soon(("dependent", *key), lambda: self._sync_dependent(key))
 
     def _find(self, reference: Object, namespace: str) -> Key | None:
-        """The key of the referenced object, if it is here under that uid."""
+        """Return the key of the referenced object if it exists with that UID."""
         kind = self._registry.kind_of(reference.get("apiVersion", ""), reference.get("kind", ""))
         if kind is None:
             return None
@@ -83,7 +82,7 @@ class GarbageCollector:
         return self._registry.kind_of(reference.get("apiVersion", ""), reference.get("kind", "")) is not None
 
     def _sync_dependent(self, key: Key) -> None:
-        """Deletes an object whose owners have all gone, or takes the gone ones off its list."""
+        """Delete an object whose owners are all deleted; otherwise drop its dangling references."""
         resource, namespace, name = key
         obj = self._registry.get(*key)
         kind = self._registry.kinds.get(resource)
@@ -95,7 +94,7 @@ class GarbageCollector:
         alive, waiting = [], False
         for reference in references:
             if not self._known_kind(reference):
-                alive.append(reference)  # of a kind that is not served here: not ours to judge
+                alive.append(reference)  # the kind is not served, so assume the owner exists
                 continue
             owner = self._find(reference, namespace)
             if owner is None:

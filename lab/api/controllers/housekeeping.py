@@ -1,4 +1,4 @@
-"""What a cluster clears away in time: events an hour after their last write, pods whose node is gone."""
+"""Delete Events an hour after their last update, and Pods whose Node no longer exists."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from apiserver.resources import Object
 from lab.api.reactor import Reactor
 
 EVENT_LIFE = datetime.timedelta(hours=1)
-NODE_QUARANTINE = 5.0  # seconds: a node that is registered anew keeps its pods
+NODE_QUARANTINE = 5.0  # seconds in which a Node can re-register and keep its Pods
 UNKNOWN_QUARANTINE = 40.0  # seconds for a node that was never there, as the pod garbage collector's
 _SWEEP = 60.0
 
@@ -22,7 +22,7 @@ class Housekeeping:
     def __init__(self, registry: Registry, reactor: Reactor) -> None:
         self._registry = registry
         self._reactor = reactor
-        # Nodes that are missing, and whether only for the ending.
+        # Scheduled checks: (missing Node, whether only terminating Pods are affected).
         self._expected: set[tuple[str, bool]] = set()
         self._events: dict[str, datetime.datetime] = {}  # by uid: when each was written last
         registry.observe(self._observe)
@@ -39,7 +39,7 @@ class Housekeeping:
                 self._events.pop(old["metadata"]["uid"], None)
 
     def _look(self, pod: Object) -> None:
-        """A pod of a node that is not there: one that is being deleted has nobody to confirm its end."""
+        """Schedule cleanup if the Pod's Node is missing, since no kubelet can confirm its termination."""
         node = pod.get("spec", {}).get("nodeName")
         if node and self._registry.get("nodes", "", node) is None:
             ending = bool(pod["metadata"].get("deletionTimestamp"))
@@ -49,7 +49,7 @@ class Housekeeping:
         try:
             loop = asyncio.get_running_loop()
         except RuntimeError:
-            return  # nothing is served yet: the first sweep sees to it
+            return  # not serving yet; the first sweep handles it
         if (node, ending) not in self._expected:
             self._expected.add((node, ending))
             loop.call_later(seconds, self._node_gone_soon, node, ending)
@@ -59,7 +59,7 @@ class Housekeeping:
         self._reactor.soon(("node-gone", name, ending), lambda: self._node_gone(name, ending))
 
     def _node_gone(self, name: str, ending: bool) -> None:
-        """Nobody is left who could confirm the pods' end; ``ending``: of those that are being deleted."""
+        """Force-delete a missing Node's Pods; with ``ending``, only those already terminating."""
         if self._registry.get("nodes", "", name) is not None:
             return
         for pod in list(self._registry.items("pods")):
@@ -79,7 +79,7 @@ class Housekeeping:
                 raise
 
     async def run(self) -> None:
-        """Sweeps once a minute."""
+        """Delete expired Events and the Pods of missing Nodes once a minute, until cancelled."""
         while True:
             self._reactor.soon("sweep-pods", self._sweep_pods)
             await asyncio.sleep(_SWEEP)

@@ -1,7 +1,6 @@
-"""Namespaces: their end, and what each has from the start (a ServiceAccount, the cluster's CA).
+"""The Namespace controller: create the default ServiceAccount and CA ConfigMap, and handle deletion.
 
-A namespace that is being deleted stays, Terminating, until everything in it is gone; objects with finalizers
-hold it up, and its conditions say so.
+A deleted Namespace stays Terminating until it is empty. Its conditions list any blocking finalizers.
 """
 
 from __future__ import annotations
@@ -73,7 +72,7 @@ class NamespaceController:
             )
 
     def _empty(self, name: str) -> None:
-        """Deletes the contents; when nothing is left, the namespace itself."""
+        """Delete a Namespace's objects, and the Namespace itself once it is empty."""
         registry = self._registry
         remaining: dict[str, int] = {}
         finalizers: dict[str, int] = {}

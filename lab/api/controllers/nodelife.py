@@ -1,4 +1,4 @@
-"""Nodes whose kubelet has fallen silent are not Ready, and neither are their pods."""
+"""Mark a Node and its Pods not Ready when its kubelet stops sending heartbeats."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from apiserver.documents.registry import Registry
 from apiserver.resources import Object
 from lab.api.reactor import Reactor
 
-GRACE = 40.0  # seconds without a sign of life, long kube-controller-manager's node-monitor-grace-period
+GRACE = 40.0  # seconds without a heartbeat; the former default of node-monitor-grace-period
 _LEASES, _NAMESPACE = "leases.coordination.k8s.io", "kube-node-lease"
 _LOOK = 5.0
 
 
-class NodeLife:
-    """Follows the Leases that kubelets renew; nodes without one (made by hand) are left alone."""
+class NodeLifecycleController:
+    """Watches kubelet Leases. Manually created Nodes without a Lease are ignored."""
 
     def __init__(self, registry: Registry, reactor: Reactor) -> None:
         self._registry = registry
         self._reactor = reactor
-        self._renewed: dict[str, float] = {}  # by node, by this process's clock: no two are compared
+        self._renewed: dict[str, float] = {}  # by node; local time, to avoid clock skew
         registry.observe(self._observe)
 
     def _observe(self, kind: Kind, old: Object | None, new: Object | None) -> None:
@@ -76,6 +76,6 @@ class NodeLife:
 
 
 def _status(obj: Object) -> str:
-    """Of its condition Ready."""
+    """Return the status of the object's Ready condition."""
     conditions = obj.get("status", {}).get("conditions", ())
     return next((str(c.get("status")) for c in conditions if c.get("type") == "Ready"), "")

@@ -1,7 +1,7 @@
-"""Nodes: a pod CIDR for each, and a scheduler that deals pods out to them.
+"""Pod CIDR allocation and a round-robin scheduler.
 
-The scheduler takes the Ready nodes in turn, among those that the pod's nodeSelector, the nodes' taints and
-spec.unschedulable leave; a pod that fits nowhere stays Pending with the condition PodScheduled False.
+The scheduler uses Ready Nodes and honors nodeSelector, taints and spec.unschedulable. A Pod that fits no Node
+stays Pending with PodScheduled False.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ NODE_BITS = {4: 24, 6: 64}  # kube-controller-manager's default mask sizes
 
 
 class NodeIpam:
-    """Gives each node one CIDR of each family of the cluster."""
+    """Allocates one Pod CIDR per IP family to each Node."""
 
     def __init__(self, registry: Registry, reactor: Reactor, cluster_cidrs: Sequence[Network]) -> None:
         self._registry = registry
@@ -106,16 +106,18 @@ class Scheduler:
         if not fitting:
             why = _summary(pod, nodes)
             self._refuse(namespace, name, why)
-            self._tell(pod, "Warning", "FailedScheduling", why)
+            self._record_event(pod, "Warning", "FailedScheduling", why)
             return
         chosen = fitting[self._turn % len(fitting)]
         self._turn += 1
         bind(self._registry, namespace, name, chosen)
-        self._tell(pod, "Normal", "Scheduled", f"Successfully assigned {namespace}/{name} to {chosen}")
+        self._record_event(
+            pod, "Normal", "Scheduled", f"Successfully assigned {namespace}/{name} to {chosen}"
+        )
 
-    def _tell(self, pod: Object, type_: str, reason: str, message: str) -> None:
+    def _record_event(self, pod: Object, type_: str, reason: str, message: str) -> None:
         action = "Binding" if reason == "Scheduled" else "Scheduling"
-        self._recorder.tell(self._registry.kinds["pods"], pod, type_, reason, message, action)
+        self._recorder.record(self._registry.kinds["pods"], pod, type_, reason, message, action)
 
     def _refuse(self, namespace: str, name: str, message: str) -> None:
         def change(obj: Object, _version: int) -> Object:
@@ -202,7 +204,7 @@ def _affinity_fits(pod: Object, node: Object) -> bool:
 
 
 def _why_not(pod: Object, node: Object) -> str:
-    """Why the pod cannot go to the node; empty if it can."""
+    """Return why the Pod cannot be scheduled on the Node, or an empty string if it can."""
     if not _ready(node):
         return "node(s) were not ready"
     if node.get("spec", {}).get("unschedulable"):

@@ -1,7 +1,4 @@
-"""Events that the API's own controllers tell of objects, as a cluster's components do.
-
-One Event for one story: what is told again counts in its series.
-"""
+"""Record Events for the built-in controllers. A repeated Event increments its series count."""
 
 from __future__ import annotations
 
@@ -23,22 +20,22 @@ class Recorder:
     def __init__(self, registry: Registry, component: str) -> None:
         self._registry = registry
         self._component = component
-        self._told: dict[_Story, tuple[str, str]] = {}  # the Event that tells it: namespace and name
+        self._recorded: dict[_Story, tuple[str, str]] = {}  # namespace and name of the existing Event
 
-    def tell(self, kind: Kind, obj: Object, type_: str, reason: str, message: str, action: str) -> None:
-        """``type_`` is Normal or Warning; an Event that cannot be written is not missed."""
+    def record(self, kind: Kind, obj: Object, type_: str, reason: str, message: str, action: str) -> None:
+        """Record an Event, ignoring write failures. ``type_`` is Normal or Warning."""
         metadata = obj["metadata"]
         story = (metadata.get("uid", ""), type_, reason, message)
-        known = self._told.get(story)
+        known = self._recorded.get(story)
         try:
             if known is not None and self._registry.get("events", *known) is not None:
                 self._again(*known)
             else:
-                self._told[story] = self._first(kind, obj, type_, reason, message, action)
+                self._recorded[story] = self._first(kind, obj, type_, reason, message, action)
         except StatusError:
-            return  # its namespace is going, say
-        while len(self._told) > _REMEMBERED:
-            del self._told[next(iter(self._told))]
+            return  # for example, the Namespace is terminating
+        while len(self._recorded) > _REMEMBERED:
+            del self._recorded[next(iter(self._recorded))]
 
     def _first(
         self, kind: Kind, obj: Object, type_: str, reason: str, message: str, action: str

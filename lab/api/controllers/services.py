@@ -1,4 +1,4 @@
-"""Services: their cluster IPs and node ports."""
+"""Allocate ClusterIPs and NodePorts to Services."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _NODE_PORTS = range(30000, 32768)
 
 
 class ServiceAddresses:
-    """Admission: gives Services their addresses and node ports, from what no other Service has."""
+    """An admission plugin that allocates unused cluster IPs and node ports to Services."""
 
     def __init__(self, registry: Registry, service_cidrs: Sequence[Network]) -> None:
         self._registry = registry

@@ -1,1 +1,1 @@
-"""Custom resources: structural schemas, printer columns, the kinds that definitions bring to life."""
+"""Custom resources: structural schemas, printer columns and the kinds that CRDs define."""

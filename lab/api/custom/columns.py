@@ -1,4 +1,4 @@
-"""additionalPrinterColumns: the small JSONPath that they use, and how the values become cells."""
+"""Evaluate a CRD's additionalPrinterColumns: parse their JSONPath subset and format the table cells."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ Step = Callable[[list[Any]], list[Any]]
 
 
 class PathError(ValueError):
-    """A JSONPath that this reader does not know."""
+    """An unsupported JSONPath."""
 
 
 def _member(name: str) -> Step:
@@ -59,7 +59,7 @@ def _filter(key: str, wanted: str) -> Step:
 
 @functools.lru_cache(maxsize=512)
 def parse(path: str) -> tuple[Step, ...]:
-    """The steps of `.a.b[0].c[?(@.type=="X")].d`. PathError for anything else."""
+    """Parse a JSONPath such as `.a.b[0].c[?(@.type=="X")].d` into steps. Raises PathError."""
     steps: list[Step] = []
     position = 0
     while position < len(path):
@@ -86,7 +86,7 @@ def find(path: str, obj: Any) -> list[Any]:
 
 
 def cell(kind: str, values: list[Any], now: datetime.datetime) -> Any:
-    """The cell of a column of that type; None where there is nothing or nothing that fits."""
+    """Convert the first value to a cell of the column's type; None if missing or of the wrong type."""
     if not values or values[0] is None:
         return None
     value = values[0]

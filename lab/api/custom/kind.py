@@ -1,4 +1,4 @@
-"""The kind that one version of a CustomResourceDefinition brings to life."""
+"""The Kind for one version of a CustomResourceDefinition."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _AGE = [{"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp
 
 
 class CustomKind(Kind):
-    """Everything is read from the definition; a changed definition makes a new CustomKind."""
+    """A Kind derived from a CRD version. A CRD update creates a new instance."""
 
     custom = True
     tracks_generation = True
@@ -50,7 +50,7 @@ class CustomKind(Kind):
         self._ruled_schema = {**self.schema, "properties": declared}
         stored = next((v["name"] for v in spec["versions"] if v.get("storage")), self.version)
         asked = spec.get("conversion", {}).get("strategy") == "Webhook"
-        self.converted_from = stored if asked and stored != self.version else ""  # by a webhook, from this
+        self.converted_from = stored if asked and stored != self.version else ""  # webhook source version
         if version.get("deprecated"):
             self.deprecation = version.get("deprecationWarning") or _deprecation(spec, self)
         self._preserve = bool(spec.get("preserveUnknownFields"))
@@ -99,7 +99,7 @@ class CustomKind(Kind):
             rules.validate(self._ruled_schema, whole, before, errors)
 
     def _whole(self, obj: Object) -> Object:
-        """The object as schema and rules see it: of the metadata only its names."""
+        """Return the object for validation, with metadata reduced to name and generateName."""
         names = {key: obj["metadata"][key] for key in ("name", "generateName") if key in obj["metadata"]}
         return {**obj, "apiVersion": self.api_version, "kind": self.kind, "metadata": names}
 
@@ -126,7 +126,7 @@ class CustomKind(Kind):
 
 
 def _deprecation(spec: Object, kind: Kind) -> str:
-    """The warning for a deprecated version that brings none of its own."""
+    """Return the default warning for a deprecated version."""
     warning = f"{kind.api_version} {kind.kind} is deprecated"
     newer = [v["name"] for v in spec["versions"] if v.get("served") and not v.get("deprecated")]
     return f"{warning}; use {kind.group}/{newer[0]} {kind.kind}" if newer else warning

@@ -1,7 +1,6 @@
-"""Patterns of schemas: Go's regular expressions, which RE2 reads and matches in linear time.
+"""Match schema patterns with RE2, which has kube-apiserver's syntax and runs in linear time.
 
-Whoever may create a definition writes these; Python's own engine backtracks, and `(a+)+$` would hold the
-process for as long as its author likes. RE2 is the syntax that kube-apiserver has.
+Patterns come from CRD authors. With Python's backtracking engine, `(a+)+$` could hang the process.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ _MEMORY = 1 << 20  # bytes of a compiled pattern, its automaton included
 
 
 class PatternError(ValueError):
-    """A pattern that is none of RE2's, or too large."""
+    """A pattern is not valid RE2 or is too large."""
 
 
 def _options() -> Any:
@@ -27,7 +26,7 @@ def _options() -> Any:
 
 @functools.lru_cache(maxsize=512)
 def compiled(pattern: str) -> Any:
-    """The pattern, ready to search. Raises PatternError."""
+    """Compile a pattern. Raises PatternError."""
     try:
         return re2.compile(pattern, _options())
     except (re2.error, UnicodeError) as problem:

@@ -1,9 +1,7 @@
-"""x-kubernetes-validations: which rules of a schema concern which values, and what kube-apiserver says of
-those that do not hold (Kubernetes 1.34, validation rules of CustomResourceDefinitions).
+"""Evaluate x-kubernetes-validations rules, with the error messages of kube-apiserver 1.34.
 
-Values are given to CEL as its types of the schema: numbers as doubles, properties under names that are
-identifiers. Rules that name `oldSelf` are only asked where there is an old value: not in lists whose items
-cannot be told apart.
+Values are converted to CEL types according to the schema, and property names are escaped. Rules that use
+`oldSelf` run only where an old value exists, which excludes lists whose items have no keys.
 """
 
 from __future__ import annotations
@@ -14,7 +12,7 @@ from typing import Any, NamedTuple
 
 from apiserver.documents.fielderrors import FieldErrors
 from apiserver.errors import FieldError
-from lab.api.custom.expressions import ENGINE, Asked, BudgetError
+from lab.api.custom.expressions import ENGINE, BudgetError, RuleInput
 
 Schema = dict[str, Any]
 KEY = "x-kubernetes-validations"
@@ -45,8 +43,8 @@ _REASONS = frozenset(
 )
 
 
-class Concern(NamedTuple):
-    """A rule and a value that it is about."""
+class BoundRule(NamedTuple):
+    """A CEL validation rule and the value that it applies to."""
 
     rule: Schema
     path: str
@@ -56,7 +54,7 @@ class Concern(NamedTuple):
 
 
 def found_in(schema: Any, path: str = "") -> Iterator[tuple[str, int, Schema]]:
-    """Every rule of a schema, with the path of what carries it and its place there."""
+    """Yield (schema path, index, rule) for every rule in a schema."""
     if not isinstance(schema, dict):
         return
     for i, rule in enumerate(schema.get(KEY) or ()):
@@ -72,7 +70,7 @@ def mentions_old(rule: Schema) -> bool:
 
 
 def identifier(name: str) -> str | None:
-    """The name of a property in CEL, or None when it has none."""
+    """Return a property's escaped CEL name, or None if it cannot be escaped."""
     if _RESERVED.fullmatch(name):
         return f"__{name}__"
     for sign, word in _SIGNS:
@@ -81,7 +79,7 @@ def identifier(name: str) -> str | None:
 
 
 def typed(schema: Schema, value: Any) -> Any:
-    """The value as CEL has it."""
+    """Convert a value to its CEL representation according to the schema."""
     if isinstance(value, dict):
         properties = schema.get("properties") or {}
         additional = schema.get("additionalProperties")
@@ -102,15 +100,15 @@ def typed(schema: Schema, value: Any) -> Any:
     return value
 
 
-def concerns(schema: Schema, value: Any, old: Any, path: str = "") -> Iterator[Concern]:
-    """The rules that are to be asked about a value. ``old`` is `_NOTHING` where there is none."""
+def concerns(schema: Schema, value: Any, old: Any, path: str = "") -> Iterator[BoundRule]:
+    """Yield the rules that apply to a value and its children. ``old`` is `_NOTHING` if absent."""
     if value is None:
         return
     for rule in schema.get(KEY) or ():
         if not mentions_old(rule):
-            yield Concern(rule, path, schema.get("type", ""), typed(schema, value), _NOTHING)
+            yield BoundRule(rule, path, schema.get("type", ""), typed(schema, value), _NOTHING)
         elif old is not _NOTHING and old is not None:
-            yield Concern(rule, path, schema.get("type", ""), typed(schema, value), typed(schema, old))
+            yield BoundRule(rule, path, schema.get("type", ""), typed(schema, value), typed(schema, old))
     if isinstance(value, dict):
         before = old if isinstance(old, dict) else {}
         properties, additional = schema.get("properties") or {}, schema.get("additionalProperties")
@@ -142,14 +140,16 @@ def _by_keys(schema: Schema, old: Any) -> dict[Any, Any]:
 
 
 def validate(schema: Schema, value: Any, old: Any, errors: FieldErrors) -> None:
-    """Adds what the rules say, unless the object is too broken to ask. ``old`` None: a new object."""
+    """Add rule violations to ``errors``, unless schema errors block evaluation. ``old`` is None on create."""
     if any(error.reason in _BLOCKING for error in errors):
         errors.invalid("<nil>", None, _UNCHECKED)
         return
     listed = list(concerns(schema, value, _NOTHING if old is None else old))
     if not listed:
         return
-    asked = [Asked(c.rule.get("rule", ""), c.rule.get("messageExpression", ""), _values(c)) for c in listed]
+    asked = [
+        RuleInput(c.rule.get("rule", ""), c.rule.get("messageExpression", ""), _values(c)) for c in listed
+    ]
     try:
         verdicts = ENGINE.evaluate(asked)
     except BudgetError:
@@ -160,14 +160,14 @@ def validate(schema: Schema, value: Any, old: Any, errors: FieldErrors) -> None:
             errors.append(_error(concern, verdict.result, verdict.message))
 
 
-def _values(concern: Concern) -> dict[str, Any]:
+def _values(concern: BoundRule) -> dict[str, Any]:
     values = {"self": concern.value}
     if concern.old is not _NOTHING:
         values["oldSelf"] = concern.old
     return values
 
 
-def _error(concern: Concern, result: bool | str, made: str | None) -> FieldError:
+def _error(concern: BoundRule, result: bool | str, made: str | None) -> FieldError:
     rule = concern.rule
     path = f"{concern.path}{rule.get('fieldPath', '')}".lstrip(".") or "<nil>"
     message = (rule.get("message") or "").strip() or f"failed rule: {rule.get('rule', '').strip()}"
@@ -197,7 +197,7 @@ def _error(concern: Concern, result: bool | str, made: str | None) -> FieldError
 
 
 def check_rules(schema: Schema, path: str, errors: FieldErrors) -> None:
-    """Of a definition: rules that can be read, with a message where their text would not do as one."""
+    """Validate a CRD's rules: they must compile, and multi-line rules need a message."""
     listed = list(found_in(schema))
     if not listed:
         return

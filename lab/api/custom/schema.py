@@ -72,7 +72,7 @@ def apply_defaults(schema: Schema, value: Any) -> None:
 
 
 def drop_nulls(schema: Schema, value: Any) -> None:
-    """Nulls where the schema wants a value are dropped before validation, as kube-apiserver does on write."""
+    """Drop nulls of non-nullable fields that have a default, before validation."""
     if isinstance(value, list):
         for item in value:
             drop_nulls(schema.get("items") or {}, item)

@@ -1,7 +1,7 @@
-"""Validation of a value against a structural schema, with kube-apiserver's words.
+"""Validate a value against a structural schema, with kube-apiserver's error messages.
 
-Written out instead of handed to a JSON-schema library: the messages are part of the API (field paths, "in
-body should match '…'"), the formats are Kubernetes' own, and a value is walked once.
+A JSON Schema library does not fit: messages and field paths are part of the API, the formats are specific to
+Kubernetes, and each value should be traversed only once.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ def _is_base64(text: str) -> bool:
     return True
 
 
-# By RE2, because numbers may be as long as a client likes.
+# Matched with RE2, because clients control the input length.
 _GO_DURATION = r"^[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h))+)$"
 _SPOKEN_DURATION = (  # "2 days", and any text that has one in it
     r"(?i)\d\s*(ns|nano|us|µs|micro|ms|milli|s|sec|m|min|h|hr|hour|d|day|w|wk|week)([^a-z]|$)"
@@ -125,7 +125,7 @@ def _fits(actual: str, wanted: str, value: Any) -> bool:
 
 
 def validate(schema: Schema, value: Any, path: str, errors: FieldErrors) -> None:
-    """Adds what is wrong with the value; paths are those of Kubernetes (`spec.a[0].b`)."""
+    """Add the value's schema violations to ``errors``, with paths such as `spec.a[0].b`."""
     if value is None and schema.get("nullable"):
         return
     actual = _type_of(value)
@@ -159,7 +159,7 @@ def _validate_enum(schema: Schema, value: Any, path: str, errors: FieldErrors) -
 def _validate_string(schema: Schema, value: str, path: str, errors: FieldErrors) -> None:
     longest, shortest = schema.get("maxLength"), schema.get("minLength")
     pattern = schema.get("pattern")
-    if longest is not None and len(value) > longest:  # of these three only the first is told
+    if longest is not None and len(value) > longest:  # only the first of these three is reported
         errors.too_long(path, longest)
     elif shortest is not None and len(value) < shortest:
         errors.invalid(path, value, f"{path} in body should be at least {shortest} chars long")
@@ -259,13 +259,16 @@ def _valid(schema: Schema, value: Any, path: str) -> bool:
 
 
 def _nearest(alternatives: list[Schema]) -> Schema:
-    """kube-apiserver takes the one that most kinds of checks apply to, the first among equals. A format is a
-    kind of its own; other differences have not been needed."""
+    """Pick the anyOf or oneOf branch whose errors to report when none matches.
+
+    kube-apiserver picks the first with the most kinds of checks. Here only the presence of a format is
+    compared, which has been sufficient.
+    """
     return max(alternatives, key=lambda part: "format" in part)
 
 
 def _validate_combinations(schema: Schema, value: Any, path: str, errors: FieldErrors) -> None:
-    """Where no alternative fits, what the nearest one lacks is told as well."""
+    """Validate allOf, anyOf, oneOf and not. If no alternative matches, add the closest one's errors."""
     for part in schema.get("allOf", ()):
         validate(part, value, path, errors)
     choices = schema.get("anyOf")

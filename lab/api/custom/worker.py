@@ -1,13 +1,12 @@
-"""The process that evaluates CEL, apart from the API: nothing else bounds what an expression costs.
+"""Evaluate CEL in a separate process, to limit its CPU time and memory.
 
-The engine is Google's own, CEL for C++: it counts iterations and matches in linear time, but a rule may still
-double a text thirty times over. So this process has little memory, and the kernel ends it when a request has
-taken its time; whoever asked starts another one. It ends with its standard input.
+cel-cpp limits iterations and matches in linear time, but a rule can still double a string thirty times. The
+kernel kills this process when a request times out; the client then starts another. It exits on EOF on stdin.
 
     ← {"compile": [rule, …]}                             → [error or null, …]
     ← {"evaluate": [[rule, message expression, values], …]} → [[true | false | error, message], …]
 
-One JSON document a line; `values` are the variables by name.
+`values` holds the variables as JSON text, since integers may be too large for MessagePack.
 """
 
 from __future__ import annotations
@@ -16,29 +15,31 @@ import functools
 import ipaddress
 import json
 import re
-import resource
 import signal
 import sys
+from contextlib import suppress
 from typing import Any
 
+from runtime import worker
+
 SECONDS = 1.0
-"""Of processor time for one request: about what kube-apiserver's cost budget for an object comes to."""
+"""The CPU time limit for one request, roughly equal to kube-apiserver's CEL cost budget for an object."""
 
 _MEMORY = 768 * 1024 * 1024
 _MISSING = re.compile(r'NOT_FOUND: Key not found in map : "(.*)"', re.DOTALL)
 
 
-def _limit() -> None:
-    resource.setrlimit(resource.RLIMIT_AS, (_MEMORY, _MEMORY))
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-
-
 @functools.cache
 def _environment() -> Any:
-    from cel_expr_python import cel
-    from cel_expr_python.ext import ext_math, ext_optional, ext_strings
+    try:
+        from cel_expr_python import cel
+        from cel_expr_python.ext import ext_math, ext_optional, ext_strings
+    except ModuleNotFoundError as error:
+        raise ModuleNotFoundError(
+            "CEL rules need the extra lab: run `pip install '.[lab]'` in a checkout, on Linux"
+        ) from error
 
-    # Of rules, and of match conditions of admission hooks.
+    # Variables of validation rules and of webhook match conditions.
     names = ("self", "oldSelf", "object", "oldObject", "request")
     variables = dict.fromkeys(names, cel.Type.DYN)
     extensions = [ext_strings.ExtStrings(), ext_math.ExtMath(), ext_optional.ExtOptional()]
@@ -48,7 +49,7 @@ def _environment() -> Any:
 
 
 def _is_cidr(text: str) -> bool:
-    """One of the functions that only kube-apiserver has."""
+    """Implement Kubernetes' isCIDR function."""
     address, _, length = text.partition("/")
     try:
         parsed = ipaddress.ip_address(address)
@@ -63,14 +64,14 @@ def _program(rule: str) -> Any:
     try:
         return _environment().compile(rule)
     except RuntimeError as error:
-        # Cross-type comparisons of literals, which kube-apiserver's checker takes and this one does not.
+        # kube-apiserver accepts cross-type comparisons of literals, but this type checker does not.
         if "undeclared reference" in str(error) or "no matching overload" not in str(error):
             raise
         return _environment().compile(rule, disable_check=True)
 
 
 def _complaint(text: str) -> str:
-    """In kube-apiserver's words where it has some."""
+    """Translate a CEL error to kube-apiserver's wording where possible."""
     missing = _MISSING.search(text)
     if missing is not None:
         return f"no such key: {missing[1]}"
@@ -94,7 +95,7 @@ def _compile(rule: str) -> str | None:
 
 
 def _value(rule: str, values: dict[str, Any]) -> Any:
-    """What the rule comes to; an error is text behind a prefix that no value has."""
+    """Evaluate a rule. An error is returned as an Exception, not raised."""
     try:
         result = _program(rule).eval(data=values)
         if result.type().name() == "ERROR":
@@ -116,20 +117,19 @@ def _evaluate(rule: str, message: str, values: dict[str, Any]) -> list[Any]:
     return [result, text if isinstance(text, str) else None]
 
 
+def _handle(request: dict[str, Any]) -> list[Any]:
+    asked = [(rule, message, json.loads(values)) for rule, message, values in request.get("evaluate", ())]
+    signal.setitimer(signal.ITIMER_PROF, SECONDS)
+    results = [*map(_compile, request.get("compile", ())), *(_evaluate(*each) for each in asked)]
+    signal.setitimer(signal.ITIMER_PROF, 0)
+    return results
+
+
 def main() -> None:
-    _limit()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # a terminal's, meant for the API
-    _environment()
-    for line in sys.stdin.buffer:
-        request = json.loads(line)
-        signal.setitimer(signal.ITIMER_PROF, SECONDS)
-        if "compile" in request:
-            answer: list[Any] = [_compile(rule) for rule in request["compile"]]
-        else:
-            answer = [_evaluate(*asked) for asked in request["evaluate"]]
-        signal.setitimer(signal.ITIMER_PROF, 0)
-        sys.stdout.buffer.write(json.dumps(answer).encode() + b"\n")
-        sys.stdout.buffer.flush()
+    worker.limit_resources(_MEMORY)
+    with suppress(ModuleNotFoundError):  # reported as the error of each rule
+        _environment()
+    worker.serve(_handle)
 
 
 if __name__ == "__main__":

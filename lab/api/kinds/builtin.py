@@ -1,4 +1,4 @@
-"""A kind of Kubernetes itself: its shape, its decoder and its columns come from tables."""
+"""The base class of built-in Kubernetes kinds."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from lab.api.schema.shape import BuiltInShape
 
 
 class BuiltIn(Kind):
-    """The shape comes from the type notation."""
+    """A kind whose schema comes from the `*.types` files."""
 
     type_name: ClassVar[str]
     table: ClassVar[tuple[Heading, ...]] = (NAME, AGE)

@@ -13,7 +13,9 @@ from lab.api.kinds.namespaces import Namespaces
 from lab.api.kinds.networkpolicies import NetworkPolicies
 from lab.api.kinds.nodes import Nodes
 from lab.api.kinds.pods import Pods
+from lab.api.kinds.servicecidrs import ServiceCIDRs
 from lab.api.kinds.services import Endpoints, EndpointSlices, Services
+from lab.api.kinds.statefulsets import StatefulSets
 
 
 def kinds() -> list[Kind]:
@@ -28,8 +30,10 @@ def kinds() -> list[Kind]:
         ServiceAccounts(),
         Services(),
         APIServices(),
+        StatefulSets(),
         SigningRequests(),
         NetworkPolicies(),
+        ServiceCIDRs(),
         ClusterRoleBindings(),
         ClusterRoles(),
         RoleBindings(),

@@ -1,5 +1,8 @@
-"""CertificateSigningRequests. Unlike kube-apiserver a lab has no signers of its own, removes no old requests,
-and lets whoever may write approval or status write both, for any signer."""
+"""CertificateSigningRequests.
+
+Unlike a real cluster, the lab has no signers and never deletes old requests. Permission to write either
+approval or status allows writing both, for any signer.
+"""
 
 from __future__ import annotations
 

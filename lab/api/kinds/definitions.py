@@ -65,7 +65,7 @@ class Definitions(BuiltIn):
         self._validate(obj, (), errors)
 
     def _validate(self, obj: Object, known: Sequence[Object], errors: FieldErrors) -> None:
-        """``known`` are schemas whose rules have been read before."""
+        """Validate a CRD. The CEL rules of ``known`` schemas are not compiled again."""
         spec = obj["spec"]
         group, names, versions = spec.get("group", ""), spec.get("names", {}), spec.get("versions", ())
         plural = names.get("plural", "")
@@ -183,7 +183,7 @@ def _validate_column(column: Object, path: str, errors: FieldErrors) -> None:
 
 
 def _validate_schema(schema: Any, path: str, root: bool, errors: FieldErrors) -> None:
-    """Structural rules: a type everywhere, known types, patterns that compile."""
+    """Check that a schema is structural: every field has a known type and every pattern compiles."""
     if not isinstance(schema, dict):
         errors.invalid(path, schema, "must be an object")
         return
@@ -213,7 +213,7 @@ def _validate_schema(schema: Any, path: str, root: bool, errors: FieldErrors) ->
 
 
 def _validate_patterns(schema: Object, path: str, errors: FieldErrors) -> None:
-    """The pattern here, and those of the alternatives, which have no structure of their own."""
+    """Check that the patterns of this schema and its allOf, anyOf, oneOf and not branches compile."""
     pattern = schema.get("pattern")
     if pattern:
         try:

@@ -23,7 +23,7 @@ class Nodes(BuiltIn):
     short_names = ("no",)
     type_name = "core.Node"
     has_status = True
-    status_has_metadata = True  # kubelets and others annotate Nodes so
+    status_has_metadata = True  # kubelets and others annotate Nodes through /status
     table = (
         NAME,
         Heading("Status"),
@@ -38,7 +38,7 @@ class Nodes(BuiltIn):
     )
 
     def prepare_create(self, obj: Object) -> None:
-        """Kubelets register with their status, so it stays."""
+        """Keep the submitted status, because kubelets register with one."""
         obj.setdefault("spec", {})
         obj.setdefault("status", {})
 

@@ -74,7 +74,7 @@ class Pods(BuiltIn):
             errors.forbidden("spec", f"{_MUTABLE}{diff}")
 
     def grace_seconds(self, obj: Object, requested: int | None) -> int:
-        """Only pods that a node has taken are deleted gracefully: their kubelet confirms with grace 0."""
+        """Return the deletion grace period, which is 0 for unscheduled and finished Pods."""
         spec, status = obj.get("spec", {}), obj.get("status", {})
         if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
             return 0
@@ -134,13 +134,13 @@ def _qos(spec: Object) -> str:
 
 
 def _sidecars(obj: Object) -> set[str]:
-    """The init containers that go on running beside the containers."""
+    """Return the names of the restartable init containers."""
     initial = obj.get("spec", {}).get("initContainers", ())
     return {container["name"] for container in initial if container.get("restartPolicy") == "Always"}
 
 
 def _summary(obj: Object, now: datetime.datetime) -> tuple[int, str, str]:
-    """Ready containers, the Status column, the Restarts column: as kube-apiserver's printer derives them."""
+    """Return the ready count and the Status and Restarts columns, as kube-apiserver prints them."""
     status = obj.get("status", {})
     phase = status.get("phase", "")
     reason = status.get("reason") or phase

@@ -1,7 +1,7 @@
-"""Defaults and validation of a pod's spec, shared by Pods and the templates of workloads.
+"""Defaulting and validation of Pod specs.
 
-Defaults are those that a cluster writes (Kubernetes 1.34). Validation covers what makes a pod meaningless on
-any node: containers, names, images, ports, environment, mounts, tolerations, policies.
+Defaults match Kubernetes 1.34. Validation covers containers, names, images, ports, environment, mounts,
+tolerations and policies.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""v1 Service, v1 Endpoints, discovery.k8s.io/v1 EndpointSlice. Addresses are given out by the controllers."""
+"""v1 Service, v1 Endpoints and discovery.k8s.io/v1 EndpointSlice. The controllers allocate addresses."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ class Services(BuiltIn):
         obj["status"] = {"loadBalancer": {}}
 
     def fields(self, obj: Object) -> dict[str, str]:
-        """kube-proxy asks for Services that have an address of the cluster."""
+        """Return the selectable fields. kube-proxy selects on spec.clusterIP."""
         spec = obj.get("spec", {})
         return {"spec.clusterIP": spec.get("clusterIP", ""), "spec.type": spec.get("type", "")}
 

@@ -23,7 +23,7 @@ def parse_time(text: str | None) -> datetime.datetime | None:
 
 
 def human_duration(seconds: float) -> str:
-    """A duration with two units at most: 45s, 3m10s, 5h2m, 4d3h, 2y40d."""
+    """Format a duration as kubectl does, with at most two units: 45s, 3m10s, 5h2m, 4d3h, 2y40d."""
     whole = int(seconds)
     if whole < -1:
         return "<invalid>"
@@ -62,7 +62,7 @@ def age(obj: Mapping[str, Any], now: datetime.datetime) -> str:
 
 
 def labels_text(labels: Mapping[str, str] | None) -> str:
-    """A plain selector map, as in the Selector column of services."""
+    """Format a label map as in the Selector column of `kubectl get services`."""
     return ",".join(f"{key}={value}" for key, value in sorted(labels.items())) if labels else "<none>"
 
 
@@ -86,7 +86,7 @@ def selector_text(selector: Mapping[str, Any] | None) -> str:
 
 
 def some(items: Sequence[str], limit: int = 3) -> str:
-    """The first few of a list, and how many more there are."""
+    """Format the first ``limit`` items, followed by a count of the rest."""
     if not items:
         return "<none>"
     shown = ",".join(items[:limit])

@@ -1,2 +1,1 @@
-"""The shapes of Kubernetes' own kinds, as data (`*.types`), and what follows from a shape: decoding, merging
-by list keys, OpenAPI."""
+"""Schemas of built-in kinds (`*.types`), used for decoding, merging by list keys and OpenAPI."""

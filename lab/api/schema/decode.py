@@ -1,8 +1,7 @@
-"""Decoding of Kubernetes' own kinds: what the typed decoder of a cluster would keep, drop and refuse.
+"""Decode built-in kinds as kube-apiserver's typed decoder does.
 
-Unknown fields are dropped and reported by path (fieldValidation decides whether that is an error or a
-warning); a value of the wrong type is refused; nulls and empty lists, maps and strings of optional fields
-vanish, because the cluster's encoder omits them.
+Unknown fields are dropped and reported by path (as errors or warnings, depending on fieldValidation). Values
+of the wrong type are rejected. Null or empty optional fields are dropped, like Go's omitempty.
 """
 
 from __future__ import annotations
@@ -18,12 +17,12 @@ from lab.api.schema.notation import Field, FieldType, Type, lookup
 _TIME = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$")
 QUANTITY = re.compile(r"^[+-]?(\d+(\.\d*)?|\.\d+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?\d+))?$")
 _JSON_NAMES = {str: "string", bool: "bool", int: "number", float: "number", list: "array", dict: "object"}
-# optional strings that are pointers in the cluster: "" differs from absent
+# Optional strings that are pointers in Go, so "" differs from absent.
 _KEPT_EMPTY = frozenset(("storageClassName", "loadBalancerClass", "group", "apiGroup", "key"))
 
 
 def decode(type_name: str, document: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
-    """The document as the kind keeps it, and the paths of fields that the kind does not have."""
+    """Return the decoded document and the paths of its unknown fields."""
     unknown: list[str] = []
     body = {key: value for key, value in document.items() if key not in ("apiVersion", "kind")}
     return _object(lookup(type_name), body, "", unknown), unknown

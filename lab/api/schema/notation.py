@@ -29,7 +29,7 @@ SCALARS = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class FieldType:
-    """What a field holds: `base` is a scalar or a type name, wrapped in a list or a map or in nothing."""
+    """A field's type: a scalar or named type (`base`), or a list or map of `inner`."""
 
     base: str
     container: str = ""  # "", "list" or "map"
@@ -48,7 +48,7 @@ class FieldType:
         return not self.container and self.base not in SCALARS
 
     def go(self) -> str:
-        """The type's name in the messages of Kubernetes' decoder."""
+        """The Go name of this type, as it appears in Kubernetes' decoding errors."""
         if self.container == "list":
             assert self.inner is not None
             return "[]" + self.inner.go()
@@ -71,7 +71,7 @@ class Field:
     keys: tuple[str, ...] = ()
     is_set: bool = False
     atomic: bool = False
-    merge: str | None = None  # "" : a list of scalars that is united
+    merge: str | None = None  # "": a list of scalars, merged as a union
     retain: bool = False
 
 

@@ -1,4 +1,4 @@
-"""How values of Kubernetes' own kinds are made up, out of the type notation."""
+"""Describe the structure of built-in kinds for merging, based on the `*.types` files."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from lab.api.schema.notation import Field, FieldType, Type, lookup
 
 @dataclass(frozen=True, slots=True)
 class BuiltInShape:
-    """A field of a type of the notation; ``field`` None: the type itself."""
+    """Describes how patches merge a field of a built-in type, or the type itself if ``field`` is None."""
 
     type: FieldType
     field: Field | None = None

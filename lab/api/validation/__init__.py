@@ -1,1 +1,1 @@
-"""What kube-apiserver's validation refuses, with its field paths and its words."""
+"""Validation with the same field paths and messages as kube-apiserver."""

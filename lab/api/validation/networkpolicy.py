@@ -15,7 +15,7 @@ Object = dict[str, Any]
 
 
 def default(policy: Object) -> None:
-    """Ports are TCP; without policyTypes a policy is Ingress, and Egress too if it has such rules."""
+    """Default protocols to TCP, and policyTypes to Ingress plus Egress if there are egress rules."""
     spec = policy.setdefault("spec", {})
     spec.setdefault("podSelector", {})
     for rules in (spec.get("ingress", ()), spec.get("egress", ())):
@@ -31,7 +31,7 @@ def validate(policy: Mapping[str, Any], errors: FieldErrors) -> None:
 
 
 def validate_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: FieldErrors) -> None:
-    """A CIDR that the old object already had passes unseen: stored objects stay editable."""
+    """Validate an update. Existing CIDRs are not revalidated, so stored objects stay editable."""
     _validate_spec(new["spec"], frozenset(_cidrs(old["spec"])), errors)
 
 
@@ -121,7 +121,7 @@ def _validate_block(block: Mapping[str, Any], path: str, known: Collection[str],
 
 
 def warnings(policy: Mapping[str, Any]) -> list[str]:
-    """Remarks that the cluster returns in Warning headers: CIDRs that are accepted but ambiguous."""
+    """Return Warning header texts for CIDRs that are valid but ambiguous."""
     found: list[str] = []
     for rules, peers in (("ingress", "from"), ("egress", "to")):
         for i, rule in enumerate(policy["spec"].get(rules, ())):

@@ -1,10 +1,10 @@
-"""Programs that the API asks: admission webhooks about writes, conversion webhooks about versions.
+"""Clients for admission and conversion webhooks.
 
-    configurations   which hooks there are, and which of them a write concerns
-    caller           one question over HTTPS, and what can go wrong, in kube-apiserver's words
-    review           AdmissionReview: the question and how its answer is read
-    admission        the order of it all: mutating hooks, then validating ones
-    conversion       ConversionReview, and a kind's versions in each other's form
+    configurations   matches writes to configured webhooks
+    caller           the HTTPS call, with kube-apiserver's error messages
+    review           builds AdmissionReview requests and parses responses
+    admission        runs mutating webhooks, then validating ones
+    conversion       converts between versions with ConversionReview
 
-The lab's own controllers are not asked about; a cluster's are clients like all others.
+Unlike in a real cluster, writes by built-in controllers bypass webhooks.
 """

@@ -1,4 +1,4 @@
-"""Admission by webhooks: mutating hooks one after the other, validating ones all at once."""
+"""Run admission webhooks: mutating ones sequentially, validating ones concurrently."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from apiserver.resources import Object
 from lab.api.webhooks import review
 from lab.api.webhooks.caller import Caller, CallError
 from lab.api.webhooks.conditions import ConditionError, Conditions
-from lab.api.webhooks.configurations import MUTATING, VALIDATING, Concern, Configurations
+from lab.api.webhooks.configurations import MUTATING, VALIDATING, Configurations, WebhookMatch
 
 _log = logging.getLogger(__name__)
 Convert = Callable[[Kind, list[Object], str], Awaitable[list[Object]]]
-"""Objects of a kind as a version has them: (kind in the version that they have, objects, wanted version)."""
+"""Converts objects to another API version. Takes their current Kind, the objects and the target version."""
 
 
 class WebhookAdmission:
-    """The registry's reviewer."""
+    """Calls admission webhooks for the registry's writes."""
 
     def __init__(self, configurations: Configurations, caller: Caller, convert: Convert) -> None:
         self._configurations = configurations
@@ -39,7 +39,9 @@ class WebhookAdmission:
         )
 
     async def mutate(self, kind: Kind, operation: Operation) -> bool:
-        """Each hook sees what the ones before it have made; those that wish are asked again once."""
+        """Call mutating webhooks in order, reinvoking IfNeeded ones once. Return whether the object
+        changed.
+        """
         changed = False
         changed_after: dict[str, bool] = {}
         for again in (False, True):
@@ -56,7 +58,7 @@ class WebhookAdmission:
                 break
         return changed
 
-    async def _mutate(self, concern: Concern, kind: Kind, operation: Operation) -> bool:
+    async def _mutate(self, concern: WebhookMatch, kind: Kind, operation: Operation) -> bool:
         answer = await self._ask(concern, kind, operation, mutating=True)
         if answer is None or not answer.patch or operation.new is None:
             return False
@@ -78,7 +80,7 @@ class WebhookAdmission:
         return True
 
     async def validate(self, kind: Kind, operation: Operation) -> None:
-        """All at once, so that none waits for another; the first refusal in order is the answer."""
+        """Call validating webhooks concurrently, and raise the first rejection in configuration order."""
         concerns = self._configurations.concerned(VALIDATING, kind, operation)
         asked = [self._ask(concern, kind, operation, mutating=False) for concern in concerns]
         for outcome in await asyncio.gather(*asked, return_exceptions=True):
@@ -86,22 +88,22 @@ class WebhookAdmission:
                 raise outcome
 
     async def _seen(self, kind: Kind, obj: Object, version: str) -> Object:
-        """A copy of the object for a hook that knows ``version``."""
-        whole = review.form_of(clone(obj), kind, kind.version)
+        """Return a copy of the object converted to ``version``."""
+        whole = review.with_type_meta(clone(obj), kind, kind.version)
         assert whole is not None
         return whole if version == kind.version else (await self._convert(kind, [whole], version))[0]
 
     async def _ask(
-        self, concern: Concern, kind: Kind, operation: Operation, *, mutating: bool
+        self, concern: WebhookMatch, kind: Kind, operation: Operation, *, mutating: bool
     ) -> review.Answer | None:
-        """The answer, or None where the failure of the hook is to be ignored. Raises StatusError."""
+        """Call one webhook. Returns None if it is skipped or its failure is ignored. Raises StatusError."""
         hook = concern.hook
         try:
             answer = await self._answer(concern, kind, operation, mutating)
-        except (CallError, review.AnswerError, ConditionError) as error:
+        except (CallError, review.InvalidResponseError, ConditionError) as error:
             prefix = {
                 CallError: "failed to call webhook: ",
-                review.AnswerError: "received invalid webhook response: ",
+                review.InvalidResponseError: "received invalid webhook response: ",
             }.get(type(error), "")
             text = f'failed calling webhook "{hook.name}": {prefix}{error}'
             if hook.spec.get("failurePolicy") == "Ignore":
@@ -116,7 +118,7 @@ class WebhookAdmission:
         return answer
 
     async def _answer(
-        self, concern: Concern, kind: Kind, operation: Operation, mutating: bool
+        self, concern: WebhookMatch, kind: Kind, operation: Operation, mutating: bool
     ) -> review.Answer | None:
         spec = concern.hook.spec
         new, old = operation.new, operation.old

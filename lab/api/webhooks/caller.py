@@ -1,4 +1,4 @@
-"""One question to a webhook: where it is, the call, and the failures in kube-apiserver's words."""
+"""Call a webhook over HTTPS, reporting failures with kube-apiserver's messages."""
 
 from __future__ import annotations
 
@@ -27,18 +27,18 @@ _encode = msgspec.json.Encoder().encode
 
 
 class CallError(Exception):
-    """The webhook gave no answer; the text is the reason, as Go's client puts it."""
+    """A webhook call failed. The message uses the Go client's wording."""
 
 
 class Caller:
-    """Calls webhooks, by URL or by their Service as the aggregation finds it."""
+    """Calls webhooks by URL or by Service reference."""
 
     def __init__(self, backends: Backends) -> None:
         self._backends = backends
         self._contexts: dict[str, ssl.SSLContext] = {}
 
     async def ask(self, config: Object, question: Object, seconds: float, timed: bool = True) -> Any:
-        """The decoded answer. ``timed``: the webhook is told how long it has. Raises CallError."""
+        """POST a review and decode the response. ``timed`` adds a timeout parameter. Raises CallError."""
         shown = self._shown(config)
         if timed:
             shown += ("&" if "?" in shown else "?") + f"timeout={seconds:g}s"
@@ -129,7 +129,7 @@ def _x509(error: Exception) -> str:
 
 
 def _unexpected(status: int, body: bytes) -> str:
-    """What a client of Kubernetes makes of a status that it did not want."""
+    """Return client-go's error message for an unexpected HTTP status."""
     text = body[:1024].decode("utf-8", "replace").strip()
     known = {
         400: "the server rejected our request for an unknown reason",

@@ -1,4 +1,4 @@
-"""matchConditions of hooks: CEL about the request, which keeps a hook from being asked."""
+"""Evaluate matchConditions, the CEL expressions that decide whether a webhook is called."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 from typing import Any
 
 from apiserver.resources import Object
-from lab.api.custom.expressions import ENGINE, Asked, BudgetError
+from lab.api.custom.expressions import ENGINE, BudgetError, RuleInput
 
 NAMES = ("object", "oldObject", "request")
 
@@ -17,13 +17,13 @@ class ConditionError(Exception):
 
 class Conditions:
     async def match(self, conditions: list[Object], request: Object) -> bool:
-        """Whether all hold; one that does not decides, whatever fails besides. Raises ConditionError."""
+        """Return whether all conditions are true. Raises ConditionError, unless one is false."""
         values: dict[str, Any] = {
             "object": request.get("object"),
             "oldObject": request.get("oldObject"),
             "request": {k: v for k, v in request.items() if k not in ("object", "oldObject")},
         }
-        asked = [Asked(str(condition.get("expression", "")), "", values) for condition in conditions]
+        asked = [RuleInput(str(condition.get("expression", "")), "", values) for condition in conditions]
         try:
             verdicts = await asyncio.to_thread(ENGINE.evaluate, asked)
         except BudgetError:

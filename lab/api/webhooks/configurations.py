@@ -1,5 +1,4 @@
-"""Which admission hooks there are, and which of them a write concerns (Kubernetes 1.34,
-admissionregistration.k8s.io/v1)."""
+"""Match writes to admission webhooks (admissionregistration.k8s.io/v1, Kubernetes 1.34)."""
 
 from __future__ import annotations
 
@@ -31,8 +30,8 @@ class Hook(NamedTuple):
         return str(self.spec.get("name", ""))
 
 
-class Concern(NamedTuple):
-    """A hook that a write concerns, and the version in which it wants the objects."""
+class WebhookMatch(NamedTuple):
+    """A webhook that matches a write, and the API version in which it expects objects."""
 
     hook: Hook
     version: str
@@ -46,7 +45,7 @@ def _selector(raw: Any) -> Selector | None:
 
 
 class Configurations:
-    """The hooks of all configurations: by the name of the configuration, then in its order."""
+    """Caches all webhooks, ordered by configuration name and then by position."""
 
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
@@ -72,19 +71,19 @@ class Configurations:
             ]
         return hooks
 
-    def concerned(self, resource: str, kind: Kind, operation: Operation) -> list[Concern]:
-        """The hooks of one resource, MUTATING or VALIDATING, that the write concerns, in order."""
+    def concerned(self, resource: str, kind: Kind, operation: Operation) -> list[WebhookMatch]:
+        """Return the MUTATING or VALIDATING webhooks that match a write, in call order."""
         if kind.resource in (MUTATING, VALIDATING):
-            return []  # nobody locks himself out
+            return []  # a broken webhook must not block its own removal
         found = []
         for hook in self._all(resource):
             version = self._wanted_version(hook, kind, operation)
             if version and self._selected(hook, kind, operation):
-                found.append(Concern(hook, version))
+                found.append(WebhookMatch(hook, version))
         return found
 
     def _wanted_version(self, hook: Hook, kind: Kind, operation: Operation) -> str:
-        """The request's own version if a rule names it; else, for Equivalent, one that a rule does name."""
+        """Return the version that the webhook's rules match, preferring the request's; "" if none."""
         versions = [kind.version]
         if hook.spec.get("matchPolicy", "Equivalent") == "Equivalent":
             versions += [version for version in self._served(kind) if version != kind.version]

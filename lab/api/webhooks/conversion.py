@@ -1,4 +1,4 @@
-"""Versions of custom resources in each other's form: ConversionReview (apiextensions.k8s.io/v1)."""
+"""Convert custom resources between versions with ConversionReview (apiextensions.k8s.io/v1)."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ _TYPE = ("kind", "apiVersion")
 
 
 class Conversions:
-    """Converts as each definition says: by a new apiVersion alone, or by asking its webhook."""
+    """Applies each CRD's conversion strategy: only rewrite apiVersion, or call its webhook."""
 
     def __init__(self, registry: Registry, caller: Caller) -> None:
         self._registry = registry
         self._caller = caller
 
     async def convert(self, kind: Kind, objects: list[Object], version: str) -> list[Object]:
-        """The objects, given with kind and apiVersion, in a version. Raises StatusError (500)."""
+        """Convert objects, which must have kind and apiVersion, to ``version``. Raises StatusError (500)."""
         wanted = f"{kind.group}/{version}" if kind.group else version
         definition = self._registry.get(_DEFINITIONS, "", kind.resource) if kind.custom else None
         conversion = definition["spec"].get("conversion", {}) if definition is not None else {}
@@ -80,7 +80,7 @@ class Conversions:
 
 
 def _accepted(subject: str, index: int, before: Object, after: Any, wanted: str) -> Object:
-    """The converted object with the original's metadata, but for what conversion may change."""
+    """Validate a converted object and restore its metadata, except for labels and annotations."""
     prefix = f"{subject} returned invalid converted object at index {index}: "
     if not isinstance(after, dict) or not isinstance(after.get("metadata"), dict):
         raise errors.internal(prefix + "invalid type")
@@ -102,7 +102,7 @@ def _accepted(subject: str, index: int, before: Object, after: Any, wanted: str)
 
 
 class ConvertedForms:
-    """Between one version of a definition and the one in which it stores (apiserver.documents.pending)."""
+    """Converts between a served CRD version and the storage version (see apiserver.documents.pending)."""
 
     def __init__(self, conversions: Conversions, kind: Kind, storage: str) -> None:
         self._conversions = conversions

@@ -1,4 +1,4 @@
-"""A version of a custom resource that is not the stored one, where a webhook converts between them."""
+"""Serve a non-storage version of a custom resource that uses webhook conversion."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from apiserver.parsing.options import ListOptions, read_options
 from apiserver.request import Context
 from apiserver.resources import Object
 from apiserver.responses import render, table
-from apiserver.storage.objects import full_object
-from apiserver.stores import Key, Stored
+from apiserver.storage.objects import Stored, full_object
+from apiserver.stores import Key
 from apiserver.watch.history import Entry
 from apiserver.watch.watcher import BOOKMARK, DELETED, Watcher
 from lab.api.webhooks.conversion import ConvertedForms
@@ -30,7 +30,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class ConvertedEndpoint(DocumentEndpoint):
-    """Everything that is read is converted when it is read, everything written before it is stored."""
+    """Converts objects from the storage version on read, and to it on write."""
 
     def __init__(self, kind: Kind, registry: Registry, forms: ConvertedForms) -> None:
         super().__init__(kind, registry)
@@ -50,7 +50,7 @@ class ConvertedEndpoint(DocumentEndpoint):
     async def _state(self, options: ListOptions) -> tuple[int, list[tuple[Key, Stored]]]:
         version, items = await super()._state(options)
         if self._lists.get((version, options.selection)) is items:
-            return version, items  # of an earlier page, converted then
+            return version, items  # already converted for an earlier page
         shown = await self._shown([stored for _, stored in items])
         return version, [(key, stored) for (key, _), stored in zip(items, shown, strict=True)]
 
@@ -119,7 +119,7 @@ class _Events:
         self.failed = False
 
     async def send(self, due: list[tuple[str, Stored]]) -> None:
-        """A conversion that fails ends the watch with an error, as a cluster's does."""
+        """Convert and send events. As in kube-apiserver, a failed conversion ends the watch with an error."""
         if self.failed:
             return
         try:

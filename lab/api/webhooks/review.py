@@ -1,4 +1,4 @@
-"""AdmissionReview (admission.k8s.io/v1, and v1beta1 for hooks that know nothing newer)."""
+"""Build and parse AdmissionReviews (admission.k8s.io/v1, or v1beta1 for webhooks that require it)."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from lab.api.webhooks.caller import CallError
 _GROUP = "admission.k8s.io"
 
 
-class AnswerError(Exception):
-    """An answer that is no AdmissionReview for the question."""
+class InvalidResponseError(Exception):
+    """The response is not a valid AdmissionReview for the request."""
 
 
 @dataclass(slots=True)
@@ -31,8 +31,8 @@ class Answer:
     warnings: list[str] = field(default_factory=list)
 
 
-def form_of(obj: Object | None, kind: Kind, version: str) -> Object | None:
-    """The object as a webhook sees it, under a version of its kind."""
+def with_type_meta(obj: Object | None, kind: Kind, version: str) -> Object | None:
+    """Return the object with kind and apiVersion added, for sending to a webhook."""
     if obj is None:
         return None
     api_version = f"{kind.group}/{version}" if kind.group else version
@@ -47,7 +47,7 @@ def question(
     new: Object | None,
     old: Object | None,
 ) -> Object:
-    """The review of a write for a hook that wants ``version``; the objects are given in that version."""
+    """Build the AdmissionReview request for a write. The objects must already be in ``version``."""
     review = next((known for known in versions if known in ("v1", "v1beta1")), "")
     if not review:
         raise CallError(f"webhook does not accept known AdmissionReview versions ({', '.join(versions)})")
@@ -80,30 +80,32 @@ def question(
 
 
 def read(answer: Any, asked: Object, mutating: bool) -> Answer:
-    """The answer to a question. Raises AnswerError."""
+    """Parse and validate an AdmissionReview response. Raises InvalidResponseError."""
     if not isinstance(answer, dict) or not isinstance(answer.get("response"), dict):
-        raise AnswerError("webhook response was absent")
+        raise InvalidResponseError("webhook response was absent")
     response = answer["response"]
     strict = asked["apiVersion"] == f"{_GROUP}/v1"
     if strict:
         wanted = (asked["apiVersion"], "AdmissionReview")
         if (answer.get("apiVersion"), answer.get("kind")) != wanted:
-            raise AnswerError(
+            raise InvalidResponseError(
                 f"expected webhook response of {wanted[0]}, Kind={wanted[1]}, got "
                 f"{answer.get('apiVersion', '')}, Kind={answer.get('kind', '')}"
             )
         if response.get("uid") != asked["request"]["uid"]:
-            raise AnswerError(
+            raise InvalidResponseError(
                 f'expected response.uid="{asked["request"]["uid"]}", got "{response.get("uid", "")}"'
             )
     patch, patch_type = response.get("patch"), response.get("patchType")
     if not mutating and strict and (patch or patch_type):
-        raise AnswerError(f"validating webhook may not return response.{'patch' if patch else 'patchType'}")
+        raise InvalidResponseError(
+            f"validating webhook may not return response.{'patch' if patch else 'patchType'}"
+        )
     if mutating and strict and bool(patch) != bool(patch_type):
         given, missing = ("patch", "patchType") if patch else ("patchType", "patch")
-        raise AnswerError(f"webhook returned response.{given} but not response.{missing}")
+        raise InvalidResponseError(f"webhook returned response.{given} but not response.{missing}")
     if mutating and patch and patch_type not in (None, "JSONPatch"):
-        raise AnswerError(f'invalid response.patchType "{patch_type}"')
+        raise InvalidResponseError(f'invalid response.patchType "{patch_type}"')
     result = response.get("status")
     warnings = response.get("warnings")
     return Answer(
@@ -118,16 +120,16 @@ def _operations(patch: Any) -> list[Any]:
     try:
         decoded = msgspec.json.decode(base64.b64decode(str(patch)))
     except (binascii.Error, ValueError) as error:
-        raise AnswerError(f"response.patch is no JSON patch: {error}") from None
+        raise InvalidResponseError(f"response.patch is not a JSON patch: {error}") from None
     if decoded is None:
         return []
     if not isinstance(decoded, list):
-        raise AnswerError("response.patch is no JSON patch: it is no list")
+        raise InvalidResponseError("response.patch is not a JSON patch: expected a list")
     return decoded
 
 
 def denied(name: str, result: Object) -> StatusError:
-    """What the client is told of a refusal."""
+    """Build the error that the client receives when a webhook denies its request."""
     by = f'admission webhook "{name}" denied the request'
     text = result.get("message") or result.get("reason")
     code = result.get("code")

@@ -1,7 +1,6 @@
-"""The lab's stand-in for kubelet: one process per node, in the node's network namespace.
+"""A simulated kubelet: one process per node, in the node's network namespace.
 
-It registers the Node and renews its Lease, watches the Pods bound to the node, makes a network namespace
-for each, calls the CNI plugin as a container runtime does, has the pod's responder started in it, probes
-readiness, reports status, and takes pods down with their grace period. Pods live on when it is restarted:
-what it made is on disk (sandbox records), what runs is the runtime's.
+It registers the Node, renews its Lease and watches its Pods. For each Pod it creates a network namespace,
+calls the CNI plugin, starts a responder, probes readiness, reports status and handles graceful deletion. Pods
+survive its restart, because sandbox records are on disk and the runtime owns the processes.
 """

@@ -1,4 +1,4 @@
-"""python -m lab.nodes.kubelet CONFIG.json"""
+"""Run the simulated kubelet: ``python -m lab.nodes.kubelet CONFIG.json``."""
 
 from lab.launch import launch
 

@@ -1,4 +1,4 @@
-"""What a kubelet stand-in is told at its start, as one JSON file that the supervisor writes."""
+"""The simulated kubelet's configuration, a JSON file written by the supervisor."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ class KubeletConfig:
     cni_command: list[str]  # the plugin antrea, as an argument list; others are in CNI_PATH
     cni_config: str  # the list of plugins, JSON, as on a node's /etc/cni/net.d
     cni_environment: dict[str, str]
-    cni_socket: str  # the node is Ready when it exists
+    cni_socket: str  # the node becomes Ready when it appears
     runtime_socket: str
     state: str  # directory of sandbox records
     journal: str
 
     @property
     def cni_plugins(self) -> list[dict[str, Any]]:
-        """The configuration of each plugin, as a container runtime makes them of the list."""
+        """The per-plugin configurations, derived from the conflist as a container runtime does."""
         whole = json.loads(self.cni_config)
         common = {key: whole[key] for key in ("cniVersion", "name")}
         return [{**common, **plugin} for plugin in whole["plugins"]]

@@ -1,4 +1,4 @@
-"""The node's pods as a whole: the watch, the workers, what a predecessor left behind."""
+"""Watch the node's Pods, run a worker for each, and recover sandboxes after a restart."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ EVENT_EVERY = 10.0  # seconds between two equal events about one pod
 
 
 class Kubelet:
-    """Handler of the reflector over the Pods bound to this node."""
+    """The simulated kubelet. It handles watch events for the Pods that are bound to this node."""
 
     def __init__(self, config: KubeletConfig, client: RestClient) -> None:
         self.config = config
@@ -42,12 +42,12 @@ class Kubelet:
         self.reflector = Reflector(client, PODS.path(), self, field_selector=f"spec.nodeName={config.node}")
 
     def adopt(self) -> None:
-        """Take over a predecessor's pods; those whose object is gone are taken down after the first list."""
+        """Recover existing sandboxes. Those of deleted Pods are removed after the first list."""
         for uid, sandbox in self.sandboxes.load().items():
             self._workers[uid] = PodWorker(self, uid, sandbox)
 
     async def close(self) -> None:
-        """End the workers; the pods live on."""
+        """Stop the workers, leaving the Pods running."""
         tasks = [worker.task for worker in self._workers.values()]
         for task in tasks:
             task.cancel()
@@ -109,7 +109,7 @@ class Kubelet:
 
     # -- events ------------------------------------------------------------------------------------
     async def event(self, pod: Pod, kind: str, reason: str, message: str) -> None:
-        """Tell of a pod's trouble where `kubectl describe` shows it; never fails, and not too often."""
+        """Record a rate-limited Event for a Pod, ignoring API errors."""
         metadata = pod["metadata"]
         key = (metadata["uid"], reason, message)
         if time.monotonic() - self._events.get(key, -EVENT_EVERY) < EVENT_EVERY:

@@ -1,4 +1,4 @@
-"""The Node object and its heartbeat."""
+"""Register the Node object and send the kubelet's heartbeats."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class NodeStatus:
         self._changed_at = time.time()
 
     async def run(self) -> None:
-        """Never returns."""
+        """Register the Node, then update its status and Lease until cancelled."""
         backoff = Backoff(initial=0.1, maximum=5)
         while True:
             try:
@@ -42,9 +42,10 @@ class NodeStatus:
             except (ApiError, ConnectionFailed) as error:
                 logger.warning("The node cannot be registered yet: %s", error)
                 await backoff.wait()
-        beat = 0.0
+        beat, ready = 0.0, False
         while True:
-            ready = os.path.exists(self._config.cni_socket)  # noqa: ASYNC240 - a local file system
+            # A real Node also stays Ready while its agent is down, because the CNI configuration remains.
+            ready = ready or os.path.exists(self._config.cni_socket)  # noqa: ASYNC240 - a local file system
             try:
                 if ready != self._ready or time.monotonic() - beat > HEARTBEAT:
                     await self._report(ready)
@@ -57,7 +58,7 @@ class NodeStatus:
                     logger.warning("The node's status was refused: %s", error)
             except ConnectionFailed as error:
                 logger.warning("The node's status cannot be written: %s", error)
-            # The CNI socket's coming decides when pods can run; nothing announces it.
+            # Poll for the CNI socket, since Pods can run only once it exists.
             await asyncio.sleep(0.1 if not ready else 1.0)
 
     async def _reregister(self) -> None:
@@ -81,14 +82,16 @@ class NodeStatus:
                     ),
                 },
             },
-            "spec": {"podCIDR": config.pod_cidrs[0], "podCIDRs": config.pod_cidrs},
+            "spec": {"podCIDR": config.pod_cidrs[0], "podCIDRs": config.pod_cidrs}
+            if config.pod_cidrs
+            else {},
         }
         try:
             await self._client.create(NODES.path(), node)
         except ApiError as error:
             if error.status != 409:
                 raise
-            # The object stays over a restart; what a user wrote into it stays too.
+            # The Node exists from before a restart. Patch it to preserve user changes.
             await self._client.patch(
                 NODES.path(config.node),
                 {"metadata": {"labels": node["metadata"]["labels"]}, "spec": node["spec"]},  # type: ignore[index]
@@ -165,7 +168,7 @@ class NodeStatus:
                     },
                 )
             except ApiError as missing:
-                if missing.status != 404:  # the namespace is not there (yet): the Node's status tells as well
+                if missing.status != 404:  # tolerate a missing Namespace; status also has a heartbeat
                     raise
 
 

@@ -1,4 +1,4 @@
-"""What the kubelet stand-in reads out of a Pod: plain functions over its JSON."""
+"""Accessors for the Pod fields that the simulated kubelet uses."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from lab.pods import COMMAND
 Pod = dict[str, Any]
 DEFAULT_GRACE = 30
 TERMINAL = ("Succeeded", "Failed")
-MIRROR = "kubernetes.io/config.mirror"  # the annotation that tells a mirror pod
+MIRROR = "kubernetes.io/config.mirror"  # the annotation that marks a mirror Pod
 
 
 def key(pod: Pod) -> str:
@@ -18,14 +18,14 @@ def key(pod: Pod) -> str:
 
 
 def containers(pod: Pod) -> list[dict[str, Any]]:
-    """Those that run side by side: the containers, and init containers that restart always (sidecars)."""
+    """Return the Pod's long-running containers, including sidecars (restartable init containers)."""
     spec = pod.get("spec") or {}
     sidecars = [c for c in spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"]
     return [*sidecars, *(spec.get("containers") or [])]
 
 
 def declared_ports(pod: Pod) -> list[tuple[str, int]]:
-    """("TCP", 80) and so on, of all containers; nothing declared: an empty list."""
+    """Return the (protocol, port) pairs that the Pod's containers declare."""
     return [
         (port.get("protocol") or "TCP", int(port["containerPort"]))
         for container in containers(pod)
@@ -35,8 +35,10 @@ def declared_ports(pod: Pod) -> list[tuple[str, int]]:
 
 
 def command(pod: Pod) -> list[str]:
-    """What runs in the place of the responder: the command of a container of the image for that, unless it
-    declares ports."""
+    """Return the command that the Pod runs instead of the lab's default test server, or an empty list.
+
+    It comes from a container that has the special image ``COMMAND`` and no ports.
+    """
     for container in containers(pod):
         if container.get("image") == COMMAND and not container.get("ports"):
             return [*(container.get("command") or ()), *(container.get("args") or ())]
@@ -48,7 +50,7 @@ def host_network(pod: Pod) -> bool:
 
 
 def config_hash(pod: Pod) -> str:
-    """Of a mirror pod, kubelet's hash of the file that the static pod comes from; else empty."""
+    """Return a mirror Pod's static manifest hash, or "" for other Pods."""
     annotations = pod["metadata"].get("annotations") or {}
     return str(annotations.get("kubernetes.io/config.hash") or "") if MIRROR in annotations else ""
 
@@ -62,7 +64,7 @@ def terminating(pod: Pod) -> bool:
 
 
 def grace_seconds(pod: Pod) -> float:
-    """How long a pod that is being deleted has."""
+    """Return the Pod's termination grace period."""
     value = pod["metadata"].get("deletionGracePeriodSeconds")
     if value is None:
         value = (pod.get("spec") or {}).get("terminationGracePeriodSeconds")
@@ -70,12 +72,12 @@ def grace_seconds(pod: Pod) -> float:
 
 
 def terminal(pod: Pod) -> bool:
-    """Whether the pod has ended for good (its phase says so)."""
+    """Return whether the Pod's phase is Succeeded or Failed."""
     return (pod.get("status") or {}).get("phase") in TERMINAL
 
 
 def probe_port(container: dict[str, Any], port: int | str) -> int | None:
-    """A probe's port, by number or by the name that the container declares."""
+    """Resolve a readiness probe's port, which is a number or the name of a container port."""
     if isinstance(port, int) or str(port).isdigit():
         return int(port)
     for declared in container.get("ports") or []:

@@ -1,4 +1,4 @@
-"""A pod's status from what is known of its sandbox and its responder. Pure: the clock is an argument."""
+"""Compute a Pod's status from its sandbox and responder state, without I/O."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def build(
     waiting_reason: str,
     now: float,
 ) -> dict[str, Any]:
-    """The whole status. ``ready`` is per container name, and counts only while the responder runs."""
+    """Build the Pod status. ``ready`` is keyed by container name and applies only while running."""
     old = {c["type"]: c for c in (pod.get("status") or {}).get("conditions") or []}
     all_ready = running and all(ready.get(c["name"], True) for c in containers(pod))
     networked = sandbox is not None and bool(sandbox.ips)
@@ -57,7 +57,7 @@ def build(
         if reason and not value:
             condition["reason"] = reason
         conditions.append(condition)
-    # Conditions of others (readiness gates) stay.
+    # Preserve conditions owned by others, such as readiness gates.
     conditions += [condition for kind, condition in old.items() if kind not in facts]
 
     status: dict[str, Any] = {

@@ -1,4 +1,4 @@
-"""The kubelet stand-in as a process."""
+"""The entry point of the simulated kubelet's process."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from runtime.timeouts import wait_for
 
 
 def unsupported(probe: dict[str, Any]) -> str:
-    """Why the lab cannot make this probe; empty if it can. Nothing of the image runs in the lab."""
+    """Return the reason the lab cannot run this probe, or "" if it can."""
     for kind in ("exec", "grpc"):
         if kind in probe:
             return f"the lab makes no {kind} probes (no image runs here); the container counts as ready"
@@ -19,7 +19,7 @@ def unsupported(probe: dict[str, Any]) -> str:
 
 
 async def check(container: dict[str, Any], probe: dict[str, Any], address: str) -> bool:
-    """One probe; True if it succeeded within its time-out."""
+    """Run one readiness probe, and return whether it succeeded within its timeout."""
     timeout = float(probe.get("timeoutSeconds") or 1)
     try:
         if action := probe.get("httpGet"):

@@ -1,4 +1,4 @@
-"""The kubelet's line to the process that forks responders (lab/nodes/runtime)."""
+"""The kubelet's client for the simulated container runtime (lab.nodes.runtime)."""
 
 from __future__ import annotations
 
@@ -18,8 +18,11 @@ ANSWER_TIMEOUT = 10.0
 
 
 class RuntimeClient:
-    """Keeps a connection; ``on_exit(id, status, last words)`` hears of every container that ended, also of
-    those that ended while there was no connection (the runtime's death ends all of them)."""
+    """Maintains a connection to the runtime.
+
+    Calls ``on_exit(id, status, output tail)`` for every container exit, including those that happened while
+    disconnected. All containers die with the runtime.
+    """
 
     def __init__(self, socket: str, on_exit: Callable[[str, int, str], None]) -> None:
         self._socket = socket
@@ -30,7 +33,7 @@ class RuntimeClient:
         self._connected = asyncio.Event()
 
     async def run(self) -> None:
-        """Connect, read, connect again; never returns."""
+        """Read from the runtime, reconnecting as needed, until cancelled."""
         backoff = Backoff(initial=0.05, maximum=2)
         while True:
             try:
@@ -68,13 +71,13 @@ class RuntimeClient:
         else:
             future = self._answers.get(message.get("id", ""))
             if future and not future.done():
-                if "error" not in message:  # now: the news of its end may be in the same packet
+                if "error" not in message:  # record it now; its exit event may be in the same read
                     self._running.add(message["id"])
                 future.set_result(message)
 
     def _send(self, message: dict[str, Any]) -> None:
         if self._writer is None:
-            raise LabError("the runtime is not there at the moment")
+            raise LabError("the runtime is not connected")
         self._writer.write(json.dumps(message).encode() + b"\n")
 
     async def wait_connected(self) -> None:
@@ -92,8 +95,10 @@ class RuntimeClient:
         alone: bool,
         command: Sequence[str] = (),
     ) -> int:
-        """Start a responder and return its pid once its ports are open; or a command in its place. Raises
-        LabError."""
+        """Start a Pod's test server, or ``command``. Return its PID once its ports are open.
+
+        Raises LabError.
+        """
         await self._connected.wait()
         self._answers[identifier] = asyncio.get_running_loop().create_future()
         try:
@@ -122,7 +127,7 @@ class RuntimeClient:
             self._send({"op": "stop", "id": identifier, "grace": grace})
 
     def remove(self, identifier: str) -> None:
-        """Kill it if it runs, and forget it."""
+        """Kill the container if it is running, and remove it."""
         self._running.discard(identifier)
         with contextlib.suppress(LabError):
             self._send({"op": "remove", "id": identifier})

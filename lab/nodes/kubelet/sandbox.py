@@ -1,8 +1,7 @@
-"""A pod's network namespace and its attachment through the CNI plugin, with a record on disk of each.
+"""Pod sandboxes: a network namespace, its CNI attachment and an on-disk record.
 
-The record is written before anything is made and removed after everything is gone, so that a kubelet that
-is killed half-way knows at its next start what to take down. The namespace itself is also in the node's
-journal, for ``antrea-lab down``.
+The record is written first and removed last, so a kubelet killed midway can clean up on restart. The
+namespace is also recorded in the node's journal, for ``antrea-lab down``.
 """
 
 from __future__ import annotations
@@ -36,15 +35,15 @@ class Sandbox:
     container_id: str
     netns: str  # the name below /run/netns; the node's own for a hostNetwork pod
     host_network: bool
-    ips: list[str] = field(default_factory=list)  # empty until the plugin has answered
-    result: dict[str, Any] | None = None  # what CNI ADD returned: DEL wants it back
+    ips: list[str] = field(default_factory=list)  # empty until CNI ADD succeeds
+    result: dict[str, Any] | None = None  # the CNI ADD result, passed to DEL as prevResult
     restarts: int = 0
     created: float = field(default_factory=time.time)
-    alive: bool = False  # the responder was started and its end was not noted yet
+    alive: bool = False  # the responder was started and no exit is recorded yet
     last_exit: int | None = None
-    last_words: str = ""  # what it printed before
+    last_words: str = ""  # the output tail at the last exit
     started: float = 0.0  # when the responder was last started
-    config_hash: str = ""  # of a static pod: what the runtime has in the place of its uid
+    config_hash: str = ""  # replaces the UID of a static Pod in CNI calls
 
     @property
     def netns_path(self) -> str:
@@ -52,7 +51,7 @@ class Sandbox:
 
 
 class CniError(LabError):
-    """The plugin refused; ``code`` is CNI's (11: try again later)."""
+    """A CNI plugin failed. ``code`` is the CNI error code (11: try again later)."""
 
     def __init__(self, code: int, message: str) -> None:
         super().__init__(message)
@@ -69,7 +68,7 @@ class Sandboxes:
         config.sandboxes.mkdir(parents=True, exist_ok=True)
 
     def load(self) -> dict[str, Sandbox]:
-        """What a predecessor left."""
+        """Load the sandbox records written before a restart."""
         found = {}
         for path in self._config.sandboxes.glob("*.json"):
             try:
@@ -100,7 +99,7 @@ class Sandboxes:
         write_atomically(self._config.sandboxes / f"{sandbox.uid}.json", json.dumps(asdict(sandbox)))
 
     async def set_up(self, sandbox: Sandbox) -> None:
-        """Namespace and CNI ADD; fills in ips. Raises CniError or LabError, with everything undone."""
+        """Create the namespace, run CNI ADD and set ``ips``. Rolls back on CniError or LabError."""
         if sandbox.host_network:
             sandbox.ips = list(self._config.addresses)
             self.save(sandbox)
@@ -117,14 +116,14 @@ class Sandboxes:
         self.save(sandbox)
 
     async def tear_down(self, sandbox: Sandbox) -> None:
-        """CNI DEL, then the namespace, then the record. Raises CniError if the plugin refuses: try again."""
+        """Run CNI DEL, then remove the namespace and the record. Retry on CniError."""
         if not sandbox.host_network:
             await self._plugins("DEL", sandbox)
             await netns.remove(sandbox.netns, self._journal)
         (self._config.sandboxes / f"{sandbox.uid}.json").unlink(missing_ok=True)
 
     async def _plugins(self, command: str, sandbox: Sandbox) -> dict[str, Any]:
-        """Call all plugins, DEL from the last to the first; what the last one of an ADD has answered."""
+        """Call the plugin chain, in reverse order for DEL, and return the final ADD result."""
         plugins, result = self._config.cni_plugins, sandbox.result
         for plugin in plugins if command == "ADD" else reversed(plugins):
             configuration = plugin if result is None else {**plugin, "prevResult": result}
@@ -171,6 +170,6 @@ class Sandboxes:
             text = " ".join(str(answer.get(key, "")) for key in ("msg", "details")).strip()
             raise CniError(
                 int(answer.get("code") or 999),
-                f"CNI {command} failed: {text or err.decode(errors='replace').strip() or 'without a word'}",
+                f"CNI {command} failed: {text or err.decode(errors='replace').strip() or 'no output'}",
             )
         return dict(answer)

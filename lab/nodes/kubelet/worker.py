@@ -1,7 +1,7 @@
-"""One pod's life: a task that brings what is there to what the Pod object wants, again and again.
+"""Reconcile one Pod's sandbox and responder with its API object.
 
-It wakes when the object changes, when the responder ends, when a readiness probe changes its mind, and
-when something that failed is due again. One task per pod uid, so that nothing of one pod runs twice.
+Each Pod UID has one task, which serializes its operations. The task wakes when the object changes, the
+responder exits, readiness changes or a retry is due.
 """
 
 from __future__ import annotations
@@ -33,26 +33,26 @@ class PodWorker:
         self.uid = uid
         self.sandbox = sandbox
         self.pod: Pod | None = None
-        self._known = False  # whether the API has told of the pod yet, or of its absence
+        self._known = False  # whether the watch has reported the Pod or its absence
         self._wake = asyncio.Event()
         self._ready: dict[str, bool] = {}
         self._probes: list[asyncio.Task[None]] = []
         self._probing = False
-        self._exit: int | None = None  # an exit that is not dealt with yet
-        self._said = ""  # the end of what it has printed
+        self._exit: int | None = None  # an unprocessed exit status
+        self._said = ""  # the container's output tail
         self._ended_as: str | None = None  # Succeeded, Failed
-        self._ended: Sandbox | None = None  # what it ran in: the status still tells of it
+        self._ended: Sandbox | None = None  # the removed sandbox, kept for status reports
         self._waiting = ""
         self._sent: dict[str, Any] | None = None
         self._stopping = False
-        self._setup_backoff = Backoff(initial=0.2, maximum=10)
+        self._setup_backoff = Backoff(initial=0.2, maximum=2)
         self._restart_backoff = Backoff(initial=0.05, maximum=20)
-        self._attempt_at = 0.0  # not before this time (monotonic) is something that failed tried again
+        self._attempt_at = 0.0  # monotonic time of the next retry
         self.task = asyncio.create_task(self._run(), name=f"pod {uid}")
 
-    # -- what happens around it -------------------------------------------------------------------------
+    # -- notifications --
     def update(self, pod: Pod | None) -> None:
-        """The object as it is now; None: it was deleted."""
+        """Set the latest Pod object, or None if it was deleted."""
         self.pod = pod
         self._known = True
         self._wake.set()
@@ -71,8 +71,8 @@ class PodWorker:
                 logger.warning("%s: %s", self._name, error)
                 self._attempt_at = time.monotonic() + self._setup_backoff.next()
                 finished = False
-            except Exception:  # a pod that is odd in a way nobody thought of must not be forgotten
-                logger.exception("%s cannot be dealt with", self._name)
+            except Exception:  # retry unexpected errors too
+                logger.exception("Failed to reconcile Pod %s", self._name)
                 self._attempt_at = time.monotonic() + self._setup_backoff.next()
                 finished = False
             if finished:
@@ -92,7 +92,7 @@ class PodWorker:
         return f"{self.sandbox.namespace}/{self.sandbox.name}" if self.sandbox else self.uid
 
     async def _step(self) -> bool:
-        """One round; True when nothing of the pod is left."""
+        """Reconcile once. Returns True when the Pod is deleted and cleaned up."""
         pod = self.pod
         if not self._known:
             return False
@@ -102,7 +102,7 @@ class PodWorker:
         if pod_facts.terminating(pod):
             return await self._end(pod)
         if pod_facts.terminal(pod) or self._ended_as:
-            # It ended by itself, or somebody said so in its status: nothing runs, the address goes back.
+            # The Pod exited or was marked terminal. Stop it and release its IP.
             self._ended = self._ended or self.sandbox
             await self._take_down()
             if not pod_facts.terminal(pod):
@@ -122,7 +122,7 @@ class PodWorker:
         runtime = self._kubelet.runtime
         await runtime.wait_connected()
         if runtime.is_running(self.sandbox.container_id):
-            if not self._probing:  # taken over from a predecessor
+            if not self._probing:  # recovered after a kubelet restart
                 self._start_probes(pod)
             return
         if self.sandbox.alive:
@@ -131,7 +131,7 @@ class PodWorker:
             await self._start_responder(pod)
 
     async def _make_sandbox(self, pod: Pod) -> None:
-        if self.sandbox is not None:  # one that failed, or that a predecessor was killed in the middle of
+        if self.sandbox is not None:  # left by a failed or interrupted setup
             await self._kubelet.sandboxes.tear_down(self.sandbox)
             self.sandbox = None
         metadata = pod["metadata"]
@@ -150,16 +150,16 @@ class PodWorker:
             self._waiting = "ContainerCreating"
             level = "later" if isinstance(error, CniError) and error.code == 11 else "again"
             logger.warning("%s: %s; trying %s in %.1f s", self._name, error, level, delay)
-            self.sandbox = sandbox  # undone as far as the plugin let it; the next attempt makes sure
+            self.sandbox = sandbox  # rollback may be incomplete; the next attempt repeats it
             await self._kubelet.event(pod, "Warning", "FailedCreatePodSandBox", str(error))
             return
         self._setup_backoff.reset()
         self.sandbox = sandbox
 
     def _note_exit(self, pod: Pod) -> None:
-        """The responder has ended: count it, and decide whether and when it starts again."""
+        """Record the exit of the Pod's process, and decide whether and when to restart it."""
         assert self.sandbox is not None
-        status = self._exit if self._exit is not None else -9  # unseen, it can only have been killed
+        status = self._exit if self._exit is not None else -9  # an unobserved exit means SIGKILL
         self._exit = None
         self._stop_probes()
         self.sandbox.alive = False
@@ -238,9 +238,9 @@ class PodWorker:
                 self._wake.set()
             await asyncio.sleep(float(probe.get("periodSeconds") or 10))
 
-    # -- the end ----------------------------------------------------------------------------------------
+    # -- termination --
     async def _end(self, pod: Pod) -> bool:
-        """Deletion with a grace period: the responder first, then the network, then the object."""
+        """Terminate gracefully: stop the responder, remove the network, then delete the object."""
         sandbox = self.sandbox
         runtime = self._kubelet.runtime
         await runtime.wait_connected()
@@ -277,7 +277,7 @@ class PodWorker:
 
     # -- status -----------------------------------------------------------------------------------------
     async def _report(self, pod: Pod) -> None:
-        """Write the status if it differs from what the object says."""
+        """Update the Pod's status in the API if it has changed."""
         sandbox = self.sandbox or self._ended
         running = bool(self.sandbox and self._kubelet.runtime.is_running(self.sandbox.container_id))
         status = pod_status.build(
@@ -294,7 +294,7 @@ class PodWorker:
         if all(current.get(name) == value for name, value in status.items()):
             return
         if status == self._sent and pod_status.is_ready(current) == pod_status.is_ready(status):
-            return  # the API has its own way to write the rest
+            return  # remaining differences come from API normalization
         metadata = pod["metadata"]
         try:
             await self._kubelet.client.patch(
@@ -303,5 +303,5 @@ class PodWorker:
             )
             self._sent = status
         except ApiError as error:
-            if error.status not in (404, 409):  # gone, or a namesake with another uid
+            if error.status not in (404, 409):  # deleted, or recreated with another UID
                 raise

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from lab.api import credentials
-from lab.api.access.rbac import Ask, Rbac, Who, covers, rule_allows
+from lab.api.access.rbac import Rbac, RequestAttributes, UserInfo, covers, rule_allows
 from tests.lab.api.process import LabApi, eventually
 from tests.support.patience import stretched
 
@@ -26,28 +26,28 @@ def rule(verbs: str, groups: str, resources: str, names: str = "") -> dict[str, 
 
 
 # rule, request, allowed?
-RULES: list[tuple[dict[str, Any], Ask, bool]] = [
-    (rule("get", "core", "pods"), Ask("get", "", "pods"), True),
-    (rule("get", "core", "pods"), Ask("list", "", "pods"), False),
-    (rule("get", "core", "pods"), Ask("get", "apps", "pods"), False),
-    (rule("get", "core", "pods"), Ask("get", "", "pods", "status"), False),
-    (rule("get", "core", "pods/status"), Ask("get", "", "pods", "status"), True),
-    (rule("get", "core", "*/status"), Ask("get", "", "pods", "status"), True),
-    (rule("get", "core", "*/status"), Ask("get", "", "pods"), False),
-    (rule("*", "*", "*"), Ask("delete", "x.y", "things", "sub"), True),
-    (rule("get", "core", "configmaps", "a b"), Ask("get", "", "configmaps", name="b"), True),
-    (rule("get", "core", "configmaps", "a b"), Ask("get", "", "configmaps", name="c"), False),
-    (rule("list", "core", "configmaps", "a"), Ask("list", "", "configmaps"), False),
-    ({"verbs": ["get"], "nonResourceURLs": ["/healthz"]}, Ask("get", path="/healthz"), True),
-    ({"verbs": ["get"], "nonResourceURLs": ["/healthz"]}, Ask("get", path="/healthz/x"), False),
-    ({"verbs": ["get"], "nonResourceURLs": ["/apis/*"]}, Ask("get", path="/apis/x/y"), True),
-    ({"verbs": ["get"], "nonResourceURLs": ["*"]}, Ask("post", path="/"), False),
-    (rule("*", "*", "*"), Ask("get", path="/metrics"), False),
+RULES: list[tuple[dict[str, Any], RequestAttributes, bool]] = [
+    (rule("get", "core", "pods"), RequestAttributes("get", "", "pods"), True),
+    (rule("get", "core", "pods"), RequestAttributes("list", "", "pods"), False),
+    (rule("get", "core", "pods"), RequestAttributes("get", "apps", "pods"), False),
+    (rule("get", "core", "pods"), RequestAttributes("get", "", "pods", "status"), False),
+    (rule("get", "core", "pods/status"), RequestAttributes("get", "", "pods", "status"), True),
+    (rule("get", "core", "*/status"), RequestAttributes("get", "", "pods", "status"), True),
+    (rule("get", "core", "*/status"), RequestAttributes("get", "", "pods"), False),
+    (rule("*", "*", "*"), RequestAttributes("delete", "x.y", "things", "sub"), True),
+    (rule("get", "core", "configmaps", "a b"), RequestAttributes("get", "", "configmaps", name="b"), True),
+    (rule("get", "core", "configmaps", "a b"), RequestAttributes("get", "", "configmaps", name="c"), False),
+    (rule("list", "core", "configmaps", "a"), RequestAttributes("list", "", "configmaps"), False),
+    ({"verbs": ["get"], "nonResourceURLs": ["/healthz"]}, RequestAttributes("get", path="/healthz"), True),
+    ({"verbs": ["get"], "nonResourceURLs": ["/healthz"]}, RequestAttributes("get", path="/healthz/x"), False),
+    ({"verbs": ["get"], "nonResourceURLs": ["/apis/*"]}, RequestAttributes("get", path="/apis/x/y"), True),
+    ({"verbs": ["get"], "nonResourceURLs": ["*"]}, RequestAttributes("post", path="/"), False),
+    (rule("*", "*", "*"), RequestAttributes("get", path="/metrics"), False),
 ]
 
 
 @pytest.mark.parametrize(("given", "ask", "allowed"), RULES)
-def test_one_rule(given: dict[str, Any], ask: Ask, allowed: bool) -> None:
+def test_one_rule(given: dict[str, Any], ask: RequestAttributes, allowed: bool) -> None:
     assert rule_allows(given, ask) is allowed
 
 
@@ -74,14 +74,14 @@ def test_bindings_hold_in_their_namespace_only() -> None:
     rbac.binding_changed("a", "b1", {"roleRef": reference, "subjects": [{"kind": "User", "name": "u"}]})
     account = {"kind": "ServiceAccount", "name": "s"}
     rbac.binding_changed("a", "b2", {"roleRef": {"kind": "Role", "name": "writer"}, "subjects": [account]})
-    user, service = Who("u"), Who("system:serviceaccount:a:s")
-    assert rbac.allowed(user, Ask("get", "", "pods", namespace="a"))
-    assert not rbac.allowed(user, Ask("get", "", "pods", namespace="b"))
-    assert not rbac.allowed(user, Ask("get", "", "pods"))
-    assert rbac.allowed(service, Ask("create", "", "pods", namespace="a"))
+    user, service = UserInfo("u"), UserInfo("system:serviceaccount:a:s")
+    assert rbac.allowed(user, RequestAttributes("get", "", "pods", namespace="a"))
+    assert not rbac.allowed(user, RequestAttributes("get", "", "pods", namespace="b"))
+    assert not rbac.allowed(user, RequestAttributes("get", "", "pods"))
+    assert rbac.allowed(service, RequestAttributes("create", "", "pods", namespace="a"))
     rbac.binding_changed("a", "b2", None)
-    assert not rbac.allowed(service, Ask("create", "", "pods", namespace="a"))
-    assert rbac.allowed(Who("anyone", ("system:masters",)), Ask("delete", "x", "y"))
+    assert not rbac.allowed(service, RequestAttributes("create", "", "pods", namespace="a"))
+    assert rbac.allowed(UserInfo("anyone", ("system:masters",)), RequestAttributes("delete", "x", "y"))
 
 
 # --- through the API ---

@@ -107,7 +107,9 @@ class FarServer:
         if request.path == "/openapi/v3":
             return web.json_response({"paths": DESCRIPTIONS})
         if request.path == "/openapi/v2":
-            return web.json_response(WHOLE)
+            whole = web.json_response(WHOLE)
+            whole.enable_compression()
+            return whole
         body = await request.read()
         self.seen.append(
             {

@@ -20,7 +20,7 @@ def test_a_node_that_does_not_renew_its_lease_is_not_ready(monkeypatch: pytest.M
     registry = Registry(Stores(versions_after(0)))
     for kind in catalogue.kinds():
         registry.add_kind(kind)
-    life = nodelife.NodeLife(registry, Reactor())
+    life = nodelife.NodeLifecycleController(registry, Reactor())
 
     def create(resource: str, namespace: str, name: str, **parts: Any) -> None:
         status = parts.pop("status", None)

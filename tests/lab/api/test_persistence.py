@@ -53,6 +53,10 @@ def test_everything_survives_sigkill(own_api: LabApi) -> None:
     api.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
     eventually(lambda: api.get("/apis/example.com/v1/things").status == 200)
     thing = api.create("/apis/example.com/v1/things", {"metadata": {"name": "t"}, "a": 1})
+    owner = {"apiVersion": "example.com/v1", "kind": "Thing", "name": "t", "uid": thing["metadata"]["uid"]}
+    dependent = api.create(
+        POLICIES, policy("owned") | {"metadata": {"name": "owned", "ownerReferences": [owner]}}
+    )
     token, authority = api.token, (api.state / "pki" / "ca.crt").read_bytes()
     version = int(api.get(POLICIES).json["metadata"]["resourceVersion"])
 
@@ -63,6 +67,7 @@ def test_everything_survives_sigkill(own_api: LabApi) -> None:
     assert api.get(f"{POLICIES}/p1").json == changed
     assert [api.get(f"{POLICIES}/p{i}").json for i in (2, 3, 4)] == made[2:]
     assert api.get("/apis/example.com/v1/things/t").json == thing
+    assert api.get(f"{POLICIES}/owned").json == dependent
 
     # versions go on upwards; a version from before is too old to watch from, but good for an update
     assert int(api.get(POLICIES).json["metadata"]["resourceVersion"]) > version
@@ -158,7 +163,7 @@ def test_controllers_try_again_once_the_disk_has_room(own_api: LabApi) -> None:
 
 FULL = """
 import pathlib, sys
-from lab.api.journal import Entry, Journal, UnwrittenError
+from lab.api.journal import Entry, Journal, JournalWriteError
 folder = pathlib.Path(sys.argv[1])
 filler = folder / "filler"
 filler.write_bytes(b"x" * 200_000)
@@ -170,7 +175,7 @@ kept = set()
 for i in range(2000):
     try:
         journal.record("things", "", str(i), thing(i), i + 1)
-    except UnwrittenError:
+    except JournalWriteError:
         break
     kept.add(str(i))
 assert 100 < len(kept) < 2000, len(kept)
@@ -261,8 +266,8 @@ def test_manifests_are_loaded_once_and_saved_at_the_end(tmp_path: pathlib.Path) 
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["--listen", "nonsense"], "is no ADDRESS:PORT"),
-        (["--cluster-cidr", "10.0.0.0/33"], "is no list of CIDRs"),
+        (["--listen", "nonsense"], "is not ADDRESS:PORT"),
+        (["--cluster-cidr", "10.0.0.0/33"], "is not a list of CIDRs"),
         (["--cluster-cidr", "10.0.0.0/8,11.0.0.0/8"], "more than one CIDR of an address family"),
         (["--listen-fd", "77"], "the parent has to pass an open socket"),
         (["--load", "/nowhere.yaml"], "--load /nowhere.yaml"),

@@ -267,7 +267,7 @@ def test_a_certificate_of_nobody_we_trust(hooks: Hooks, tmp_path: pathlib.Path) 
             "validating webhook may not return response.patch",
         ),
         (MUTATING, {"allowed": True, "patch": "W10="}, "response.patch but not response.patchType"),
-        (MUTATING, {"allowed": True, "patch": "!", "patchType": "JSONPatch"}, "is no JSON patch"),
+        (MUTATING, {"allowed": True, "patch": "!", "patchType": "JSONPatch"}, "is not a JSON patch"),
         (MUTATING, patched({"op": "remove", "path": "/nothing"}), "is missing"),
     ],
 )
