@@ -1,9 +1,10 @@
-"""How long others wait while antrea-controller makes a long answer, in the cluster of benchmarks.cluster.
+"""Measure how long a large antrea-controller response delays other requests.
 
     python -m benchmarks.answers [--only ROW] [--json FILE] [--scale F] [--keep DIR] [--repeat N]
 
-One client asks for the answer, and another for /livez every millisecond. The longest wait is the time of the
-slowest of those: a few turns of the event loop, and what the machine adds. Medians of the repetitions.
+In the cluster of benchmarks.cluster, one client requests the response while another polls /livez every
+millisecond. "Longest wait" is the slowest poll: a few event-loop iterations plus system noise. Results are
+medians of the repetitions.
 """
 
 from __future__ import annotations

@@ -1,17 +1,16 @@
-"""Our API server beside kube-apiserver, which serves a custom resource of the same size on the same machine.
+"""Compare our API server with kube-apiserver serving a custom resource of the same size on the same machine.
 
     python -m benchmarks.apiserver [--only ROW] [--json FILE] [--scale F] [--repeat N]
 
-Both have 10,000 AddressGroups of four pods each and ask the same questions about the user, who comes with a
-ServiceAccount's token over TLS and HTTP/1.1; the load generator is compiled (benchmarks.load).
+Both hold 10,000 AddressGroups of four Pods each and do the same authentication and authorization. The
+compiled load generator (benchmarks.load) uses a ServiceAccount token over TLS and HTTP/1.1.
 
-- **list**: seconds from the request to the last byte, median, and MB, without compression. kube-apiserver
-  serves custom resources as JSON only: for protobuf its ConfigMaps of the same size stand in.
-- **watchers**: ms from the request for a change to the first and to the last watcher that has its event
-  (JSON), and to the answer to that request; medians. In kube-apiserver's times is the write to etcd, in ours
-  the computation of the group.
-- **small gets**: requests per second for one object, and ms of one; *aggregated* goes to kube-apiserver,
-  which asks us.
+- **list**: median seconds from the request to the last byte, and uncompressed MB. kube-apiserver serves
+  custom resources only as JSON, so its protobuf row uses ConfigMaps of the same size.
+- **watchers**: median ms from a write request to the JSON event at the first and last watcher, and to the
+  response. kube-apiserver's times include the etcd write; ours include computing the group.
+- **small gets**: requests per second for one object, and latency in ms. *aggregated* reaches our server
+  through kube-apiserver.
 """
 
 from __future__ import annotations
@@ -60,8 +59,8 @@ COLUMNS = [
 OURS, THEIRS, AGGREGATED = "antrea-py", "kube-apiserver", "aggregated"
 
 GROUPS = 10_000
-CONNECTIONS = 32  # to fill with
-SECONDS = 5.0  # of gets
+CONNECTIONS = 32  # for creating the objects
+SECONDS = 5.0  # duration of a GET run
 PATIENCE = 60.0
 GROUP = "benchmark.example.com"
 PATH = "/apis/controlplane.antrea.io/v1beta2/addressgroups"
@@ -116,7 +115,7 @@ USER = [
 
 
 class Servers:
-    """Both of them, filled alike; the load generator, and how it reaches them."""
+    """Both servers with the same data, the load generator and its targets."""
 
     def __init__(self, cluster: Cluster, generator: load.Load, token: str, port: int) -> None:
         self.cluster = cluster
@@ -133,7 +132,7 @@ class Servers:
         return True
 
     async def fill_custom(self, progress: Progress) -> None:
-        """The same objects as custom resources, and as ConfigMaps of the same size."""
+        """Copy our AddressGroups to kube-apiserver as custom resources and as ConfigMaps."""
         items = msgspec.json.decode(await self.client.get(PATH))["items"]
         self.names = [item["metadata"]["name"] for item in items]
         jobs = []
@@ -249,7 +248,7 @@ class Bench:
                 seen.append(await servers.generator("change", target=target, seconds=PATIENCE, **written))
                 await asyncio.sleep(0.05)
             await servers.generator("leave")
-            seen = seen[3:]  # the first are for warming up
+            seen = seen[3:]  # discard the warm-up
 
             def middle(key: str, seen: list[load.Answer] = seen) -> float:
                 return statistics.median(one[key] for one in seen) * 1000

@@ -1,25 +1,25 @@
-"""antrea-controller behind a real kube-apiserver that holds a large cluster.
+"""Benchmark antrea-controller with a real kube-apiserver that holds a large cluster.
 
     python -m benchmarks.cluster [--only ROW] [--json FILE] [--scale F] [--nodes N] [--keep DIR] [--repeat N]
                                  [--upstream DIR]
 
-The cluster has 25,000 namespaces, 100,000 pods on 1,000 nodes and 75,000 policies; filling takes about four
-minutes on two idle cores. ``--keep DIR`` keeps etcd's data there and uses it again.
+The cluster has 25,000 Namespaces, 100,000 Pods on 1,000 nodes and 75,000 policies. Populating it takes about
+four minutes on two idle cores; ``--keep DIR`` saves etcd's data for reuse.
 
-- **start**: seconds from exec to everything computed, and the peak RSS; medians. *API alone* is what
-  kube-apiserver needs to send the same lists to a client that throws them away, *API share* its part of the
-  time; CPU is what the two processes used meanwhile.
-- **connect**: all nodes open three watches each at once (protobuf over TLS and HTTP/1.1, a ServiceAccount's
-  token of its own for each node): seconds until the last has its full state, and by how much the
-  controller's RSS grows at its peak. Controller, kube-apiserver and the clients share the cores: CPU of each.
-- **policy**: policies created one after the other while 40 nodes watch: ms from the Kubernetes API's answer
-  to the event in the watch of a node that has a selected pod. An event that is there before the answer counts
-  as negative. *API alone* is the median of the same in a watch of kube-apiserver itself, which is when any
-  controller hears of it. The controller's CPU is that for one policy created and deleted.
-- **kubectl**, **antctl**: the whole command by way of kube-apiserver, the median of three.
+- **start**: median seconds from exec until the state is computed, peak RSS, and both processes' CPU time.
+  *API alone* is the time kube-apiserver takes to send the same lists to a client that discards them; *API
+  share* is its percentage of the total.
+- **connect**: all nodes open three watches each at once (protobuf over TLS and HTTP/1.1, one ServiceAccount
+  token per node). Reports seconds until all are synced, the controller's peak RSS growth, and the CPU time of
+  the controller, kube-apiserver and clients, which share the cores.
+- **policy**: policies are created sequentially while 40 nodes watch. Reports ms from the Kubernetes API's
+  response to the event at a node with a selected Pod (negative if the event comes first). *API alone* is the
+  median for a direct watch of kube-apiserver, the lower bound for any controller. Controller CPU time is per
+  policy created and deleted.
+- **kubectl**, **antctl**: the whole command through kube-apiserver, median of three runs.
 
-With ``--upstream``, the programs antrea-controller and antctl of that directory take turns with ours in all
-rows but *start*: ``--repeat`` rounds, each with a new controller, and their medians. That needs root.
+With ``--upstream`` (needs root), that directory's antrea-controller and antctl alternate with ours in all
+rows except *start*. Results are medians of ``--repeat`` rounds, each with a new controller.
 """
 
 from __future__ import annotations
@@ -70,11 +70,11 @@ AGGREGATED = "/apis/controlplane.antrea.io/v1beta2/egressgroups"
 COMPUTED = "Computed the first state"
 OURS_ONLY = "/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.reachability.antrea.io"
 PATIENCE = 300.0
-AT_ONCE = 16  # requests for tokens
+AT_ONCE = 16  # concurrent token requests
 
 
 class Process:
-    """What /proc knows of one process."""
+    """Read a process's memory and CPU usage from /proc."""
 
     def __init__(self, number: int) -> None:
         self._directory = Path(f"/proc/{number}")
@@ -89,20 +89,26 @@ class Process:
         (self._directory / "clear_refs").write_text("5")
 
     def cpu(self) -> float:
-        """Seconds so far."""
+        """Return the CPU seconds used so far."""
         numbers = (self._directory / "stat").read_text().rpartition(")")[2].split()
         return (int(numbers[11]) + int(numbers[12])) / os.sysconf("SC_CLK_TCK")
 
+    async def idle(self, share: float) -> bool:
+        """Return whether the process uses less than this share of a core in the next two seconds."""
+        before = self.cpu()
+        await asyncio.sleep(2)
+        return self.cpu() - before < 2 * share
+
 
 class InstalledPlane(ControlPlane):
-    """Starts the command antrea-controller as a Pod does, in place of its module."""
+    """Start the installed antrea-controller command, as a Pod does, instead of its module."""
 
     def _spawn(self, name: str, *command: str, **environment: str) -> None:
         program = Path(sys.executable).with_name("antrea-controller")
         super()._spawn(name, str(program), *command[command.index("--config") :], **environment)
 
     def start_upstream(self, program: Path) -> None:
-        """With the administrator's rights: our role has only what our controller needs."""
+        """Start upstream's controller as administrator, because our role covers only our controller."""
         assert self.cluster is not None
         path = self.directory / "upstream.conf"
         connection = {"kubeconfig": str(self.cluster.kubeconfig)}
@@ -142,9 +148,11 @@ class Bench:
     async def prepare(self) -> None:
         await self.plane.start_api()
         await self.plane.bootstrap()
+        # kube-apiserver compiles the new CRDs and admission policies in the background.
+        await eventually(partial(self.api.idle, 0.05), "kube-apiserver is idle", PATIENCE)
 
     async def change_to(self, theirs: Path | None) -> None:
-        """A new controller that has settled: that of a directory, or ours."""
+        """Start a new controller from ``theirs`` (ours if None) and wait until it is idle."""
         if "controller" in self.plane.processes:
             await self.plane.kill("controller")
         self._programs = theirs or Path(sys.executable).parent
@@ -153,13 +161,8 @@ class Bench:
         else:
             self.plane.start_upstream(theirs / "antrea-controller")
         await self._running()
-        # Upstream does not say when it has computed everything.
-        await eventually(self._idle, "the controller is idle", PATIENCE)
-
-    async def _idle(self) -> bool:
-        before = self.controller.cpu()
-        await asyncio.sleep(2)
-        return self.controller.cpu() - before < 0.06
+        # Upstream does not report when its initial computation is done.
+        await eventually(partial(self.controller.idle, 0.03), "the controller is idle", PATIENCE)
 
     async def measure(self, row: str, arguments: Namespace) -> common.Row:
         match row:
@@ -277,6 +280,7 @@ class Bench:
         )
         row = {
             "s": found["seconds"],
+            "peak RSS MB": controller.megabytes("VmHWM"),
             "RSS growth MB": controller.megabytes("VmHWM") - before,
             "sent MB": found["bytes"] / 1e6,
             **{column: process.cpu() - cpu[column] for column, process in busy.items()},
@@ -309,7 +313,7 @@ class Bench:
         return statistics.median(times)
 
     async def _events(self, samples: int) -> list[float]:
-        """For each policy, ms from the answer to the first event in the watches that are open."""
+        """Create policies and return, for each, the ms from the response to the first watch event."""
         watching = {filling.node_name(number) for number in range(WATCHERS)}
         places = [
             (namespace, key)
@@ -381,7 +385,7 @@ def _children_cpu() -> float:
 async def _by_turns(
     bench: Bench, rows: list[str], arguments: Namespace, progress: Progress
 ) -> list[common.Row]:
-    await bench.plane.kube.delete(OURS_ONLY)  # kubectl would ask upstream for it in vain
+    await bench.plane.kube.delete(OURS_ONLY)  # kubectl would query it, and upstream does not serve it
     sides = {"here": None, "upstream": arguments.upstream.resolve()}
     runs: dict[str, list[common.Row]] = {f"{row}, {side}": [] for row in rows for side in sides}
     for _ in range(arguments.repeat):
@@ -402,7 +406,7 @@ def medians(runs: list[common.Row]) -> common.Row:
 async def running(
     size: filling.Size, keep: Path | None, scratch: Path, progress: Progress
 ) -> AsyncIterator[Bench]:
-    """The filled cluster, without a controller yet."""
+    """Yield a Bench for the populated cluster, with no controller running yet."""
     async with AsyncExitStack() as stack:
         generator = await stack.enter_async_context(load.running())
         cluster = await stack.enter_async_context(filling.filled(size, keep, scratch, generator, progress))

@@ -1,13 +1,14 @@
-"""What all benchmarks share: the command line, progress on standard error, and one table at the end.
+"""Shared command line, progress reporting and result table of the benchmarks.
 
-A benchmark is a list of named rows and a function that measures one. Each takes ``--json FILE`` (a list of
-rows, the column names as keys) and ``--only ROW`` (may be repeated; a part of the name is enough).
+A benchmark is a list of named rows and a function that measures one. Each accepts ``--json FILE`` (a list of
+rows keyed by column name) and ``--only ROW`` (repeatable; matches a substring).
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import math
 import os
 import platform
 import sys
@@ -21,7 +22,7 @@ Row = dict[str, Any]
 
 
 class Progress:
-    """Says on standard error what is being done, so that standard output has nothing but the table."""
+    """Print progress to stderr, so that stdout contains only the table."""
 
     def __init__(self) -> None:
         self._started = time.monotonic()
@@ -30,15 +31,29 @@ class Progress:
         print(f"[{time.monotonic() - self._started:6.1f} s] {message}", file=sys.stderr, flush=True)
 
 
+def duration(argument: str) -> float:
+    """Parse a command-line argument that is a length of time."""
+    if not 0 < float(argument) < math.inf:
+        raise argparse.ArgumentTypeError(f"must be a finite number above 0, not {argument}")
+    return float(argument)
+
+
+def _output_file(argument: str) -> str:
+    path = Path(argument)
+    if path.is_dir() or not path.parent.is_dir():
+        raise argparse.ArgumentTypeError(f"must be a file in an existing directory, not {argument}")
+    return argument
+
+
 def parser(description: str, rows: Sequence[str]) -> argparse.ArgumentParser:
     made = argparse.ArgumentParser(description=description, epilog="Rows: " + "; ".join(rows))
-    made.add_argument("--json", metavar="FILE", help="write the rows to FILE as well")
+    made.add_argument("--json", metavar="FILE", type=_output_file, help="write the rows to FILE as well")
     made.add_argument("--only", metavar="ROW", action="append", help="measure only rows that contain ROW")
     return made
 
 
 def chosen(rows: Sequence[str], only: Sequence[str] | None) -> list[str]:
-    """The rows that ``--only`` asks for. Ends the process where it names none."""
+    """Return the rows that ``--only`` selects. Exit if none matches."""
     if not only:
         return list(rows)
     found = [row for row in rows if any(part.lower() in row.lower() for part in only)]
@@ -54,7 +69,7 @@ def run(
     measure: Callable[[str, Progress], Mapping[str, Any]],
     arguments: argparse.Namespace,
 ) -> list[Row]:
-    """Measure each row that was asked for, print the table, write the JSON."""
+    """Measure the selected rows, print the table and write the JSON file."""
     progress = Progress()
     measured: list[Row] = []
     for row in chosen(rows, arguments.only):
@@ -65,7 +80,7 @@ def run(
 
 
 class Bench(Protocol):
-    """What is set up once for all rows."""
+    """A test bed that is set up once for all rows."""
 
     async def measure(self, row: str, repeat: int) -> Mapping[str, Any]: ...
 
@@ -76,7 +91,7 @@ async def measure_in_turn(
     column: str,
     arguments: argparse.Namespace,
 ) -> list[Row]:
-    """Each row that was asked for, ``--repeat`` times, on one bench; ``column`` is that of their names."""
+    """Measure each selected row ``--repeat`` times on one bench. Row names go in ``column``."""
     progress = Progress()
     async with running(progress) as bench:
         measured: list[Row] = []
@@ -96,7 +111,7 @@ def finish(
 
 
 def text(value: Any) -> str:
-    """A cell: numbers with the digits that mean something."""
+    """Format a table cell, rounding numbers to their significant digits."""
     if value is None:
         return "–"
     if isinstance(value, float):
@@ -105,7 +120,7 @@ def text(value: Any) -> str:
 
 
 def conditions() -> str:
-    """The machine and how busy it is, for the title of a table: on a busy one every time is too long."""
+    """Describe the CPU and load average for a table title, since load inflates all timings."""
     model = next(
         (
             line.partition(":")[2].strip()
@@ -118,7 +133,7 @@ def conditions() -> str:
 
 
 def print_table(title: str, columns: Sequence[str], rows: Sequence[Mapping[str, Any]]) -> None:
-    """Plain text, the first column to the left, the others to the right; empty columns are left out."""
+    """Print a plain-text table without its empty columns. Only the first column is left-aligned."""
     columns = [column for column in columns if any(row.get(column) is not None for row in rows)]
     cells = [[text(row.get(column)) for column in columns] for row in rows]
     widths = [max(len(line[index]) for line in [list(columns), *cells]) for index in range(len(columns))]

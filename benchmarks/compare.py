@@ -1,16 +1,16 @@
-"""Whether the checkout is slower or larger than another revision.
+"""Compare the checkout's speed and memory use with another revision's.
 
     python -m benchmarks.compare REV [--only ROW] [--rounds N] [--data DIR] [--json FILE]
 
-Runs the quick rows of the benchmarks at REV and in the checkout, uncommitted changes included. The two take
-turns in going first. Each has a virtual environment with its own modules and commands; third-party packages
-are those of this interpreter. Slow rows run only where ``--only`` names them.
+Runs the quick benchmark rows at REV and in the checkout (including uncommitted changes), alternating which
+goes first. Each side has a virtual environment with its own modules and commands; third-party packages come
+from this interpreter. Slow rows run only if ``--only`` selects them.
 
-- **ratio**: checkout / REV, the median of the rounds. Every figure is a time or a size: below 1 is better.
-- **spread**: the lowest and the highest ratio of a round.
-- **verdict**: given where all rounds, and at least two, agree by more than 5%.
+- **ratio**: checkout / REV, median of the rounds. All values are times or sizes, so below 1 is better.
+- **spread**: the lowest and highest ratio of any round.
+- **verdict**: shown if all rounds (at least two) differ by more than 5% in the same direction.
 
-The exit status is 1 if a benchmark could not run on either side, whatever the figures say.
+The exit status is 1 if a benchmark failed to run on either side. The measurements do not affect it.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from tests.support.release import CHECKOUT, Installation
 COLUMNS = ("row", "figure", "REV", "checkout", "ratio", "spread", "verdict")
 UNITS = frozenset({"s", "seconds", "ms", "us", "MB"})  # a column with one of these words is compared
 NOISE = 1.05
-# These use only what every revision has, so that the checkout's version measures both sides.
+# These use only APIs that every revision has, so the checkout's version measures both sides.
 FROM_CHECKOUT = (
     "imports.py",
     "answers.py",
@@ -51,7 +51,7 @@ Figures = dict[tuple[str, str], float]  # by row and column
 
 @dataclass(frozen=True)
 class Benchmark:
-    """Rows are given as its ``--only`` takes them. ``{data}`` in an option is a directory for both sides."""
+    """A benchmark module and its ``--only`` rows. ``{data}`` in an option is a directory both sides share."""
 
     module: str
     quick: tuple[str, ...] = ()
@@ -110,7 +110,7 @@ BENCHMARKS = (
 
 
 class BenchmarkFailed(Exception):
-    """The text says on which side, and has the last that the benchmark wrote."""
+    """A benchmark failed. The message names the side and includes the end of its stderr."""
 
 
 class Side:
@@ -129,12 +129,12 @@ class Side:
         return subprocess.run(command, cwd=self._source, env=environment, capture_output=True, text=True)
 
     def compile(self) -> None:
-        """So that no round pays for it."""
+        """Compile bytecode in advance, so that no round includes that time."""
         packages = {path.parent.name for path in self._source.glob("*/__init__.py")} - {"tests"}
         self._python("-m", "compileall", "-q", *packages)
 
     def measure(self, benchmark: Benchmark, rows: Sequence[str], data: Path) -> Figures:
-        """Raises BenchmarkFailed."""
+        """Run the given rows and return their measurements. Raises BenchmarkFailed."""
         options = [word.format(data=data) for word in benchmark.options.split()]
         options += [f"--only={row}" for row in rows]
         done = self._python("-m", f"benchmarks.{benchmark.module}", f"--json={self._result}", *options)
@@ -144,17 +144,22 @@ class Side:
 
 
 def figures(benchmark: Benchmark, rows: Sequence[common.Row]) -> Figures:
-    """The times and sizes in a benchmark's table, whose first column names the rows."""
+    """Extract the times and sizes from a benchmark's table, whose first column names the rows."""
     return {
-        (benchmark.label(next(iter(row.values()))), column): value
+        (benchmark.label(_name(row)), column): value
         for row in rows
         for column, value in row.items()
         if isinstance(value, int | float) and UNITS.intersection(column.split())
     }
 
 
+def _name(row: common.Row) -> str:
+    name = str(next(iter(row.values())))
+    return f"{name}, {row['server']}" if "server" in row else name
+
+
 def compared(before: Sequence[Figures], after: Sequence[Figures]) -> list[common.Row]:
-    """A row for each figure that both sides have in every round."""
+    """Return a comparison row for each measurement that both sides have in every round."""
     table = []
     for key in after[0]:
         if not all(key in each for each in (*before, *after)):
@@ -177,7 +182,7 @@ def _verdict(ratios: Sequence[float]) -> str:
 
 
 def export(revision: str, target: Path) -> Path:
-    """The revision's files. Ends the process where git does not know it."""
+    """Extract the revision's files into ``target``. Exit if the revision is unknown."""
     command = ["git", "-C", str(CHECKOUT), "archive", "--end-of-options", revision]
     packed = subprocess.run(command, capture_output=True)
     if packed.returncode:
@@ -222,6 +227,9 @@ def main() -> None:
                 continue
             found: dict[Side, list[Figures]] = {old: [], new: []}
             try:
+                if "{data}" in benchmark.options and not (data / benchmark.module).exists():
+                    progress(f"{benchmark.module}: generating the data, which would slow the first side")
+                    old.measure(benchmark, rows[:1], data / benchmark.module)
                 for number in range(arguments.rounds or benchmark.rounds):
                     for side in (old, new) if number % 2 else (new, old):
                         progress(f"{benchmark.module}, round {number + 1}: {side.name}")

@@ -1,23 +1,23 @@
-"""How fast and how small the computation is, on the six clusters of upstream's start-up tests and a seventh.
+"""Measure the policy computation's time and memory on upstream's six startup test clusters and one more.
 
     python -m benchmarks.computation [--only ROW] [--json FILE] [--repeat N] [--upstream PROGRAM]
 
-- **compute**: seconds from decoded objects in memory to every group and policy computed and every watch event
-  encoded as protobuf, in its envelope and frame, as a watch that selects everything gets them.
-- **start**: seconds from the raw JSON lists to the same point. The lists come page by page, as a client asks
-  kube-apiserver for them; reading a page from its file is not counted.
-- **peak RSS**: of the process that does *start*, with everything imported that antrea-controller imports.
-- **upstream**: elapsed seconds of upstream's own benchmark of that shape, which encodes no events. PROGRAM is
-  the compiled test of its package pkg/controller/networkpolicy; it takes turns with *compute*.
+- **compute**: seconds from decoded objects in memory until all groups and policies are computed and all
+  events of an unfiltered watch are encoded as protobuf, including envelope and frame.
+- **start**: seconds from the raw JSON lists to the same point. The lists are paginated, as from
+  kube-apiserver; reading a page from its file is not counted.
+- **peak RSS**: measured in the *start* process, with all of antrea-controller's imports loaded.
+- **upstream**: elapsed seconds of upstream's benchmark for that cluster, which encodes no events. PROGRAM is
+  the test binary of its package pkg/controller/networkpolicy; its runs alternate with *compute*.
 - **events**: ADDED events of address groups, applied-to groups and policies.
 
-Seconds are processor time: one thread does all of it, and waits for nothing. Each measurement is a fresh
-process; of several the median is shown. One row changes one pod (its address, and back) against the full
-state of the first shape, until the events are encoded.
+Seconds are CPU time, since the work is single-threaded and never waits. Each measurement uses a new process,
+and the median is shown. One row changes a Pod's IP in the fully loaded first cluster and measures the time
+until the events are encoded.
 
-The rows of *steps* drive the middle of the controller (benchmarks.steps) with 1,000 nodes watching: for each
-event the longest step of the event loop, the longest turn (what a timer may have to wait), both in CPU time,
-and the seconds until everything has settled. The row of *connect* lets 1,000 nodes open three watches each.
+The *steps* rows run the controller's core (benchmarks.steps) with 1,000 nodes watching. For each event they
+report the longest event-loop step and iteration (a timer's worst delay) in CPU time, and the seconds until
+the loop is idle. In the *connect* row, 1,000 nodes open three watches each.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ STEPS = {
 }
 CONNECT = "connect: 1,000 nodes, three watches each, first shape"
 ROWS = [*shapes.SHAPES, LAST_ROW, *STEPS, CONNECT]
-UPSTREAM = {  # what its benchmarks call the shapes
+UPSTREAM = {  # upstream's names for the cluster shapes
     "25k namespaces, 100k pods, 75k policies": "SmallNamespaces",
     "100 namespaces, 100k pods, 10.1k policies": "LargeNamespaces",
     "1 namespace, 10k pods × 10k policies": "OneNamespace",
@@ -79,12 +79,12 @@ COLUMNS = [
 
 
 def import_everything() -> None:
-    """Everything that antrea-controller imports, so that memory means the controller's."""
+    """Load all of antrea-controller's imports, so that memory use is representative."""
     importlib.import_module("controller.main")
 
 
 def peak_rss() -> float:
-    """MB. Not getrusage: its maximum survives exec and would include the parent's."""
+    """Return the peak RSS in MB. getrusage's maximum survives exec and would include the parent's."""
     for line in Path("/proc/self/status").read_text().splitlines():
         if line.startswith("VmHWM:"):
             return int(line.split()[1]) / 1024
@@ -92,7 +92,7 @@ def peak_rss() -> float:
 
 
 class Encoder:
-    """Encodes every change as the stores do for a watch that selects everything, and counts."""
+    """Encode and count changes as the stores encode them for an unfiltered watch."""
 
     def __init__(self) -> None:
         from apis import envelope
@@ -131,7 +131,7 @@ class Encoder:
 
 
 def inputs(graph: Any) -> list[tuple[str, Any, Any]]:
-    """For each file of a shape its name, its codec, and what takes its objects."""
+    """Return (file name, codec, upsert method) for each file of a data set."""
     from apis.antrea.codec import EXTERNAL_ENTITIES, POLICIES, TIERS
     from apis.kubernetes.codec import NAMESPACES, NETWORK_POLICIES, PODS
 
@@ -167,7 +167,7 @@ def measure_compute(directory: Path) -> dict[str, Any]:
 
 
 def load(directory: Path) -> tuple[Any, Encoder, float]:
-    """The start of a controller: the graph, the encoder and the seconds it took."""
+    """Simulate controller startup and return the graph, the encoder and the CPU seconds used."""
     from computation.graph import Graph
 
     graph, encoder = Graph(), Encoder()
@@ -199,7 +199,7 @@ def measure_start(directory: Path) -> dict[str, Any]:
 
 
 def measure_change(directory: Path) -> dict[str, Any]:
-    """Milliseconds from a decoded pod with another address to its events encoded."""
+    """Measure the ms from a decoded Pod with a new IP to its encoded events."""
     import msgspec
 
     from apis.kubernetes.codec import PODS
@@ -214,7 +214,7 @@ def measure_change(directory: Path) -> dict[str, Any]:
     times = []
     for number in range(4000):
         pod = pods[number % len(pods)]
-        address = f"192.0.2.{number // len(pods) + 1}"  # another one each time the pod has its turn
+        address = f"192.0.2.{number // len(pods) + 1}"  # a new IP on each pass over the Pods
         moved = msgspec.structs.replace(pod.status, pod_ips=(PodIP(address),))
         changed = msgspec.structs.replace(pod, status=moved)
         started = time.perf_counter()
@@ -260,7 +260,7 @@ def upstream_seconds(program: Path, shape: str) -> float:
 
 
 def _medians(results: list[dict[str, Any]]) -> dict[str, Any]:
-    """Of texts the most frequent."""
+    """Return each column's median, or its most frequent value if it is text."""
     return {
         key: (statistics.mode if isinstance(first, str) else statistics.median)(
             [each[key] for each in results]
@@ -277,7 +277,7 @@ class Bench:
         self._steps: dict[str, dict[str, dict[str, Any]]] = {}  # by shape and event
 
     def _steps_of(self, shape: str, progress: common.Progress) -> dict[str, dict[str, Any]]:
-        """All events of a shape are measured one after the other in one process."""
+        """Return a shape's results by event. One process measures all events in sequence."""
         if shape not in self._steps:
             directory = self._directory(shape, progress)
             progress(f"  all events of this shape, {self._times} times")
@@ -292,7 +292,7 @@ class Bench:
         directory = self._data / str(list(shapes.SHAPES).index(shape))
         if not directory.exists():
             progress("  generating its JSON lists (not measured)")
-            # In a process of its own: what generates must not be in the memory of what is measured.
+            # Use a separate process, so that the generator's memory is not measured.
             command = [sys.executable, "-m", "benchmarks.computation", "--generate", shape]
             subprocess.run([*command, "--data", str(directory)], check=True)
         return directory

@@ -1,8 +1,8 @@
-"""python -m benchmarks.encryption: what encryption costs pods of two nodes, and how soon a node has it.
+"""Measure encryption overhead between two nodes and a new node's setup time.
 
-Each mode has a lab of its own. Its baseline is a lab that encrypts nothing by itself, whose tunnels are given
-the same cipher by hand with `ip xfrm` or `wg`; both are measured by turns, with the same MTU. Where the
-kernel has no Open vSwitch all of it runs in the tests' guest kernel, and only the ratios mean something.
+Run with ``python -m benchmarks.encryption``. Each mode has its own lab. The baseline is an unencrypted lab
+whose tunnels get the same cipher manually with `ip xfrm` or `wg`; the two are measured alternately with the
+same MTU. Without kernel Open vSwitch, the tests' guest kernel is used and only the ratios are meaningful.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from tests.kernel.encrypted import Cluster, Underlay, reaches, talking, until
 from tests.support.lab import running_lab
 from tests.support.podnet import inside
 
-MODES = {"IPsec": ("ipsec", "ESP"), "WireGuard": ("wireGuard", "WireGuard")}  # the setting, the packets
+MODES = {"IPsec": ("ipsec", "ESP"), "WireGuard": ("wireGuard", "WireGuard")}  # (setting, packet type)
 COLUMNS = ("between nodes", "Mbit/s", "% of by hand", "round trip µs", "start → packet s", "ready → packet s")
-ENDS = {"node-1": ("172.31.0.1", "172.31.0.2"), "node-2": ("172.31.0.2", "172.31.0.1")}  # own, other
-STREAM = 0.25  # seconds of one turn
+ENDS = {"node-1": ("172.31.0.1", "172.31.0.2"), "node-2": ("172.31.0.2", "172.31.0.1")}  # local, peer
+STREAM = 0.25  # seconds per throughput sample
 TRIPS = 100
 
 
@@ -40,7 +40,7 @@ def cluster(encryption: str) -> Iterator[Cluster]:
         config.write_text("defaultMTU: 1390")
         with running_lab("cipher", datapath="kernel", encryption=encryption, agent_config=config) as lab:
             made = Cluster(lab)
-            made.underlay.socket.close()  # listening costs time
+            made.underlay.socket.close()  # capturing costs time
             yield made
 
 
@@ -73,7 +73,7 @@ def _wg(command: str, text: str = "") -> str:
 
 
 def verify(place: Cluster, kind: str) -> None:
-    """What is measured is what its row says."""
+    """Exit unless the packets between the nodes are of the expected kind."""
     underlay = Underlay(place.lab)
     with underlay.socket:
         until(lambda: reaches(place.a, place.b.ips[0]))
@@ -82,7 +82,7 @@ def verify(place: Cluster, kind: str) -> None:
 
 
 def turn(place: Cluster) -> tuple[float, float]:
-    """Mbit/s of one TCP connection, and µs for one byte there and back."""
+    """Return one TCP connection's throughput in Mbit/s and its one-byte round-trip time in µs."""
     with inside(place.b.netns):
         listener = socket.create_server((place.b.ips[0], 0))
     with listener, inside(place.a.netns):
@@ -116,8 +116,9 @@ def row(name: str, turns: Sequence[tuple[float, float]]) -> dict[str, Any]:
 
 
 def joining(place: Cluster) -> dict[str, float]:
-    """Until a pod's packet arrives at a new node: from the start of its kubelet and agent, and from
-    when that agent is ready."""
+    """Add a node and time a Pod's first packet to it, from kubelet and agent start and from agent
+    readiness.
+    """
     steps: dict[str, float] = {}
     started, gateway = "node-3: kubelet and antrea-agent", "10.10.3.1"
     adding = threading.Thread(

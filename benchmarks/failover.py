@@ -1,15 +1,17 @@
-"""For how long pods are silent outside of the cluster when their Egress IP has to move to another node.
+"""Measure how long Pods lose external connectivity when their Egress IP moves to another node.
 
     python -m benchmarks.failover [--only ROW] [--json FILE] [--repeat N]
 
-In a lab of three nodes a pod of each asks a host outside every 5 ms, always from the same port, by which
-address it is known. Silence is the longest time between two answers, of the pods whose own node is not the
-lost one.
+In a three-node lab, Pods probe an external host every 5 ms from a fixed port, and the host echoes their
+source IP. "Silence" is the longest gap between replies, for Pods that are not on the failed node.
 
-- **node lost**: the cable of the node that has the address is pulled.
-- **agent killed**: SIGKILL to the agent there, which is started again at once: the address may stay.
-- **agent stopped**: SIGTERM to it on a node that is cordoned, as before a reboot, and it stays away.
-- **node comes back**: the address returns to the node that the ring gives it to.
+- **node lost**: the link of the node that owns the IP goes down.
+- **BGP with BFD**: the same in a second lab, whose router learns the IP by BGP, with BFD at 3 x 100 ms.
+- **agent killed**: its agent gets SIGKILL and restarts at once, so the IP may not move.
+- **agent stopped**: the node is cordoned, as before a reboot; its agent gets SIGTERM and stays down.
+- **node comes back**: the IP returns to the node that the hash ring selects.
+- **planned move**: the pool stops selecting the node, while a Pod has 20,000 idle connections (5,000 TCP and
+  15,000 UDP). Afterwards the server sends on each, and those on which nothing arrives count as lost.
 """
 
 from __future__ import annotations
@@ -17,36 +19,43 @@ from __future__ import annotations
 import asyncio
 import socket
 import statistics
+import sys
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Any
 
 import msgspec
 
-from agent.memberlist import timing
+from agent.features.egress.memberlist import timing
+from agent.features.egress.ring import Ring
 from benchmarks import common
 from benchmarks.common import Progress
-from client.resources import EGRESSES
+from benchmarks.idle_connections import IdleConnections
+from client.resources import EGRESSES, EXTERNAL_IP_POOLS
 from client.resources import NODES as NODES_API
 from client.rest import RestClient
 from lab import apply, pods
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
+from lab.supervisor import bgp
 from tests.support.lab import running_lab
 from tests.support.podnet import inside
 
 LOST, KILLED, STOPPED, BACK = "node lost", "agent killed", "agent stopped", "node comes back"
-ROWS = [LOST, KILLED, STOPPED, BACK]
-COLUMNS = ["what happens", "samples", "silence p50 ms", "longest ms", "seen as the node"]
+PLANNED = "planned move"
+ROWS = [LOST, KILLED, STOPPED, BACK, PLANNED]
+BGP = "BGP with BFD"
+COLUMNS = ["what happens", "samples", "silence p50 ms", "longest ms", "seen as the node", "connections lost"]
 NODES = 3
-INTERVAL = 0.005  # seconds between two questions of a pod
+INTERVAL = 0.005  # seconds between a Pod's probes
 PATIENCE = 30.0
-AFTER = 1.0  # seconds that the pods go on asking once the address has moved
-OBJECTION = timing.OBJECTION + 1  # a node that is back sooner is given more time the next time it is silent
-RESTART = 4.0  # seconds in which an agent is back
+AFTER = 1.0  # seconds of further probing after the IP has moved
+OBJECTION = timing.OBJECTION + 1  # a node that returns sooner gets a longer failure timeout next time
+RESTART = 4.0  # seconds allowed for an agent restart
 ADDRESS = "172.31.0.100"
 API = "crd.antrea.io/v1beta1"
 OBJECTS = [
@@ -63,24 +72,42 @@ OBJECTS = [
         "spec": {"appliedTo": {"podSelector": {"matchLabels": {"app": "client"}}}, "externalIPPool": "pool"},
     },
 ]
+ROUTED_ADDRESS = "198.18.0.100"  # the lab's router reaches it only through BGP
+BFD = {"enabled": True, "minReceiveIntervalMilliseconds": 100, "minTransmitIntervalMilliseconds": 100}
+ROUTED_POOL = {"ipRanges": [{"start": ROUTED_ADDRESS, "end": ROUTED_ADDRESS}], "nodeSelector": {}}
+BGP_OBJECTS = [
+    {**OBJECTS[0], "spec": ROUTED_POOL},
+    OBJECTS[1],
+    {
+        "apiVersion": "crd.antrea.io/v1alpha1",
+        "kind": "BGPPolicy",
+        "metadata": {"name": "egress"},
+        "spec": {
+            "nodeSelector": {},
+            "localASN": 64512,
+            "advertisements": {"egress": {}},
+            "bgpPeers": [{"address": OUTSIDE[4], "asn": bgp.ROUTER_ASN, "bfd": BFD}],
+        },
+    },
+]
 
 Step = Callable[[], object]
 Sample = tuple[list[float], int]
 
 
 class Asking:
-    """One pod that asks all the time. ``silence``: the longest, in seconds, until ``end``."""
+    """Probe continuously from a Pod until ``end``. ``silence`` is the longest reply gap in seconds."""
 
-    def __init__(self, pod: LabPod) -> None:
+    def __init__(self, pod: LabPod, target: str = OUTSIDE[4]) -> None:
         with inside(pod.netns):
             self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-            self._socket.connect((OUTSIDE[4], 80))
+            self._socket.connect((target, 80))
         self._socket.settimeout(INTERVAL)
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run)
         self._heard = time.monotonic()
         self.silence = 0.0
-        self.strange = 0  # answers that name another address
+        self.strange = 0  # replies that show a source IP other than the Egress IP
         self._thread.start()
 
     def _run(self) -> None:
@@ -89,7 +116,7 @@ class Asking:
             with suppress(OSError):
                 self._socket.send(b"?\n")
                 answer = self._socket.recv(100)
-                self.strange += answer.strip() != ADDRESS.encode()
+                self.strange += answer.strip() not in (ADDRESS.encode(), ROUTED_ADDRESS.encode())
                 self._note()
             time.sleep(max(0.0, sent + INTERVAL - time.monotonic()))
         self._note()
@@ -109,7 +136,7 @@ class Bench:
         self._lab = lab
         self._client = client
         self._pods = running
-        self.home = ""  # the node that has the address while all are well
+        self.home = ""  # the node that owns the IP while all nodes are healthy
 
     @property
     def _agent(self) -> str:
@@ -132,7 +159,7 @@ class Bench:
         self._lab.run_on_node(self.home, ["ip", "link", "set", "eth0", state])
 
     async def sample(self, step: Step, moved: Callable[[str], bool]) -> Sample:
-        """Silences in ms of the pods that are elsewhere, and how many answers named another address."""
+        """Run ``step``; return the other nodes' reply gaps in ms and the count of wrong source IPs."""
         asking = [Asking(pod) for pod in self._pods if pod.node != self.home]
         try:
             await asyncio.sleep(0.3)
@@ -150,8 +177,22 @@ class Bench:
         await asyncio.to_thread(self._cable, "up")
         return found
 
+    async def lost_behind_bgp(self) -> Sample:
+        """Sample the loss of a node once the router has all BFD sessions and exactly one route to the IP."""
+        router = bgp.router_files(self._lab.directory)
+        async with asyncio.timeout(PATIENCE):
+            for query, word, count in (
+                ("protocols", "Established", NODES),
+                ("bfd sessions", " Up ", NODES),
+                ("route", "via ", 1),
+            ):
+                while sum(word in line for line in await router.command(f"show {query}")) != count:
+                    await asyncio.sleep(0.1)
+        await asyncio.sleep(AFTER)
+        return await self.lost()
+
     async def killed(self) -> Sample:
-        """The lab starts the agent again."""
+        """Sample an agent crash. The lab restarts the agent."""
         return await self.sample(lambda: (self._lab.kill(self._agent), time.sleep(RESTART)), bool)
 
     async def stopped(self) -> Sample:
@@ -170,8 +211,50 @@ class Bench:
         await asyncio.sleep(OBJECTION)
         return await self.sample(lambda: self._cable("up"), lambda owner: owner == self.home)
 
+    async def _select_nodes(self, requirements: list[dict[str, Any]]) -> None:
+        patch = {"spec": {"nodeSelector": {"matchExpressions": requirements}}}
+        await self._client.patch(EXTERNAL_IP_POOLS.path("pool"), patch)
+
+    def _wait_for_handover(self) -> None:
+        deadline = time.monotonic() + PATIENCE
+        while "handover" in self._lab.run_on_node(self.home, ["nft", "list tables"]).stdout:
+            assert time.monotonic() < deadline, "the handover does not end"
+            time.sleep(0.2)
+
+    async def planned(self, rounds: int) -> Mapping[str, Any]:
+        loop, lost = asyncio.get_running_loop(), [0]
+        others = [{"key": "kubernetes.io/hostname", "operator": "NotIn", "values": [self.home]}]
+
+        def move() -> None:
+            asyncio.run_coroutine_threadsafe(self._select_nodes(others), loop).result()
+            asyncio.run_coroutine_threadsafe(self.until(self._elsewhere), loop).result()
+            self._wait_for_handover()
+
+        async def one() -> Sample:
+            await asyncio.to_thread(self._wait_for_handover)
+            found = await self.sample(move, self._elsewhere)
+            lost.append(await asyncio.to_thread(connections.count_lost))
+            await self._select_nodes([])
+            return found
+
+        with IdleConnections() as connections:
+            pod = next(pod for pod in self._pods if pod.node != self.home)
+            await asyncio.to_thread(connections.open, self._lab, pod)
+            return {**await self._repeat(one, rounds), "connections lost": max(lost)}
+
     async def measure(self, row: str, rounds: int) -> Mapping[str, Any]:
-        one = {LOST: self.lost, KILLED: self.killed, STOPPED: self.stopped, BACK: self.back}[row]
+        if row == PLANNED:
+            return await self.planned(rounds)
+        one = {
+            LOST: self.lost,
+            BGP: self.lost_behind_bgp,
+            KILLED: self.killed,
+            STOPPED: self.stopped,
+            BACK: self.back,
+        }[row]
+        return {**await self._repeat(one, rounds), "connections lost": None}
+
+    async def _repeat(self, one: Callable[[], Awaitable[Sample]], rounds: int) -> Mapping[str, Any]:
         silences: list[float] = []
         strange = 0
         for _ in range(rounds):
@@ -189,25 +272,36 @@ class Bench:
 
 
 @asynccontextmanager
-async def running(progress: Progress) -> AsyncIterator[Bench]:
+async def running(progress: Progress, routed: bool = False) -> AsyncIterator[Bench]:
     progress(f"a lab of {NODES} nodes")
-    with running_lab("failover", nodes=NODES) as lab:
+    with running_lab("failover", nodes=NODES, feature_gates={"BGPPolicy": True} if routed else {}) as lab:
         async with lab.client() as client:
             nodes = [f"node-{number}" for number in range(1, NODES + 1)]
             wanted = [pods.pod(f"bench/on-{node}", {"app": "client"}, node=node) for node in nodes]
-            await apply.apply_all(client, [pods.namespace("bench"), *wanted, *OBJECTS])
+            await apply.apply_all(
+                client, [pods.namespace("bench"), *wanted, *(BGP_OBJECTS if routed else OBJECTS)]
+            )
             names = [f"bench/on-{node}" for node in nodes]
             bench = Bench(lab, client, await lab.wait_pods_ready(client, names))
-            bench.home = await bench.until(bool)
+            address = ROUTED_ADDRESS if routed else ADDRESS
+            bench.home = await bench.until(lambda owner: owner == Ring.of(nodes).owner(address))
             await asyncio.sleep(AFTER)
             yield bench
 
 
 def main() -> None:
-    parser = common.parser("How long an Egress IP is away when its node is lost.", ROWS)
+    parser = common.parser("How long an Egress IP is away when its node is lost.", [*ROWS, BGP])
     parser.add_argument("--repeat", type=int, default=10, help="rounds per row (default 10)")
     arguments = parser.parse_args()
-    measured = asyncio.run(common.measure_in_turn(running, ROWS, COLUMNS[0], arguments))
+    selected = set(common.chosen([*ROWS, BGP], arguments.only))
+    if BGP in selected and not bgp.is_installed():
+        print(f"Skipping {BGP!r}: {bgp.NOT_INSTALLED}", file=sys.stderr)
+        selected.remove(BGP)
+    measured = []
+    for rows, routed in ((ROWS, False), ([BGP], True)):
+        if selected.intersection(rows):
+            bench = partial(running, routed=routed)
+            measured += asyncio.run(common.measure_in_turn(bench, rows, COLUMNS[0], arguments))
     common.finish(common.conditions(), COLUMNS, measured, arguments)
 
 

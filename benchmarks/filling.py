@@ -1,8 +1,8 @@
-"""A real kube-apiserver with a large cluster in it, filled through its API and kept if wanted.
+"""Populate a real kube-apiserver with a large cluster through its API, optionally saving the data.
 
-The objects are those of benchmarks.shapes, first shape: 25,000 namespaces with four Pods and three policies
-each, on 1,000 nodes. A Pod is created and then its status is written, as a kubelet does it. What is kept is
-etcd's data; keys and ports are new each time.
+The objects are the first shape of benchmarks.shapes: 25,000 Namespaces with four Pods and three policies
+each, on 1,000 nodes. Each Pod's status is written after creation, as a kubelet does. Only etcd's data is
+saved; keys and ports are new on each run.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ NAMESPACES, NODES = 25_000, 1_000
 CONNECTIONS = 32
 COMPLETE = "filled.json"
 
-# No controller manager runs, so nothing makes the ServiceAccounts that Pods would wait for.
+# No controller manager runs to create the ServiceAccounts that Pod admission requires.
 ARGUMENTS = (
     "--disable-admission-plugins=ServiceAccount,ResourceQuota,LimitRanger",
-    "--advertise-address=127.0.0.1",  # it would look for a default route
+    "--advertise-address=127.0.0.1",  # otherwise it needs a default route
     "--max-requests-inflight=0",
     "--max-mutating-requests-inflight=0",
     "--enable-priority-and-fairness=false",
@@ -36,7 +36,7 @@ ARGUMENTS = (
 
 @dataclass(frozen=True)
 class Size:
-    """``scale`` is the part of the full cluster; ``nodes`` is that part of its nodes unless it is given."""
+    """A fraction ``scale`` of the full cluster. ``nodes`` overrides the scaled node count."""
 
     scale: float
     nodes: int | None = None
@@ -44,7 +44,7 @@ class Size:
 
 @dataclass(frozen=True)
 class Content:
-    """What is in the cluster: where each namespace's Pods run, by their ``app-N`` label."""
+    """The cluster's layout: the ``app-N`` label and node of each Namespace's Pods."""
 
     nodes: int
     namespaces: dict[str, list[tuple[str, str]]]  # name → (label key, node) of each Pod
@@ -83,14 +83,14 @@ def _text(document: Any) -> str:
 
 
 def _creation(document: dict[str, Any]) -> dict[str, Any]:
-    """As somebody sends it who creates the object: without what the server sets."""
+    """Return the object without server-set metadata, for a create request."""
     theirs = ("uid", "resourceVersion", "creationTimestamp", "managedFields", "generation")
     metadata = {key: value for key, value in document["metadata"].items() if key not in theirs}
     return {**document, "metadata": metadata}
 
 
 def jobs(size: Size) -> Iterator[str]:
-    """The requests that make the cluster."""
+    """Yield the load generator jobs that populate the cluster."""
     made, nodes = _shape(size)
     for number in range(nodes):
         document = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": node_name(number)}}
@@ -122,7 +122,7 @@ def jobs(size: Size) -> Iterator[str]:
 async def filled(
     size: Size, keep: Path | None, scratch: Path, generator: load.Load, progress: Progress
 ) -> AsyncIterator[Cluster]:
-    """A running cluster with everything in it. ``keep``: a directory for etcd's data, used if complete."""
+    """Yield a running, populated cluster. etcd's data is stored in ``keep`` and reused if complete."""
     cluster = Cluster(scratch / "cluster", controllers=(), arguments=ARGUMENTS, audit=False)
     complete = False
     if keep is not None:

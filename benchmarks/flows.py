@@ -1,18 +1,17 @@
-"""How fast policy rules become flows: ``python -m benchmarks.flows`` (root, Open vSwitch).
+"""Measure how fast policy rules become flows: ``python -m benchmarks.flows`` (root, Open vSwitch).
 
-The first rows go the agent's own way, from rules with resolved members through PolicyFlows and
-FlowProgrammer to OVS's barrier reply; "narrow" rules have one peer and one port of their own (five flows
-each, as upstream's test of 3,000 policies has them), "wide" rules have a hundred peers. "Ordered" rules are
-narrow ones of Antrea-native policies, a priority each, that arrive in no order. Columns:
+The first rows use the agent's code path, from resolved rules through PolicyFlows and FlowProgrammer to OVS's
+barrier reply. "Narrow" rules have a unique peer and port (five flows each, as in upstream's 3,000-policy
+test); "wide" rules have 100 peers. "Ordered" rules are narrow Antrea-native rules with distinct priorities
+that arrive in random order. Columns:
 
-    s, flows/s     everything together
-    declare s      rules to wanted flows
-    CPU s          of the agent's side, for the whole
-    delete s       taking all of it back
+    s, flows/s     end to end
+    declare s      converting rules to desired flows
+    CPU s          the agent's total CPU time
+    delete s       deleting all rules
 
-The row "restart" is a process that starts with what its predecessor left: 3,000 policies known from the disk,
-their 15,000 flows in OVS. ``mods`` is what it sent. The rows after it come from a whole agent in a lab:
-`benchmarks.node` says what they mean.
+The "restart" row starts a process with 3,000 policies on disk and their 15,000 flows already in OVS; ``mods``
+counts the modifications it sends. The remaining rows use a full agent in a lab; see `benchmarks.node`.
 """
 
 from __future__ import annotations
@@ -33,7 +32,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from agent.model import (
+from agent.datapath.pipeline.client import ConjunctionIds, FlowProgrammer, PodConnectivity, PolicyFlows
+from agent.net.model import (
     Action,
     Direction,
     NodeConfig,
@@ -43,7 +43,6 @@ from agent.model import (
     Precedence,
     ServicePort,
 )
-from agent.pipeline.client import ConjunctionIds, FlowProgrammer, PodConnectivity, PolicyFlows
 from benchmarks import common, node
 from tests.support.ovs import OpenVSwitch, unique
 
@@ -66,7 +65,7 @@ NODE = NodeConfig(
 
 
 def rules(count: int, peers: int) -> list[PolicyRule]:
-    """Ingress rules for one pod, each with peers and a port that no other has."""
+    """Return ingress rules for one Pod, each with unique peers and a unique port."""
     base = int(ipaddress.ip_address("10.128.0.0"))
     target = frozenset({OFPort(1)})
     return [
@@ -84,7 +83,7 @@ def rules(count: int, peers: int) -> list[PolicyRule]:
 
 
 class Side:
-    """The flow side of an agent."""
+    """The agent's flow programming components."""
 
     def __init__(self, socket: str, run_dir: Path) -> None:
         self.programmer = FlowProgrammer(socket, NODE, run_dir)
@@ -99,7 +98,7 @@ class Side:
 
 
 def ordered(count: int) -> list[PolicyRule]:
-    """The same of Antrea-native policies, whose priorities lie close together."""
+    """Return narrow Antrea-native rules with closely spaced priorities, in random order."""
     places = random.Random(1).sample(range(count), count)
     return [
         replace(
@@ -142,7 +141,7 @@ async def throughput(socket: str, run_dir: Path, wanted: list[PolicyRule]) -> di
 
 
 async def restart(socket: str, run_dir: Path) -> dict[str, Any]:
-    """Installs the flows, then lets another process find them."""
+    """Install the flows, then time a new process that reconciles them."""
     wanted = rules(3000, 1)
     side = Side(socket, run_dir)
     await side.programmer.start()
@@ -168,7 +167,7 @@ async def restart(socket: str, run_dir: Path) -> dict[str, Any]:
 
 
 async def successor(socket: str, run_dir: Path) -> None:
-    """The second process: wants what was wanted before, compares, and says what it sent."""
+    """Act as the restarted agent: declare the same rules, synchronize and print the measurements."""
     side = Side(socket, run_dir)
     for rule in pickle.loads((run_dir / "rules").read_bytes()):  # written by restart() above
         side.policies.set(rule)
@@ -185,7 +184,7 @@ Measure = Callable[[str, Path], Coroutine[Any, Any, dict[str, Any]]]
 
 
 def with_bridge(measure: Measure) -> dict[str, Any]:
-    """Runs a measurement on an Open vSwitch of its own: (management socket, run directory of the agent)."""
+    """Call ``measure(management socket, agent run directory)`` with a dedicated Open vSwitch."""
     with (
         tempfile.TemporaryDirectory(prefix="bf") as directory,
         OpenVSwitch(Path(directory), unique("aofb")) as ovs,
@@ -201,8 +200,7 @@ def shape(make: Callable[..., list[PolicyRule]], *size: int) -> Callable[[], dic
     return lambda: with_bridge(lambda socket, run_dir: throughput(socket, run_dir, make(*size)))
 
 
-# Every row and what measures it. Rows on a whole agent (a restart with its policies from disk, a CNI ADD, the
-# memory of each process) belong here as well: a function without arguments that gives columns and values.
+# Rows that need a full agent (restart, CNI ADD, memory) come from benchmarks.node.
 def node_row(name: str) -> dict[str, Any]:
     return node.measured()[name]
 

@@ -1,7 +1,7 @@
-"""What an agent costs its node: ``python -m benchmarks.footprint`` (root, Open vSwitch).
+"""Measure an agent's CPU and memory use: ``python -m benchmarks.footprint`` (root, Open vSwitch).
 
-One agent in a lab of two nodes, seen from outside: its processor time with that of the programs it starts,
-which depends less on the machine's other work than time on the clock does, and its memory afterwards.
+Observes one agent in a two-node lab. CPU time includes its child processes and depends less on the machine's
+load than wall time does. Memory is read after each row.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Footprint(NodeBench):
     has_pods = has_policies = False
 
     def cpu(self) -> float:
-        """Milliseconds since the agent's start."""
+        """Return the CPU ms that the agent has used since it started."""
         fields = Path(f"/proc/{self.lab.process(AGENT)['pid']}/stat").read_text().rpartition(")")[2].split()
         return 1000 * sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
@@ -63,10 +63,10 @@ class Footprint(NodeBench):
             await asyncio.sleep(0.01)
         return self.cpu()
 
-    async def idle(self) -> float:
-        await asyncio.sleep(5)  # for what follows a start
+    async def idle(self, seconds: float = IDLE_SECONDS) -> float:
+        await asyncio.sleep(5)  # let startup work finish
         before, began = self.cpu(), time.monotonic()
-        await asyncio.sleep(IDLE_SECONDS)
+        await asyncio.sleep(seconds)
         return (self.cpu() - before) / (time.monotonic() - began)
 
     async def add_pods(self) -> None:
@@ -79,7 +79,7 @@ class Footprint(NodeBench):
             await self.lab.wait_pods_ready(self.client, timeout=PATIENCE)
 
     async def relabel(self, count: int) -> float:
-        """A pod comes under a policy and leaves it again; with all that follows, such as reports."""
+        """Toggle a label that a policy selects; return CPU ms per change, including status reports."""
         await self.add_pods()
         await self.client.create(self.policies, policy("p", None, {"locked": "true"}))
         without, before = await self.until_quiet(), self.cpu()

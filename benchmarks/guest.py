@@ -1,4 +1,4 @@
-"""Measuring on the kernel datapath: in this machine's kernel, or else in the guest kernel of the tests."""
+"""Run a benchmark on the kernel datapath, using the tests' guest kernel if the host lacks it."""
 
 from __future__ import annotations
 
@@ -27,13 +27,14 @@ def kernel_name() -> str:
 
 
 def on_kernel_datapath(function: Callable[..., Any], *arguments: object) -> Any:
-    """What a function of a benchmark returns; that and its arguments have to be JSON."""
+    """Call ``function`` where the kernel datapath exists. Arguments and result must be JSON-serializable."""
     if kernel_name() != GUEST:
         return function(*arguments)
     if reason := guest.why_not():
         sys.exit(reason)
     print(f"This kernel has no Open vSwitch: measuring in {GUEST}, which takes minutes", file=sys.stderr)
-    call = [Path(inspect.getfile(function)).stem, function.__name__, json.dumps(arguments)]
+    module = Path(inspect.getfile(function)).relative_to(Path(__file__).parent).with_suffix("")
+    call = [".".join(module.parts), function.__name__, json.dumps(arguments)]
     with tempfile.TemporaryDirectory() as directory:
         running = guest.Guest(Path(directory), call, module=__name__)
         try:

@@ -1,14 +1,13 @@
-"""How fast a node's own network follows Services: ``python -m benchmarks.hostservices`` (root).
+"""Measure how fast Services reach the host network: ``python -m benchmarks.hostservices`` (root).
 
-10,000 Services, each with a NodePort and a load balancer's address, go through HostServices (``proxyAll``)
-into the packet filter and the routes of a network namespace:
+HostServices (``proxyAll``) programs 10,000 Services, each with a NodePort and a load balancer IP, into the
+nftables rules and routes of a network namespace:
 
     first installation   into an empty namespace
-    another NodePort     of one Service, again and again
-    flushed              from ``nft flush ruleset`` until everything is back
+    another NodePort     change one Service's NodePort, repeatedly
+    flushed              from ``nft flush ruleset`` until the rules are restored
 
-``longest step ms`` is the longest time for which the event loop did nothing else, in CPU time: CNI requests
-wait for so long.
+``longest step ms`` is the longest CPU time for which the event loop was blocked, delaying CNI requests.
 """
 
 from __future__ import annotations
@@ -19,9 +18,9 @@ import ipaddress
 import time
 from typing import Any
 
-from agent.nodes.netlink import Netlink
-from agent.proxy.host import HostServices
-from agent.proxy.model import BalancedPort, Entrance, Frontend, PortKey
+from agent.features.proxy.host import HostServices
+from agent.features.proxy.model import BalancedPort, Frontend, FrontendType, PortKey
+from agent.host.netlink import Netlink
 from benchmarks import common
 from benchmarks.node import percentiles
 from benchmarks.steps import Clock
@@ -37,9 +36,9 @@ COLUMNS = ("row", "Services", "s", "p50 ms", "p99 ms", "samples", "longest step 
 
 def service(number: int, node_port: int = 0) -> tuple[PortKey, BalancedPort]:
     frontends = (
-        Frontend(Entrance.CLUSTER_IP, ipaddress.IPv4Address("10.96.0.1") + number, 80),
-        Frontend(Entrance.NODE_PORT, None, node_port or 20_000 + number),
-        Frontend(Entrance.LOAD_BALANCER, ipaddress.IPv4Address("198.18.0.1") + number, 80),
+        Frontend(FrontendType.CLUSTER_IP, ipaddress.IPv4Address("10.96.0.1") + number, 80),
+        Frontend(FrontendType.NODE_PORT, None, node_port or 20_000 + number),
+        Frontend(FrontendType.LOAD_BALANCER, ipaddress.IPv4Address("198.18.0.1") + number, 80),
     )
     return PortKey("default", f"service-{number}", "", 4), BalancedPort("TCP", frontends, ())
 
@@ -56,7 +55,7 @@ async def measured(there: World) -> dict[str, dict[str, Any]]:
     found: dict[str, dict[str, Any]] = {}
 
     async def figures(row: str, **others: Any) -> None:
-        await asyncio.sleep(2)  # what the kernel tells of it is read as well
+        await asyncio.sleep(2)  # include handling the kernel's notifications
         found[row] = {"Services": SERVICES, **others, "longest step ms": max(clock.steps) * 1000}
         clock.reset()
 

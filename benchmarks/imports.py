@@ -1,6 +1,6 @@
-"""What each program costs before it does anything: ``python -m benchmarks.imports``.
+"""Measure each program's import cost: ``python -m benchmarks.imports``.
 
-Processor time and memory of ``COMMAND --help``, which is nearly all imports; medians, with bytecode.
+Reports median CPU time and memory of ``COMMAND --help``, which is nearly all imports, with cached bytecode.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def _once(name: str) -> tuple[float, float]:
 
 
 def measure(name: str, repeat: int) -> common.Row:
-    _once(name)  # leaves the bytecode
+    _once(name)  # fill the bytecode cache
     seconds, megabytes = zip(*(_once(name) for _ in range(repeat)), strict=True)
     return {"CPU s": statistics.median(seconds), "peak RSS MB": statistics.median(megabytes)}
 

@@ -1,10 +1,10 @@
-"""What Suricata costs a request: ``python -m benchmarks.layer7`` (root, Open vSwitch, Suricata).
+"""Measure Suricata's overhead per request: ``python -m benchmarks.layer7`` (root, Open vSwitch, Suricata).
 
-Two pods on one node of a lab. The server has two ports, one allowed by a layer 7 rule and one by a plain
-rule. They are measured in turns, and the medians are printed:
+Two Pods run on one lab node. A layer 7 rule allows one server port and a plain rule another. The ports are
+measured alternately, and the medians are printed:
 
-    requests/s, plain/s   small GETs over 16 keep-alive connections, through Suricata and without it
-    added ms              how much longer a single request takes through Suricata
+    requests/s, plain/s   small GETs over 16 keep-alive connections, with and without Suricata
+    added ms              latency that Suricata adds to a single request
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ REQUEST = b"GET /api/orders HTTP/1.1\r\nHost: shop.test\r\n\r\n"
 
 
 def _rounds(client: LabPod, server: LabPod, port: int, connections: int) -> list[float]:
-    """The seconds of each round of one request on every connection."""
+    """Send rounds of one request per connection and return each round's duration in seconds."""
     with ExitStack() as stack:
         sockets = [stack.enter_context(connect(client, server.ips[0], port)) for _ in range(connections)]
         taken, end = [], time.perf_counter() + SECONDS

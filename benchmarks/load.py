@@ -1,7 +1,6 @@
-"""The load generator of the API server's benchmarks: tests/kubernetes/go/load, driven by JSON lines.
+"""Control the API server benchmarks' load generator, tests/kubernetes/go/load, with JSON lines.
 
-It is compiled because whoever measures must not be slower than what is measured: a Python client would spend
-more time on a request than the server does.
+It is written in Go because a Python client would spend more time on a request than the server does.
 """
 
 from __future__ import annotations
@@ -25,11 +24,11 @@ _LINE = 1 << 20
 
 
 class LoadError(Exception):
-    """A command failed; the text says why."""
+    """A load generator command failed."""
 
 
 class Load:
-    """One running load generator. Commands are answered one after the other."""
+    """A running load generator, which executes one command at a time."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self._process = process
@@ -41,7 +40,7 @@ class Load:
     async def __call__(
         self, do: str, *, on_progress: Callable[[int], None] | None = None, **fields: Any
     ) -> Answer:
-        """One command; raises LoadError. ``fields`` are those of the Go type Command."""
+        """Run a command and return its result, or raise LoadError. ``fields`` follow the Go type Command."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.write(json.dumps({"do": do, **fields}).encode() + b"\n")
@@ -62,7 +61,7 @@ class Load:
     async def fill(
         self, target: Answer, jobs: Iterable[str], connections: int, on_progress: Callable[[int], None]
     ) -> Answer:
-        """Make the requests of ``jobs`` (made by `job`; an empty one: wait for all before it)."""
+        """Send the requests of ``jobs`` (see `job`). An empty job waits for all earlier ones."""
         with tempfile.TemporaryDirectory() as directory:
             path = Path(directory, "jobs")
             os.mkfifo(path)
@@ -73,7 +72,7 @@ class Load:
                         for each in jobs:
                             pipe.write(each + JOB_END)
                 except BrokenPipeError:
-                    pass  # the load generator has given up, and says why
+                    pass  # the load generator has failed and reports the error itself
 
             writer = threading.Thread(target=write, daemon=True)
             writer.start()
@@ -87,7 +86,7 @@ class Load:
 
 
 def job(*requests: tuple[str, str, str]) -> str:
-    """Requests (method, path, JSON body) that follow one another."""
+    """Encode (method, path, JSON body) requests as a job that sends them in order."""
     return REQUEST_END.join(FIELD_END.join(request) for request in requests)
 
 
@@ -106,7 +105,7 @@ async def running() -> AsyncIterator[Load]:
 
 
 def administrator(cluster: Cluster) -> Answer:
-    """kube-apiserver as a target, with the administrator's certificate."""
+    """Return a target for kube-apiserver that uses the administrator's certificate."""
     pair = cluster.directory / "load"
     names = {"cert": f"{pair}.crt", "key": f"{pair}.key"}
     if not Path(names["cert"]).exists():
@@ -121,5 +120,5 @@ def administrator(cluster: Cluster) -> Answer:
 
 
 def bearer(port: int, token: str = "") -> Answer:
-    """A server on loopback as a target, with a token."""
+    """Return a target for a loopback server that uses a bearer token."""
     return {"address": f"127.0.0.1:{port}", "token": token}

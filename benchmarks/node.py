@@ -1,11 +1,11 @@
-"""What a node's processes cost, in a lab of one node: the rows of ``benchmarks.flows`` that need an agent.
+"""Measure the rows of ``benchmarks.flows`` that need a full agent, in a one-node lab.
 
-agent restart   SIGKILL's successor, from exec to "synchronized" in its log, with 3,000 policies in 15,000
-                flows; mods are counted in vswitchd's own log of the messages that it receives
-vswitchd killed the longest silence between two answers to one pair of pods, probed each 10 ms, while
-                br-int holds about 1,000 flows
-CNI ADD, DEL    whole executions of the plugin, as a container runtime sees them
-memory          resident set, MB, of the process named
+- agent restart: after SIGKILL, from exec to "synchronized" in the log, with 3,000 policies in 15,000 flows.
+  Mods are counted in vswitchd's log of received messages.
+- vswitchd killed: the longest reply gap between two Pods, probed every 10 ms, with about 1,000 flows.
+- CNI ADD, DEL: the plugin's total run time, as a container runtime sees it. For Pods that start at once,
+  on the node with 3,000 policies, "s" is the time until the last one has its network.
+- memory: the named process's RSS in MB.
 """
 
 from __future__ import annotations
@@ -17,8 +17,10 @@ import re
 import statistics
 import subprocess
 import time
-from collections.abc import Callable, Coroutine
-from functools import cache
+from collections.abc import AsyncIterator, Callable, Coroutine
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack, asynccontextmanager
+from functools import cache, partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -35,8 +37,9 @@ from lab.probing import Prober
 
 NODE = "node-1"
 MANY = 3000
-FEW = 180  # policies that make about 1,000 flows with those of the pods and the pipeline
+FEW = 180  # policies; about 1,000 flows including the Pod and pipeline flows
 CNI_RUNS = 40
+BURST_PODS = 100
 PARALLEL = 16
 MODS = re.compile(r"received: OFPT_(?:FLOW_MOD|GROUP_MOD|METER_MOD|BUNDLE_ADD_MESSAGE)")
 
@@ -48,8 +51,9 @@ CONTROLLER = "controller memory, 3,000 policies"
 RESTART = "agent restart, 15,000 flows, from exec"
 ADD = "CNI ADD, whole exec"
 DEL = "CNI DEL, whole exec"
+BURST = f"CNI ADD, {BURST_PODS} Pods at once"
 SILENCE = "vswitchd killed, 1,000 flows: silence"
-NAMES = (IDLE, LOADED, CONTROLLER, RESTART, ADD, DEL, SILENCE)
+NAMES = (IDLE, LOADED, CONTROLLER, RESTART, ADD, DEL, BURST, SILENCE)
 
 
 def percentiles(milliseconds: list[float]) -> dict[str, Any]:
@@ -73,7 +77,7 @@ class NodeBench:
         return {"MB": float(self.lab.process(process)["memory"])}
 
     async def run(self) -> Rows:
-        # Upstream's scenario has no pods beside the targets; a pair more is there to be probed.
+        # Upstream's scenario has only the target Pods; the extra pair is for probing.
         wanted = [
             pods.pod(f"{SPACE}/client", {"app": "client"}, node=NODE),
             pods.pod(f"{SPACE}/server", {"app": "server"}, [("UDP", 80)], node=NODE),
@@ -91,6 +95,8 @@ class NodeBench:
         self.rows[LOADED] = self.memory(f"{NODE}/antrea-agent")
         self.rows[CONTROLLER] = self.memory("antrea-controller")
         await self.restart()
+        await asyncio.to_thread(self.lab.run_on_node, NODE, ["ovs-appctl", "vlog/set", "vconn:console:info"])
+        await self.cni_burst()
         return self.rows
 
     async def create(self, numbers: range) -> None:
@@ -103,14 +109,14 @@ class NodeBench:
         await asyncio.gather(*(one(number) for number in numbers))
 
     async def flows(self) -> int:
-        """How many flows br-int has."""
+        """Return the number of flows in br-int."""
         text = await asyncio.to_thread(
             self.lab.run_on_node, NODE, ["ovs-ofctl", "dump-aggregate", f"unix:{self.node.ovs}/br-int.mgmt"]
         )
         return int(text.stdout.rpartition("flow_count=")[2].split()[0])
 
     async def until_quiet(self) -> int:
-        """Until the number of flows has not changed for a second; returns it."""
+        """Wait until the flow count is stable for a second, and return it."""
         last, since = await self.flows(), time.monotonic()
         while time.monotonic() - since < 1.0:
             await asyncio.sleep(0.1)
@@ -127,7 +133,7 @@ class NodeBench:
         for _ in range(5):
             await asyncio.to_thread(
                 self.lab.kill, f"{NODE}/antrea-agent", "SIGSTOP"
-            )  # so that stopping is a kill
+            )  # prevent a graceful shutdown
             await asyncio.to_thread(self.lab.stop_process, f"{NODE}/antrea-agent", 0.0)
             before, offset = switch_log.stat().st_size, agent_log.stat().st_size
             started = time.monotonic()
@@ -137,7 +143,7 @@ class NodeBench:
                     raise TimeoutError(f"the agent did not synchronize within 60 s; its log is {agent_log}")
                 await asyncio.sleep(0.005)
             seconds.append(time.monotonic() - started)
-            await asyncio.sleep(2.0)  # whatever it sends later counts as well
+            await asyncio.sleep(2.0)  # also count late modifications
             mods += len(MODS.findall(tail(switch_log, before).decode(errors="replace")))
         self.rows[RESTART] = {"flows": flows, "s": statistics.median(seconds), "mods": mods, "samples": 5}
 
@@ -159,45 +165,65 @@ class NodeBench:
             stream.stop()
         self.rows[SILENCE] = {"flows": flows, **percentiles(gaps)}
 
-    async def cni(self) -> None:
-        """The kubelet stand-in is stopped, so that the plugin is called by nobody else for these pods."""
-        config = kubelet_config.read(self.node.kubelet / "config.json")
-        await asyncio.to_thread(self.lab.stop_process, f"{NODE}/kubelet")
+    async def cni(self, runs: int = CNI_RUNS) -> None:
+        """Time CNI ADD and DEL, one Pod at a time."""
         spent: dict[str, list[float]] = {"ADD": [], "DEL": []}
+        async with self._without_kubelet() as config:
+            for number in range(runs):
+                async with self._sandbox(config, number) as environment:
+                    for command, times in spent.items():
+                        times.append(await asyncio.to_thread(run_plugin, config, command, environment))
+        self.rows[ADD], self.rows[DEL] = percentiles(spent["ADD"][2:]), percentiles(spent["DEL"][2:])
+
+    async def cni_burst(self) -> None:
+        """Time concurrent CNI ADDs."""
+        async with self._without_kubelet() as config, AsyncExitStack() as stack:
+            sandboxes = [await stack.enter_async_context(self._sandbox(config, i)) for i in range(BURST_PODS)]
+
+            def run_all(command: str) -> list[float]:
+                with ThreadPoolExecutor(BURST_PODS) as threads:
+                    return list(threads.map(partial(run_plugin, config, command), sandboxes))
+
+            started = time.monotonic()
+            spent = await asyncio.to_thread(run_all, "ADD")
+            self.rows[BURST] = {"s": time.monotonic() - started, **percentiles(spent)}
+            await asyncio.to_thread(run_all, "DEL")
+
+    @asynccontextmanager
+    async def _without_kubelet(self) -> AsyncIterator[kubelet_config.KubeletConfig]:
+        """Stop the lab's kubelet, so that it does not call the plugin too."""
+        await asyncio.to_thread(self.lab.stop_process, f"{NODE}/kubelet")
         try:
-            for number in range(CNI_RUNS):
-                name = f"cni-{number}"
-                await apply.apply_all(self.client, [pods.pod(f"{SPACE}/{name}", {}, node=NODE)])
-                document = (await self.client.request("GET", PODS.path(namespace=SPACE, name=name))).json()
-                namespace = f"{config.lab}-bench-{number}"
-                await asyncio.to_thread(subprocess.run, ["ip", "netns", "add", namespace], check=True)
-                try:
-                    environment = {
-                        **os.environ,
-                        **config.cni_environment,
-                        "CNI_CONTAINERID": f"{number:064x}",
-                        "CNI_NETNS": str(netns.path_of(namespace)),
-                        "CNI_IFNAME": "eth0",
-                        "CNI_PATH": "/opt/cni/bin",
-                        "CNI_ARGS": f"K8S_POD_NAMESPACE={SPACE};K8S_POD_NAME={name};"
-                        f"K8S_POD_UID={document['metadata']['uid']}",
-                    }
-                    for command in ("ADD", "DEL"):
-                        spent[command].append(
-                            await asyncio.to_thread(run_plugin, config, command, environment)
-                        )
-                finally:
-                    await asyncio.to_thread(subprocess.run, ["ip", "netns", "del", namespace], check=True)
-                    await self.client.request(
-                        "DELETE", PODS.path(namespace=SPACE, name=name), query={"gracePeriodSeconds": 0}
-                    )
+            yield kubelet_config.read(self.node.kubelet / "config.json")
         finally:
             await asyncio.to_thread(self.lab.start_process, f"{NODE}/kubelet")
-        self.rows[ADD], self.rows[DEL] = percentiles(spent["ADD"][2:]), percentiles(spent["DEL"][2:])
+
+    @asynccontextmanager
+    async def _sandbox(
+        self, config: kubelet_config.KubeletConfig, number: int
+    ) -> AsyncIterator[dict[str, str]]:
+        """Create a Pod and its network namespace, and yield the plugin's environment."""
+        name, namespace = f"cni-{number}", f"{config.lab}-bench-{number}"
+        await apply.apply_all(self.client, [pods.pod(f"{SPACE}/{name}", {}, node=NODE)])
+        uid = (await self.client.request("GET", PODS.path(name, SPACE))).json()["metadata"]["uid"]
+        await asyncio.to_thread(subprocess.run, ["ip", "netns", "add", namespace], check=True)
+        try:
+            yield {
+                **os.environ,
+                **config.cni_environment,
+                "CNI_CONTAINERID": f"{number:064x}",
+                "CNI_NETNS": str(netns.path_of(namespace)),
+                "CNI_IFNAME": "eth0",
+                "CNI_PATH": "/opt/cni/bin",
+                "CNI_ARGS": f"K8S_POD_NAMESPACE={SPACE};K8S_POD_NAME={name};K8S_POD_UID={uid}",
+            }
+        finally:
+            await asyncio.to_thread(subprocess.run, ["ip", "netns", "del", namespace], check=True)
+            await self.client.request("DELETE", PODS.path(name, SPACE), query={"gracePeriodSeconds": 0})
 
 
 def run_plugin(config: kubelet_config.KubeletConfig, command: str, environment: dict[str, str]) -> float:
-    """Milliseconds from exec to exit. Raises RuntimeError with what the plugin said if it failed."""
+    """Run the CNI plugin and return the elapsed ms. Raises RuntimeError with its output on failure."""
     started = time.perf_counter()
     done = subprocess.run(
         config.cni_command,
@@ -221,7 +247,7 @@ def tail(path: Path, offset: int) -> bytes:
 
 @cache
 def measured() -> Rows:
-    """All rows, from one lab, once a process."""
+    """Measure all rows in one lab."""
 
     async def bench() -> Rows:
         async with lab.client() as client:

@@ -1,8 +1,7 @@
-"""What a packet costs that Open vSwitch hands to the agent: ``python -m benchmarks.packets``.
+"""Measure the agent's cost per packet-in: ``python -m benchmarks.packets``.
 
-From the bytes on the OpenFlow connection to the line for np.log, or to the bytes of the answer; the best of
-five runs. ``us`` is the time of one packet, ``of the processor`` what packetInRate (5,000 a second) of them
-take of one.
+Covers the path from OpenFlow bytes to the np.log line or the encoded reply; best of five runs. ``us`` is the
+time per packet, and ``of the processor`` is the share of one core used at packetInRate (5,000 per second).
 """
 
 from __future__ import annotations
@@ -13,22 +12,23 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from agent.interfaces import InterfaceStore
-from agent.openflow.codec import match as m
-from agent.openflow.codec import messages
-from agent.openflow.codec.stream import Stream
-from agent.openflow.packetins import RATE, Category, PacketIns
-from agent.packets import dns
-from agent.packets.answers import DNSAnswers
-from agent.packets.audit import AuditLog
-from agent.packets.naming import Naming
-from agent.packets.policy import PolicyPackets
-from agent.packets.reject import Rejections
-from agent.pipeline.told import ToldRule
-from agent.policies.cache import RuleCache
-from agent.policies.names import NameCache
+from agent.core.interfaces import InterfaceStore
+from agent.core.packets.audit import AuditLog
+from agent.core.packets.audit_names import AuditNameResolver
+from agent.core.packets.dns_interceptor import DNSInterceptor
+from agent.core.packets.policy import PolicyPackets
+from agent.core.packets.reject import Rejections
+from agent.core.policies.cache import RuleCache
+from agent.core.policies.fqdn_cache import FQDNCache
+from agent.datapath.openflow.codec import match as m
+from agent.datapath.openflow.codec import messages
+from agent.datapath.openflow.codec.stream import Stream
+from agent.datapath.openflow.packetins import RATE, Category, PacketIns
+from agent.datapath.pipeline.rule_info import RuleInfo
+from agent.net import dns
 from benchmarks import common
 from benchmarks.flows import NODE
+from runtime.pace import Pace
 from tests.agent.openflow.test_packetins import properties
 from tests.agent.packets.dnsserver import record, reply
 from tests.agent.packets.events import tcp, udp
@@ -53,7 +53,7 @@ def answer(number: int) -> bytes:
     )
 
 
-# Registers as flows load them, the category, and the packets.
+# For each row: the register values that the flows set, the category and a packet factory.
 ROWS: dict[str, tuple[dict[int, int], Category, Packets]] = {
     "allowed and logged": ({0: LOG | TO_CONTROLLER, 2: 20, 6: 5}, Category.POLICY, syn),
     "dropped and logged": (
@@ -83,7 +83,7 @@ async def once(row: str) -> float:
         sent.append(message(1))
         return True
 
-    names, interfaces = NameCache(), InterfaceStore([POD])
+    names, interfaces = FQDNCache(), InterfaceStore([POD])
     names.select("rule", ["a.test"])
 
     def learn(found: dns.Answer) -> None:
@@ -92,10 +92,10 @@ async def once(row: str) -> float:
     async def realized(timeout: float) -> bool:
         return True
 
-    rule = ToldRule("AntreaClusterNetworkPolicy:a", "rule", 14500, "")
-    naming = Naming(interfaces, RuleCache(), lambda _: "", sent.append)
+    rule = RuleInfo("AntreaClusterNetworkPolicy:a", "rule", 14500, "")
+    naming = AuditNameResolver(interfaces, RuleCache(), lambda _: "", sent.append)
     audit = AuditLog({20: "AntreaPolicyIngressRule"}, interfaces, {5: rule}.get, naming)
-    answers = DNSAnswers(learn, realized, send)
+    answers = DNSInterceptor(learn, realized, send)
     packet_ins = PacketIns(COUNT)
     packet_ins.on(Category.POLICY, PolicyPackets(audit, Rejections(NODE, 12, interfaces, send)).handle)
     packet_ins.on(Category.DNS, answers.handle)
@@ -104,9 +104,9 @@ async def once(row: str) -> float:
     for data in received:
         for event in stream.receive(data):
             packet_ins.receive(event)  # type: ignore[arg-type]
-    while packet_ins._handle_slice():
+    while packet_ins._handle_slice(Pace()):
         pass
-    while audit.tell():
+    while audit.flush():
         pass
     if answers._held:
         task = asyncio.create_task(answers.run())

@@ -1,13 +1,13 @@
-"""What a node needs for policies: ``python -m benchmarks.policies`` (root, Open vSwitch).
+"""Measure the cost of policies on a node: ``python -m benchmarks.policies`` (root, Open vSwitch).
 
-Each row is a process of its own with the agent's policy side and flow side, from the bytes of the
-controller's stream to Open vSwitch's answer to the commit:
+Each row runs the agent's policy and flow components in a new process, from the bytes of the controller's
+stream to OVS's commit reply:
 
-    s, CPU s          until all is in force; the processor time of the agent's side for that
-    change ms         then one more policy, CIDR or member, until it is in force
-    delete s          then all of it is taken back
-    longest step ms   of the event loop during all three, in processor time, garbage collections included
-    MB                resident, with all in force
+    s, CPU s          wall time and agent CPU time until all policies are realized
+    change ms         time to realize one more policy, CIDR or member
+    delete s          time to delete everything
+    longest step ms   longest event-loop step in all three phases, in CPU time, including garbage collection
+    MB                RSS with all policies realized
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ from typing import Any
 from agent.policies.controller import PolicyController
 from agent.policies.objects import Kind
 from agent.policies.readiness import Readiness
+
 from benchmarks import common
 from benchmarks.flows import Side, with_bridge
 from benchmarks.steps import Clock, memory
@@ -41,11 +42,11 @@ LAYER7_COLUMNS = ("requests/s", "plain/s", "added ms")  # see benchmarks.layer7
 PODS = 10
 CHUNK = 1 << 16  # bytes of one read
 
-Events = tuple[bytes, bytes, bytes]  # that create everything, change one thing, delete everything
+Events = tuple[bytes, bytes, bytes]  # (create all, change one, delete all)
 
 
 def _address(number: int) -> str:
-    """No two are neighbours, so that nothing can be merged."""
+    """Return an IP that is not adjacent to any other, so that none can be merged."""
     return str(ipaddress.IPv4Address("10.128.0.0") + 8 * number)
 
 
@@ -60,7 +61,7 @@ def _deleted(count: int) -> bytes:
 
 
 def rules(count: int, *, ordered: bool = False) -> Events:
-    """Policies of one rule, with a peer and a port of its own. ``ordered``: a priority too, in no order."""
+    """Return events for one-rule policies with unique peers and ports; ``ordered`` adds random priorities."""
     *most, last = (
         _policy(number, (250, 1 + at / 2) if ordered else None, blocks=[(f"{_address(number)}/32", [])])
         for number, at in enumerate(random.Random(1).sample(range(count + 1), count + 1))
@@ -87,7 +88,7 @@ def members(count: int, **fields: Any) -> Events:
 
 
 class Node:
-    """An agent's policies with ten pods, and the controller's end of its stream."""
+    """An agent's policy controller with ten Pods, fed by a simulated controller stream."""
 
     def __init__(self, socket: str, run_dir: Path) -> None:
         self.side = Side(socket, run_dir)
@@ -128,7 +129,7 @@ class Node:
         yield chunks()
 
     async def tell(self, events: bytes) -> float:
-        """Seconds until the events are in force."""
+        """Send the events and return the seconds until they are realized."""
         self._told += 1
         uid = f"uid-{self._told}"
         events += wire.marker("ns", "pod-0", uid)
@@ -145,8 +146,9 @@ class Node:
 
 
 def time_collections() -> list[float]:
-    """Sets the garbage collector as the agent does. The list gets the processor time of each collection: in
-    whichever thread it runs, the event loop waits."""
+    """Configure the garbage collector as the agent does; return a list that records each collection's CPU
+    time. A collection in any thread blocks the event loop.
+    """
     if find_spec("runtime.garbage"):  # benchmarks.compare runs this with older agents too
         from runtime import garbage
 
@@ -187,12 +189,12 @@ def shape(make: Callable[..., Events], count: int, **options: Any) -> Callable[[
 
 
 def layer7() -> common.Row:
-    from benchmarks.layer7 import measure  # the lab's modules would count as memory of the other rows
+    from benchmarks.layer7 import measure  # a top-level import would inflate other rows' memory
 
     return measure()
 
 
-# Every row, and a function without arguments that gives its columns.
+# Maps each row to the function that measures it.
 ROWS: dict[str, Callable[[], common.Row]] = {
     "1,000 rules": shape(rules, 1_000),
     "10,000 rules": shape(rules, 10_000),

@@ -1,16 +1,17 @@
-"""How fast a change of policy is in force: in the lab, on real switches, seen from outside the agent.
+"""Measure how fast a policy change is enforced, on real switches in a lab, from outside the agent.
 
     python -m benchmarks.realization [--only ROW] [--json FILE] [--repeat N]
 
-Each change is one request to the Kubernetes API, and zero is the moment of its answer; what is in force
-before the answer counts as negative.
+Each change is one Kubernetes API request. Times are relative to its response, and negative if the change is
+enforced earlier.
 
-- **in OVS**: until the last flow of the change is in the switch, as its own flow monitor tells.
-- **first packet**: until the first packet treated by the new policy is sent. A pod sends one UDP packet every
-  2.5 ms, each from a fresh port; the first one after which all are treated alike is the one.
-- **settled**: for many policies at once, seconds from the API's last answer to the last flow.
+- **in OVS**: until OVS's flow monitor reports the change's last flow. The metric tables are ignored,
+  because the agent deletes an old rule's counters seconds later, during another sample.
+- **first packet**: the send time of the first packet from which on all get the new verdict. A Pod sends a UDP
+  packet every 2.5 ms, each from a new port.
+- **settled**: for many policies at once, seconds from the last API response to the last flow.
 
-The rows with 100k pods run in a lab whose API was loaded with that many pods on nodes that do not exist.
+For the 100k pods rows, the lab's API is preloaded with that many Pods on nonexistent nodes.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+import re
 import statistics
 import subprocess
 import sys
@@ -66,14 +68,14 @@ QUIET_MANY = 1.5
 PATIENCE = 60.0
 LOAD_PATIENCE = 900.0
 WARM_UP = 3  # changes that are not counted
-PARALLEL = 16  # requests at a time, where many policies come at once
+PARALLEL = 16  # concurrent requests in the bulk rows
 
 Change = Callable[[], Awaitable[object]]
 Document = dict[str, Any]
 
 
 def policy(name: str, port: int | None, selector: Mapping[str, str]) -> Document:
-    """Only the given UDP port of the selected pods is open, to the client; no port: everything is closed."""
+    """Return a policy that allows only the client to reach UDP ``port``; None denies all ingress."""
     rules: list[Document] = []
     if port is not None:
         peers = [{"podSelector": {"matchLabels": {"app": "client"}}}]
@@ -91,7 +93,7 @@ def policy(name: str, port: int | None, selector: Mapping[str, str]) -> Document
 
 
 def one_of_many(index: int) -> Document:
-    """A policy on one of the target pods, with a peer and a port that make flows of its own."""
+    """Return a policy for one target Pod, with a peer and port that produce distinct flows."""
     peer = f"10.{200 + index // 65536}.{index // 256 % 256}.{index % 256}/32"
     return {
         "apiVersion": "networking.k8s.io/v1",
@@ -121,18 +123,18 @@ class Bench:
         self.path = NETWORK_POLICIES.path(namespace=SPACE)
 
     async def settled(self, change: Awaitable[object]) -> None:
-        """Make a change that is not measured, and wait until the switch has all of it: the next one must not
-        overtake it, for then there would be nothing left to do."""
+        """Make an unmeasured change and wait until OVS has it, so that the next cannot cancel it out."""
         before = time.monotonic()
         await change
         if await asyncio.to_thread(self.monitor.wait_event, before, PATIENCE) is None:
             raise LabError(f"no flow of {NODE} changed within {PATIENCE:g} s")
         await asyncio.to_thread(self.monitor.wait_quiet, QUIET, PATIENCE)
-        await asyncio.sleep(random.uniform(0.02, 0.06))  # not in step with anybody's timer
+        await asyncio.sleep(random.uniform(0.02, 0.06))  # avoid synchronizing with periodic timers
 
     async def sample(self, change: Change, denied: bool) -> tuple[float, float]:
-        """Make the change; (in OVS, first packet) in ms from the API's answer. ``denied``: what the client
-        is afterwards."""
+        """Make a change and return (in OVS, first packet) in ms after the API response. ``denied`` is whether
+        the change blocks the client.
+        """
         before = time.monotonic()
         await change()
         answered = time.monotonic()
@@ -151,7 +153,7 @@ class Bench:
         return (last - answered) * 1000, (treated - answered) * 1000
 
     async def flows(self) -> int:
-        """How many flows br-int has."""
+        """Return the number of flows in br-int."""
         target = f"unix:{self.lab.directory.node(NODE).ovs}/br-int.mgmt"
         done = await asyncio.to_thread(
             subprocess.run,
@@ -162,6 +164,14 @@ class Bench:
             check=True,
         )
         return int(done.stdout.rpartition("flow_count=")[2].split()[0])
+
+
+def metric_tables(lab: Lab) -> list[int]:
+    """Return the numbers of the tables that count the packets of policy rules."""
+    tables = lab.run_on_node(NODE, ["ovs-ofctl", "-OOpenFlow15", "dump-table-features", "br-int"]).stdout
+    if not (numbers := re.findall(r'table (\d+) \("\w+Metric"\)', tables)):
+        raise LabError(f"br-int of {NODE} has no metric tables")
+    return [int(number) for number in numbers]
 
 
 @contextmanager
@@ -193,14 +203,14 @@ async def bench_in(lab: Lab, progress: Progress) -> Any:
         assert probe is not None
         with (
             Prober(lab.directory.probe_ports) as prober,
-            FlowMonitor(lab.directory.node(NODE).ovs) as monitor,
+            FlowMonitor(lab.directory.node(NODE).ovs, ignored_tables=metric_tables(lab)) as monitor,
         ):
             stream = prober.stream(probe, RATE, PROBE_TIMEOUT, repeat=False)
             await asyncio.sleep(1.0)
             if not any(result.allowed for result in stream.results()):
                 raise LabError("the client does not reach the server before any policy")
             bench = Bench(lab, client, stream, monitor)
-            await created(bench, WARM_UP)  # a controller that has just started is still reading
+            await created(bench, WARM_UP)  # a newly started controller is still syncing
             yield bench
 
 
@@ -229,7 +239,7 @@ async def deleted(bench: Bench, count: int) -> Samples:
 
 
 async def updated(bench: Bench, count: int) -> Samples:
-    """The open port goes from 80, which is probed, to 81 and back."""
+    """Sample policy updates that switch the allowed port between 80 (probed) and 81."""
     await bench.settled(bench.client.create(bench.path, policy("p", 80, SERVER)))
     samples = []
     for index in range(count):
@@ -246,7 +256,7 @@ async def updated(bench: Bench, count: int) -> Samples:
 
 
 async def relabelled(bench: Bench, count: int) -> Samples:
-    """The server comes under a policy that closes it, and leaves it again."""
+    """Sample label changes that move the server into and out of a deny-all policy."""
     await bench.client.create(bench.path, policy("p", None, {"locked": "true"}))
     await asyncio.sleep(0.5)
     path = PODS.path("server", SPACE)
@@ -258,13 +268,13 @@ async def relabelled(bench: Bench, count: int) -> Samples:
         )
     if count % 2:
         await bench.settled(bench.client.patch(path, {"metadata": {"labels": {"locked": None}}}))
-    await bench.client.delete(f"{bench.path}/p")  # selects nobody by now: no flow changes
+    await bench.client.delete(f"{bench.path}/p")  # selects no Pod now, so no flow changes
     await asyncio.sleep(0.5)
     return samples
 
 
 async def many(bench: Bench, progress: Progress) -> dict[str, Mapping[str, Any]]:
-    """3,000 policies, then none: both rows."""
+    """Create and then delete 3,000 policies, and return both rows."""
     before = await bench.flows()
     found: dict[str, Mapping[str, Any]] = {}
     for row, request in (
@@ -306,7 +316,7 @@ def summary(samples: Samples) -> dict[str, Any]:
 
 
 def write_pods(path: Path) -> None:
-    """100k pods with addresses, in 100 namespaces, on nodes of which no process runs."""
+    """Write a List of 100,000 Pods with IPs, in 100 Namespaces, on nodes that run no agent."""
     items: list[Document] = []
     for index in range(MANY_PODS):
         space, node = f"load-{index % 100}", f"ghost-{index % 100}"

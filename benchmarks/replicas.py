@@ -1,12 +1,12 @@
-"""How long it takes until another controller does what a lost one did.
+"""Measure controller failover time.
 
     python -m benchmarks.replicas [--only ROW] [--json FILE] [--repeat N]
 
-In a lab of two nodes and three controllers one controller is lost: killed (SIGKILL), hanging (SIGSTOP) or
-stopped (SIGTERM). It is back before the next round.
+In a lab with two nodes and three controllers, one controller is killed (SIGKILL), hangs (SIGSTOP) or is
+stopped (SIGTERM). It recovers before the next round.
 
-- **agent**: until the agent that listened to it listens to another one. No flow changes.
-- **leader**: until another process holds the Lease, and writes for all.
+- **agent**: until an agent that was connected to it connects to another replica. No flow changes.
+- **leader**: until another replica holds the Lease and takes over the writes.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ ROWS = [f"{whose}: {what}" for whose in ("agent", "leader") for what in SIGNALS]
 COLUMNS = ["lost", "samples", "p50 ms", "longest ms"]
 NODE = "node-1"
 PATIENCE = 30.0
-SETTLED = 6.0  # seconds in which a controller is back, and whoever has changed over listens calmly
+SETTLED = 6.0  # seconds for a controller to recover and for connections to stabilize
 
 
 class Bench:
@@ -43,7 +43,7 @@ class Bench:
         return log.read_text(errors="replace").count("Connected to the controller")
 
     async def agent(self, signal: str) -> tuple[str, float]:
-        # Anew, because it bears more silence each time.
+        # Restart the agent, because its heartbeat timeout grows after each failover.
         self._lab.kill(f"{NODE}/antrea-agent")
         await asyncio.sleep(SETTLED)
         [heard] = await asyncio.to_thread(listens_to, self._lab, NODE)

@@ -57,7 +57,7 @@ def _pod(number: int, group: int, address: str) -> Any:
 
 
 def fill(graph: Graph, groups: int) -> None:
-    """As many address groups, of four pods each: every policy has a peer of its own."""
+    """Add ``groups`` address groups of four Pods, each the peer of one policy."""
     namespace = {"metadata": {"name": NAMESPACE, "labels": {"kubernetes.io/metadata.name": NAMESPACE}}}
     graph.upsert_namespace(NAMESPACES.object(json.dumps(namespace).encode()))
     for group in range(groups):

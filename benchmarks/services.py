@@ -1,15 +1,15 @@
-"""How fast Services are balanced by Open vSwitch: ``python -m benchmarks.services`` (root, Open vSwitch).
+"""Measure how fast Services are programmed: ``python -m benchmarks.services`` (root, Open vSwitch).
 
-10,000 Services with 10 endpoints each go the agent's own way, from what the proxy has decided through
-ServiceFlows and FlowProgrammer to the answer to the commit:
+10,000 Services with 10 endpoints each take the agent's code path, from the proxy's desired state through
+ServiceFlows and FlowProgrammer to the commit reply:
 
     first installation   into an empty switch
-    restart              a process that starts with what its predecessor left
-    one endpoint         another one takes the place of one endpoint of one Service, again and again
+    restart              a new process with the previous one's state and flows
+    one endpoint         replace one endpoint of one Service, repeatedly
 
-``mods`` is what was sent. ``longest step ms`` is the longest time for which the event loop did nothing else,
-in CPU time: CNI requests and others' packets wait for so long. Garbage collections are part of it;
-``collection ms`` is the longest of them.
+``mods`` counts the modifications sent. ``longest step ms`` is the longest CPU time for which the event loop
+was blocked, delaying CNI requests and packet-ins. It includes garbage collections, of which ``collection ms``
+is the longest.
 """
 
 from __future__ import annotations
@@ -26,18 +26,19 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from agent.pipeline.client import FlowProgrammer, GroupNumbers, ServiceFlows
-from agent.proxy.model import BalancedPort, Endpoint, Entrance, Frontend, PortKey
-from apiserver.pace import Pace
+from agent.datapath.pipeline.client import FlowProgrammer, GroupNumbers
+from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType, PortKey
+from agent.features.proxy.service_flows import ServiceFlows
 from benchmarks import common
 from benchmarks.flows import NODE, with_bridge
 from benchmarks.node import percentiles
 from benchmarks.policies import time_collections
 from benchmarks.steps import Clock, memory
+from runtime.pace import Pace
 
 SERVICES, ENDPOINTS = 10_000, 10
 CHANGES = 300
-AT_ONCE = 5  # Services that the proxy hands over in one step
+AT_ONCE = 5  # Services that the proxy applies per step
 
 FIRST = "first installation"
 RESTART = "restart"
@@ -66,7 +67,7 @@ def key(number: int) -> PortKey:
 
 
 def port(number: int, replaced: int = 0) -> BalancedPort:
-    """``replaced`` tells the first endpoint of a Service from those that had its place."""
+    """Return a Service port. Each value of ``replaced`` gives its first endpoint a different IP."""
     first = int(ipaddress.ip_address("10.128.0.0")) + number * ENDPOINTS
     addresses = [first + last for last in range(ENDPOINTS)]
     if replaced:
@@ -76,11 +77,11 @@ def port(number: int, replaced: int = 0) -> BalancedPort:
         for last, address in enumerate(addresses)
     )
     virtual = ipaddress.IPv4Address(int(ipaddress.ip_address("10.96.0.0")) + number)
-    return BalancedPort("TCP", (Frontend(Entrance.CLUSTER_IP, virtual, 80),), endpoints)
+    return BalancedPort("TCP", (Frontend(FrontendType.CLUSTER_IP, virtual, 80),), endpoints)
 
 
 class Side:
-    """The side of an agent that balances Services."""
+    """The agent's Service flow programming components."""
 
     def __init__(self, socket: str, run_dir: Path) -> None:
         node = replace(NODE, proxy=True)
@@ -90,15 +91,15 @@ class Side:
         self.services.install_static()
 
     async def apply(self, ports: Ports) -> None:
-        """A few at a time, as the proxy does it."""
+        """Apply the ports in small batches, as the proxy does."""
         pace, items = Pace(), iter(ports.items())
         while batch := dict(islice(items, AT_ONCE)):
             self.services.apply(batch)
             if pace.due():
-                await pace.rest()
+                await pace.yield_to_loop()
 
     async def know(self, ports: Ports) -> int:
-        """From the connection until all Services are in the switch. How much was sent."""
+        """Connect, install all Services and return the number of modifications sent."""
         await self.programmer.start()
         sent = (await self.programmer.synchronize(keep_unclaimed=True)).total
         await self.apply(ports)
@@ -114,7 +115,7 @@ class Side:
 
 
 async def _known(socket: str, run_dir: Path) -> tuple[Side, dict[str, Any], Clock]:
-    """An agent that knows all Services, and what that took."""
+    """Install all Services and return the components, the measurements and the clock."""
     collections = time_collections()
     ports = {key(number): port(number) for number in range(SERVICES)}
     clock = Clock()
@@ -133,7 +134,7 @@ async def _known(socket: str, run_dir: Path) -> tuple[Side, dict[str, Any], Cloc
 
 
 async def _changes(side: Side, clock: Clock) -> dict[str, Any]:
-    await asyncio.sleep(0)  # what was done so far is a step of its own
+    await asyncio.sleep(0)  # keep earlier work out of the measured steps
     clock.reset()
     chosen = random.Random(1)
     milliseconds, mods = [], 0
@@ -148,7 +149,7 @@ async def _changes(side: Side, clock: Clock) -> dict[str, Any]:
 
 
 async def measured(socket: str, run_dir: Path) -> dict[str, dict[str, Any]]:
-    """All rows: each goes on where the one before has stopped."""
+    """Measure all rows, each starting from the state that the previous one left."""
     command = [sys.executable, "-m", "benchmarks.services", "--agent", socket, str(run_dir)]
     found = {}
     for row in (FIRST, RESTART):
@@ -162,7 +163,7 @@ async def measured(socket: str, run_dir: Path) -> dict[str, dict[str, Any]]:
 
 
 async def agent(socket: str, run_dir: Path) -> None:
-    """One process: knows all Services, changes some, and leaves them as they were."""
+    """Install all Services, change some, restore them and print the measurements."""
     side, start, clock = await _known(socket, run_dir)
     changes = await _changes(side, clock)
     await side.apply({key(number): port(number) for number in range(SERVICES)})

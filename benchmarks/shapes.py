@@ -1,9 +1,9 @@
-"""The clusters of upstream's start-up tests (networkpolicy_controller_perf_test.go, v2.7), and one with
-tiers, as raw JSON lists.
+"""Generate raw JSON lists for upstream's startup test clusters (networkpolicy_controller_perf_test.go, v2.7)
+and for one with tiers.
 
-Objects look as kube-apiserver returns them: with managedFields, volumes, tolerations and conditions a Pod has
-more than 3 kB. Lists come in pages of 500 objects, as clients ask for them. A data set is a directory with
-one file for each kind; a file is a sequence of pages, each behind its length in eight bytes.
+Objects are as kube-apiserver returns them: with managedFields, volumes, tolerations and conditions, a Pod
+exceeds 3 kB. Pages hold 500 objects, as clients request. A data set is a directory with one file per kind;
+each file is a sequence of pages with eight-byte length prefixes.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ KINDS = ("namespaces", "pods", "networkpolicies")
 
 
 class Cluster:
-    """Makes objects from a seed, so that each run measures the same."""
+    """Generate objects from a seed, so that every run measures the same data."""
 
     def __init__(self, seed: int = 7) -> None:
         self.random = random.Random(seed)
@@ -61,7 +61,7 @@ class Cluster:
         ingress: Document | None = None,
         egress: Document | None = None,
     ) -> None:
-        """``ingress`` and ``egress``: the peer of the one rule of that direction."""
+        """Add a NetworkPolicy. ``ingress`` and ``egress`` are the peer of that direction's only rule."""
         spec: Document = {"podSelector": _selector(applied), "policyTypes": ["Ingress", "Egress"]}
         if ingress is not None:
             spec["ingress"] = [{"from": [ingress]}]
@@ -81,7 +81,7 @@ class Cluster:
         )
 
     def resource(self, kind: str, spec: Document, **metadata: Any) -> None:
-        """One of Antrea's custom resources."""
+        """Add an Antrea custom resource."""
         metadata |= {"uid": self.uid(), "resourceVersion": "400", "generation": 1, "creationTimestamp": TIME}
         metadata["managedFields"] = [_managed("spec", 4)]
         self.custom.setdefault(kind, []).append({"metadata": metadata, "spec": spec})
@@ -90,7 +90,7 @@ class Cluster:
         return ".".join(str(self.random.randrange(256)) for _ in range(4))
 
     def raw_pods(self) -> Iterator[bytes]:
-        """The Pods as JSON text. All have the same bulk; what differs is put into it."""
+        """Yield the Pods as JSON, filled in from a shared template."""
         before, after = _pod_text()
         for number, (namespace, labels) in enumerate(self.pods):
             address = self.address()
@@ -127,7 +127,7 @@ def _managed(field: str, size: int) -> Document:
 
 
 def _pod_text() -> tuple[str, str]:
-    """A Pod's JSON as a running cluster shows it, in two halves with places to fill in."""
+    """Return the two halves of a realistic Pod's JSON, with placeholders."""
     token = "kube-api-access-x7k2p"
     pod = {
         "metadata": {"@META@": "", "managedFields": [_managed("spec", 14), _managed("status", 14)]},
@@ -303,7 +303,7 @@ def cluster_scoped(cluster: Cluster) -> None:
 
 
 def tiers(cluster: Cluster) -> None:
-    """The groups of `cluster_scoped`, selected by Antrea's ClusterNetworkPolicies."""
+    """Add the groups of `cluster_scoped`, selected by Antrea ClusterNetworkPolicies."""
     for number in range(50):
         cluster.resource("tiers", {"priority": number + 1}, name=f"tier-{number}")
     for number in range(1_000):
@@ -368,7 +368,7 @@ def _write_page(file: Any, items: list[bytes]) -> None:
 
 
 def pages(directory: Path, kind: str) -> Iterator[bytes]:
-    """The pages of a kind, one at a time."""
+    """Yield the stored list pages of a kind."""
     if not (directory / kind).exists():
         return
     with (directory / kind).open("rb") as file:

@@ -1,10 +1,9 @@
-"""The middle of antrea-controller (inputs, pump, computation, stores, streams), without HTTP, and how long it
-holds its event loop.
+"""Measure how long antrea-controller's core (inputs, batch processor, computation, stores and streams,
+without HTTP) blocks its event loop.
 
-A *step* is one run of a callback or of a coroutine up to its next await; a *turn* is everything that the loop
-runs before it looks for new work, and so the lag that a timer may see. Both are given in CPU time: what other
-processes of the machine take meanwhile is not in them. Streams encode and join their frames as
-they do for a client, and throw them away. Used by benchmarks.computation.
+A *step* is one callback, or one run of a coroutine up to its next await. A *turn* is one event-loop
+iteration, and thus the delay that a timer may see. Both are in CPU time, which excludes other processes.
+Streams encode and join frames as for a client, then discard them. Used by benchmarks.computation.
 """
 
 from __future__ import annotations
@@ -41,18 +40,18 @@ EVENTS = [
     "all pods are listed again",
     "all pods are gone",
 ]
-IDLE = 0.05  # seconds without a step after which everything has settled
+IDLE = 0.05  # seconds without a step after which the loop counts as idle
 Document = dict[str, Any]
 
 
 class Clock:
-    """Times every step of the running loop, which has to be asyncio's own: uvloop's cannot be looked into."""
+    """Time every step of the running loop. It must be asyncio's, since uvloop cannot be instrumented."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._original = asyncio.events.Handle._run
         self._idle: asyncio.Future[None] | None = None
-        self._collecting = 0.0  # seconds of the present step
+        self._collecting = 0.0  # seconds of garbage collection in the current step
         self.reset()
 
     def reset(self) -> None:
@@ -63,7 +62,7 @@ class Clock:
         self._beat_at = time.thread_time()
 
     def start(self, *, turns: bool = True) -> None:
-        """Without ``turns`` the loop sleeps when it has nothing to do, and leaves the processor to others."""
+        """Start timing steps. ``turns`` also times iterations, which keeps an idle loop spinning."""
         original, beat, clock, cpu = self._original, self._beat, time.perf_counter, time.thread_time
 
         def run(handle: Any) -> None:
@@ -95,11 +94,11 @@ class Clock:
 
     @property
     def cause(self) -> str:
-        """Of the longest step since the last `reset`."""
+        """The cause of the longest step since the last `reset`."""
         return self._longest[1]
 
     async def settled(self) -> dict[str, float]:
-        """Wait until nothing runs any more; the figures since the last `reset`, in ms and seconds."""
+        """Wait until the loop is idle and return the measurements since the last `reset`."""
         self._idle = self._loop.create_future()
         await self._idle
         ordered = sorted(self.steps)
@@ -112,7 +111,7 @@ class Clock:
 
 
 def _cause(handle: Any) -> str:
-    """The callback, or the functions in which its task has paused."""
+    """Return the name of the callback, or of the functions in which its task is suspended."""
     task = getattr(handle._callback, "__self__", None)
     if not isinstance(task, asyncio.Task):
         return str(getattr(handle._callback, "__qualname__", "a callback"))
@@ -121,11 +120,13 @@ def _cause(handle: Any) -> str:
     while hasattr(waiting, "cr_await"):
         names.append(waiting.__name__)
         waiting = waiting.cr_await
-    return " > ".join([name for name in names if name not in ("sleep", "wait", "rest", "_pause")][-2:])
+    return " > ".join(
+        [name for name in names if name not in ("sleep", "wait", "rest", "yield_to_loop", "_pause")][-2:]
+    )
 
 
 class Controller:
-    """Inputs, pump, computation, stores and the streams of as many nodes as wanted."""
+    """The controller's inputs, batch processor, computation, stores and watch streams."""
 
     def __init__(self) -> None:
         from apis.record import Media
@@ -140,8 +141,8 @@ class Controller:
         from controller.api.policies import AGENT_STORES
         from controller.api.stats import Statistics
         from controller.informers import sources
+        from controller.informers.batch_processor import BatchProcessor
         from controller.informers.markers import Markers
-        from controller.informers.pump import Pump
         from controller.informers.watches import Watches
 
         self._encoder, self._watcher, self._sender = BodyEncoder, Watcher, Sender
@@ -154,7 +155,7 @@ class Controller:
         self.inputs = watches.inputs
         markers = Markers(self.stores.mark, self.inputs["pods"].knows)
         watches.also(NETWORK_POLICIES, Statistics().kubernetes.seen)
-        self.pump = Pump(
+        self.pump = BatchProcessor(
             graph,
             watches.queue,
             self.inputs,
@@ -178,7 +179,7 @@ class Controller:
     async def join(
         self, node: str, names: list[str], *, name: str = "", form: str = "", since: int | None = None
     ) -> None:
-        """One watch, as a request opens it: of a node, of everything (""), or of one object by its name."""
+        """Serve one watch, filtered by node or by object name. Empty filters select everything."""
         watcher = self._watcher(self._selection(node=node, name=name), bookmarks=True, limit=1 << 20)
         infos = {name: self.infos[name] for name in names}
         if form == "Table":
@@ -197,7 +198,7 @@ class Controller:
             self.stores.unwatch(watcher)
 
     def connect(self, watches: list[list[str]], since: int | None = None) -> None:
-        """All nodes at once, each with so many watches over some stores."""
+        """Open all nodes' watches at once. ``watches`` lists the store names of each watch."""
         for node in NODES:
             for names in watches:
                 self.tasks.append(asyncio.create_task(self.join(node, names, since=since)))
@@ -208,7 +209,7 @@ class Controller:
         return max(items, key=lambda item: len(item[1].record.members()))[0][1]  # type: ignore[attr-defined]
 
     async def list(self, kind: str, pages: Any) -> None:
-        """A list from the Kubernetes API, page by page, as a reflector hands it over."""
+        """Feed in a Kubernetes list page by page, as a reflector does."""
         source = self.inputs[kind]
         await source.list_started()
         for page in pages:
@@ -216,10 +217,10 @@ class Controller:
         await source.list_finished()
 
     async def event(self, kind: str, frames: list[Any]) -> None:
-        """Events of a watch of the Kubernetes API, as many at a time as one read of a socket brings."""
+        """Feed in Kubernetes watch events, in batches the size of one socket read."""
         for start in range(0, len(frames), 64):
             await self.inputs[kind].events(frames[start : start + 64])
-            await asyncio.sleep(0)  # the next read is another turn of the loop
+            await asyncio.sleep(0)  # the next read happens in another loop iteration
 
 
 def events(type_: str, documents: list[Document]) -> list[Any]:
@@ -256,7 +257,7 @@ def all_but(namespace: str, app: str) -> Document:
 @asynccontextmanager
 async def loaded(directory: Path) -> AsyncIterator[tuple[Controller, Clock, dict[str, float]]]:
     clock, controller = Clock(), Controller()
-    garbage.keep_collections_short()
+    garbage.configure_gc()
     clock.start()
     controller.run()
     clock.reset()
@@ -288,7 +289,7 @@ async def _steps(directory: Path) -> list[dict[str, Any]]:
         async def measured(event: str, run: Callable[[], Awaitable[object]]) -> None:
             gc.collect()
             gc.freeze()
-            await asyncio.sleep(0)  # what was done so far is a step of its own
+            await asyncio.sleep(0)  # keep earlier work out of the measured steps
             clock.reset()
             await run()
             rows.append({"event": event, **await clock.settled(), "cause": clock.cause})
@@ -354,7 +355,7 @@ async def _steps(directory: Path) -> list[dict[str, Any]]:
 
 
 def memory(field: str) -> float:
-    """MB, from /proc/self/status."""
+    """Return a field of /proc/self/status in MB."""
     for line in Path("/proc/self/status").read_text().splitlines():
         if line.startswith(field):
             return int(line.split()[1]) / 1024

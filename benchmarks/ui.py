@@ -26,7 +26,7 @@ from tests.controller.control_plane import ControlPlane
 from tests.kubernetes.cluster import running
 
 NAMESPACES, APPLICATIONS = 100, 50
-# The page, and the selector of what shows that it is there.
+# Each page's path, and a selector that matches once it has loaded.
 PAGES = {
     "Overview": ("/", ".tiles"),
     "Policies": ("/policies", "td a"),

@@ -1,4 +1,4 @@
-"""What it takes to run Antrea's own programs beside ours."""
+"""Isolate benchmarks that run upstream Antrea's programs."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ _INSIDE = "ANTREA_BENCHMARK_INSIDE"
 
 
 def isolate() -> None:
-    """Begins the benchmark anew in namespaces of its own, and returns there. Upstream's programs listen on
-    all addresses and use fixed paths below /var/run."""
+    """Re-execute the benchmark in new network, mount and PID namespaces, where this call returns. Upstream's
+    programs listen on all addresses and use fixed paths under /var/run.
+    """
     if os.environ.get(_INSIDE) != str(os.getppid()):
         if os.geteuid():
             sys.exit("This benchmark runs in a network namespace of its own: start it as root.")

@@ -1,1 +1,1 @@
-"""The benchmark of flow-aggregator as a process."""
+"""Benchmark the flow-aggregator process."""

@@ -40,7 +40,7 @@ PATIENCE = 12.0  # seconds without a record, after which the rest counts as lost
 
 
 def _is_ours(program: str) -> bool:
-    """Or that of another checkout."""
+    """Return whether the program is a script, as antrea-py's is in any checkout."""
     with open(program, "rb") as file:
         return file.read(2) == b"#!"
 
@@ -112,9 +112,9 @@ class Bench:
     async def _running(self, program: str, destination: Destination, folder: Path) -> AsyncIterator[int]:
         settings = {"recordBufferSize": 65536, **destination.settings}  # upstream exports in bursts
         if _is_ours(program):
-            settings |= {"flowStore": {"enable": False}, "runDir": str(folder)}  # upstream has none
+            settings |= {"flowStore": {"enable": False}, "runDir": str(folder)}  # upstream has no store
         path, output = folder / "etc" / f"{NAME}.conf", folder / f"{NAME}.log"
-        path.parent.mkdir()  # upstream reads it anew whenever a file beside it is written
+        path.parent.mkdir()  # upstream reloads on any write in this directory
         path.write_text(yaml.safe_dump(settings))
         with output.open("w") as log:
             process = await asyncio.create_subprocess_exec(
@@ -156,7 +156,7 @@ class Bench:
 
 
 async def _arrivals(destination: Destination, expected: int) -> list[tuple[float, int]]:
-    """After how many seconds so many records were there."""
+    """Poll the destination and return (elapsed seconds, records received) samples."""
     began, counts = time.monotonic(), [(0.0, 0)]
     while counts[-1][1] < expected and time.monotonic() - began < counts[-1][0] + PATIENCE:
         await asyncio.sleep(0.05)

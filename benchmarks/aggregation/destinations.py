@@ -1,4 +1,4 @@
-"""Where the joined records go, and how many have arrived there."""
+"""Destinations that count the aggregated records they receive."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ async def _clickhouse(scheme: str, folder: Path) -> AsyncIterator[Destination]:
 
 @asynccontextmanager
 async def _s3(folder: Path) -> AsyncIterator[Destination]:
-    """No more of S3 than an upload needs: the tests' server would take most of the processors."""
+    """Run a minimal S3 upload endpoint. The tests' S3 server would use most of the CPU."""
     counter = _Counter()
 
     async def answer(request: web.BaseRequest) -> web.Response:

@@ -1,4 +1,4 @@
-"""Two nodes that send their halves of connections as fast as they are taken. The bytes are made before."""
+"""Simulate two nodes that export pre-encoded flow records as fast as the aggregator accepts them."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ class Load:
     pairs: int  # of Pods
 
 
-# Connects, and gives what sends everything.
+# Connects, then yields a function that sends all records.
 Exporters = Callable[[Load, ClientTLS], AbstractAsyncContextManager[Callable[[], Awaitable[None]]]]
 
 
 @cache
 def _messages(load: Load, wire: str) -> list[tuple[int, bytes]]:
-    """With the node that sends each."""
+    """Return (sending node, encoded message) pairs."""
     found, encoders = [], (Encoder(0), Encoder(1))
     for both in halves.batches(load.flows, load.pairs):
         for node, batch in enumerate(both):

@@ -1,7 +1,7 @@
-"""The aggregator: both halves of 100,000 connections between 1,000 pairs of Pods, from bytes into a sink.
+"""Measure the aggregator from encoded records to a sink, for 100,000 connections between 1,000 Pod pairs.
 
-Records are those that come in; half as many go out. All is done without collectors and sockets;
-benchmarks.aggregation measures the command.
+Rates count incoming records: two per connection, merged into one. Input bypasses the collectors and sockets;
+benchmarks.aggregation measures the whole process.
 """
 
 from __future__ import annotations
@@ -76,10 +76,10 @@ async def aggregate(wire: str, name: str) -> dict[str, float]:
             elif flows := decoder.decode(message):
                 await pipeline.feed(Batch.of(flows))
             while name in ("IPFIX", "JSON") and pipeline.exported - sinks[name].sent > 4 * halves.BATCH:
-                await asyncio.sleep(0.001)  # the collector reads in this very loop
+                await asyncio.sleep(0.001)  # the collector shares this event loop
         await pipeline.flush()
         for task in tasks:
-            task.cancel()  # a sink delivers what it holds before it ends
+            task.cancel()  # a sink flushes before it stops
             await asyncio.wait([task])
         took, used = time.perf_counter() - began, time.process_time() + store.children_seconds() - before
     assert pipeline.exported == FLOWS

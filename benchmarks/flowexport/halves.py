@@ -1,4 +1,4 @@
-"""What two nodes report of many connections. Names, counts and times differ from one to the next."""
+"""Generate two nodes' flow records for many connections, with varying names, counters and times."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ BATCH = 250
 
 
 def batches(flows: int, pairs: int) -> Iterator[tuple[list[Flow], list[Flow]]]:
-    """Of the source's node and of the destination's. ``pairs``: of Pods."""
+    """Yield (source node, destination node) record batches, spread over ``pairs`` Pod pairs."""
     for first in range(0, flows, BATCH):
         sources, destinations = [], []
         for number in range(first, min(first + BATCH, flows)):

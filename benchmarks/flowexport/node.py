@@ -1,11 +1,11 @@
-"""What flow export costs a node: ``python -m benchmarks.flowexport --only node`` (root, Open vSwitch).
+"""Measure flow export on a node: ``python -m benchmarks.flowexport --only node`` (root, Open vSwitch).
 
-Real conntrack tables in a network namespace, with connections from one pod to 1,000 servers. Times are this
-process's processor seconds, the kernel's part included, vswitchd's not: for the first poll, for later ones
-when a tenth of the connections, drawn anew each time, has had packets (the second; median and longest of the
-12th to 26th), and when all have. "dump" is what the kernel alone needs to list all of them. On the
-userspace datapath no packets pass, and nothing is counted. Records go to loopback as IPFIX. Rows above
-net.netfilter.nf_conntrack_max stay empty.
+Uses real conntrack tables in a network namespace, with connections from one Pod to 1,000 servers. Times are
+this process's CPU seconds, including the kernel's share but not vswitchd's. They cover the first poll, polls
+after traffic on a new random tenth of the connections (the second; median and maximum of the 12th to 26th),
+and a poll after traffic on all. "dump" is the kernel's time to list them all. The userspace datapath rows
+have no traffic or counters. Records go to loopback as IPFIX. Rows above net.netfilter.nf_conntrack_max stay
+empty.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from agent.flowexport.counters import Counters
-from agent.flowexport.kernel import KernelConntrack, Lookups
-from agent.flowexport.userspace import UserspaceConntrack
-from agent.nodes.conntrack import connect, dump
-from agent.pipeline import conntrack
-from agent.pipeline.client import FlowProgrammer
-from agent.pipeline.registers import ZONE
+from agent.datapath.pipeline import conntrack
+from agent.datapath.pipeline.client import FlowProgrammer
+from agent.datapath.pipeline.registers import ZONE
+from agent.features.flowexport.counters import Counters
+from agent.features.flowexport.kernel import KernelConntrack, Lookups
+from agent.features.flowexport.userspace import UserspaceConntrack
+from agent.host.conntrack import connect, dump
 from benchmarks import common
 from client import flowsenders
-from runtime.garbage import keep_collections_short
+from runtime.garbage import configure_gc
 from tests.agent.flowexport.parts import ALLOWED, POD, Parts, send, tracked_namespace
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import OpenVSwitch, unique
@@ -63,7 +63,7 @@ ROWS = {
 
 
 class Stopwatch:
-    """Processor time, so that a busy machine changes little."""
+    """Measure CPU time, which depends little on the machine's load."""
 
     longest = 0.0
 
@@ -73,7 +73,7 @@ class Stopwatch:
         def timed(handle: asyncio.Handle) -> None:
             began = time.thread_time()
             run(handle)
-            if asyncio.Handle._run is timed:  # not the step in which the caller goes on
+            if asyncio.Handle._run is timed:  # exclude the step in which the caller resumes
                 self.longest = max(self.longest, time.thread_time() - began)
 
         with mock.patch.object(asyncio.Handle, "_run", timed):
@@ -150,7 +150,7 @@ async def _userspace(parts: Parts, count: int) -> dict[str, Any]:
 
 
 def _row(datapath: str, count: int) -> dict[str, Any]:
-    keep_collections_short()
+    configure_gc()
     parts = Parts()
     if datapath == "userspace":
         return asyncio.run(_userspace(parts, count))
@@ -166,6 +166,6 @@ def _row(datapath: str, count: int) -> dict[str, Any]:
 
 
 def measure(row: str, progress: common.Progress) -> dict[str, Any]:
-    """In a process of its own, whose memory no earlier row has used."""
+    """Measure a row in a new process, so that earlier rows do not affect its memory use."""
     with multiprocessing.get_context("spawn").Pool(1) as pool:
         return pool.apply(_row, ROWS[row])

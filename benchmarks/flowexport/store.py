@@ -1,7 +1,7 @@
-"""The embedded store and the sinks: records a second into each, and questions to a filled store.
+"""Measure the write rate of the embedded store and each sink, and query latency on a populated store.
 
-ClickHouse and S3 are the tests' servers on loopback (``tools/setup --sinks``). Processor time is this
-process's and the ClickHouse driver's: without the server of ClickHouse, with that of S3.
+ClickHouse and S3 are the tests' loopback servers (``tools/setup --sinks``). CPU time covers this process, the
+ClickHouse driver and the S3 server, but not the ClickHouse server.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ COLUMNS = ["what", "records/s", "records/processor s", "ms", "processor ms", "ro
 
 
 def batches() -> Iterator[list[Any]]:
-    """Of 2,000 Pods in 50 Namespaces, each with five peers, one of them outside; 1 % is denied."""
+    """Yield records of 2,000 Pods in 50 Namespaces, each with five peers (one external); 1% are denied."""
     chance = random.Random(1)
 
     def record() -> Any:
@@ -86,7 +86,7 @@ def sink_named(name: str, folder: Path) -> Iterator[BatchingSink]:
 
 
 def children_seconds() -> float:
-    """The processor time of those that have ended."""
+    """Return the CPU seconds of terminated child processes."""
     return sum(os.times()[2:4])
 
 
@@ -108,7 +108,7 @@ async def write(name: str, folder: Path) -> dict[str, float]:
 
 @cache
 def filled() -> tempfile.TemporaryDirectory[str]:
-    """The same records again and again, as later connections."""
+    """Return the directory of a store populated by repeating the same records with later timestamps."""
     folder, rounds = tempfile.TemporaryDirectory(), STORED // RECORDS
     asyncio.run(write("store", Path(folder.name)))
     with columnar.connect(f"{folder.name}/flows.duckdb") as database:

@@ -1,0 +1,77 @@
+"""Benchmark 1 and 3 controller replicas with up to 5,000 simulated agents.
+
+    python -m benchmarks.scale [--only ROW] [--json FILE] [--nodes N] [--churn N] [--seconds S] [--samples N]
+
+All rows share one cluster (`benchmarks.scale.dataset`), whose Pods are replaced throughout. The phases are:
+
+- **connect**: all agents connect at once and request their full state. *synced s* ends when the last has it,
+  and *s* when the last has reported its policies as realized.
+- **steady**: only the Pod churn, heartbeats and reports.
+- **policy**: the time from the request that creates a policy for all Nodes to the event at the last agent.
+- **failover**: in the largest row with three replicas, a standby is killed and its agents move.
+- **all**: the health checks and Lease renewals during all of these.
+
+The exit status is 1 if a health check failed or the Lease was lost.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from argparse import Namespace
+
+from benchmarks import common
+from benchmarks.scale import controller
+from benchmarks.scale.dataset import NODES_PER_NAMESPACE
+
+NODES = 5000
+COLUMNS = [
+    "row", "phase", "s", "synced s", "p50 ms", "p99 ms", "Pods/s", "CPU s", "peak MB", "KiB/agent",
+    "API CPU s", "API requests", "agents' CPU s", "retries", "failed reports", "slowest probe s",
+    "failed probes", "Lease gap s", "Lease lost",
+]  # fmt: skip
+
+
+def rows(nodes: int) -> dict[str, tuple[int, int]]:
+    """Return the numbers of agents and replicas, by the name of their row."""
+    return {
+        f"{agents} agents, {name}": (agents, replicas)
+        for replicas, name in ((1, "1 replica"), (3, "3 replicas"))
+        for agents in (min(100, nodes), min(1000, nodes), nodes)
+    }
+
+
+async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
+    progress, sizes = common.Progress(), rows(arguments.nodes)
+    chosen = common.chosen(list(sizes), arguments.only)
+    measured: list[common.Row] = []
+    async with controller.running(arguments.nodes, progress) as bench:
+        for row in chosen:
+            progress(row)
+            agents, replicas = sizes[row]
+            await bench.start_replicas(replicas)
+            measured += [{"row": row, **phase} for phase in await bench.measure(agents, arguments)]
+        return f"{bench.dataset.summary}; {common.conditions()}", measured
+
+
+def main() -> None:
+    parser = common.parser("antrea-controller with thousands of simulated agents.", list(rows(NODES)))
+    parser.add_argument("--nodes", type=int, default=NODES, help="with 30 Pods and 2 policies each")
+    parser.add_argument("--churn", type=int, default=100, help="Pods replaced per second (default 100)")
+    parser.add_argument(
+        "--seconds", type=common.duration, default=10, help="of the steady phase (default 10)"
+    )
+    parser.add_argument("--samples", type=int, default=10, help="policies that are created (default 10)")
+    arguments = parser.parse_args()
+    if not NODES_PER_NAMESPACE <= arguments.nodes <= 50_000 or arguments.samples < 1:
+        parser.error(f"--nodes must be between {NODES_PER_NAMESPACE} and 50000, and --samples at least 1")
+    if arguments.churn < 0:
+        parser.error("--churn must be 0 or more")
+    title, measured = asyncio.run(run(arguments))
+    common.finish(title, COLUMNS, measured, arguments)
+    if any(row.get("failed probes") or row.get("Lease lost") for row in measured):
+        sys.exit("A health check failed or the Lease was lost; see the table.")
+
+
+if __name__ == "__main__":
+    main()

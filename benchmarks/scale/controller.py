@@ -1,0 +1,222 @@
+"""Measure controller replicas that serve simulated agents, behind a real kube-apiserver."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from argparse import Namespace
+from collections.abc import AsyncIterator, Awaitable
+from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory, mkdtemp
+
+from agent.core.policies import heartbeat, report, watch
+from agent.features.statistics.feature import PERIOD
+from benchmarks import common, filling, load
+from benchmarks.cluster import COMPUTED, PATIENCE, InstalledPlane, Process
+from benchmarks.node import percentiles
+from benchmarks.scale.dataset import DAEMON, Dataset, node_name
+from benchmarks.scale.observers import Health, request_counts
+from client.endpoint import Endpoint
+from client.resources import CLUSTER_POLICIES, LEASES, SERVICE_ACCOUNTS
+from client.rest import RestClient
+from runtime.clustersize import period_factor
+from tests.controller.control_plane import eventually
+from tests.kubernetes.cluster import Cluster
+
+
+class Replica(InstalledPlane):
+    """One controller process, with its own Pod name."""
+
+    def _spawn(self, name: str, *command: str, **environment: str) -> None:
+        super()._spawn(name, *command, **environment | {"POD_NAME": self.directory.name})
+
+    def has_computed(self) -> bool:
+        return COMPUTED in self.log("controller")
+
+    @property
+    def process(self) -> Process:
+        return Process(self.processes["controller"].pid)
+
+
+class Bench:
+    def __init__(
+        self, cluster: Cluster, dataset: Dataset, generator: load.Load, progress: common.Progress
+    ) -> None:
+        self.dataset = dataset
+        self._cluster = cluster
+        self._generator = generator
+        self._progress = progress
+        self._replicas: list[Replica] = []  # the leader is the first
+        self._idle_megabytes = 0.0  # of all replicas, before any agent connected
+        self._tokens: dict[str, str] = {}
+        self._agents = 0
+        self._health = Health()
+
+    async def start_replicas(self, count: int) -> None:
+        """Replace the running replicas, unless there are ``count`` of them."""
+        if len(self._replicas) == count:
+            return
+        await self.stop_replicas()
+        await self._cluster.kube.delete(LEASES.path(namespace="kube-system"))  # or it would have to expire
+        for _ in range(count):
+            replica = Replica(Path(mkdtemp(prefix="replica-", dir=self._cluster.directory)), self._cluster)
+            self._replicas.append(replica)
+            await replica.start_controller(wait=False)
+            await eventually(replica.has_computed, "the state is computed", PATIENCE)
+            await self.dataset.publish_replica(replica.controller_port)
+            await eventually(lambda: "is now the leader" in self._replicas[0].log("controller"), "one leads")
+            process = replica.process
+            self._progress(
+                f"  a replica started: {process.cpu():.1f} CPU s, {process.megabytes('VmHWM'):.0f} MB"
+            )
+        self._idle_megabytes = sum(self._megabytes("VmRSS"))
+
+    async def stop_replicas(self) -> None:
+        while self._replicas:
+            await self._kill(self._replicas.pop())
+
+    async def _kill(self, replica: Replica) -> None:
+        await replica.end()
+        await self.dataset.publish_replica(replica.controller_port, present=False)
+
+    async def measure(self, agents: int, arguments: Namespace) -> list[common.Row]:
+        """Run all phases with this many agents, and return a row for each."""
+        await self._issue_tokens(agents)
+        self._agents = agents
+        async with asyncio.TaskGroup() as group:
+            tasks = [
+                group.create_task(self.dataset.churn(arguments.churn)),
+                group.create_task(self._health.watch_lease(self._cluster.kube)),
+                *(group.create_task(self._health.probe(each.controller_port)) for each in self._replicas),
+            ]
+            rows = [
+                await self._observe("connect", self._connect()),
+                await self._observe("steady", asyncio.sleep(arguments.seconds, {})),
+                await self._observe("policy", self._policies(arguments.samples)),
+            ]
+            if len(self._replicas) > 1 and agents == self.dataset.nodes:
+                tasks[-1].cancel()
+                rows.append(
+                    await self._observe("failover", self._synchronize(self._kill(self._replicas.pop())))
+                )
+            rows.append({"phase": "all", **await self._health.take()})
+            self._log(rows[-1])
+            for task in tasks:
+                task.cancel()
+        await self._generator("agents")  # none
+        return rows
+
+    async def _issue_tokens(self, agents: int) -> None:
+        path = SERVICE_ACCOUNTS.path("antrea-agent", "kube-system", "token")
+        for node in map(node_name, range(len(self._tokens), agents)):
+            spec = {"boundObjectRef": {"apiVersion": "v1", "kind": "Node", "name": node}}
+            response = await self._cluster.kube.create(path, {"spec": spec | {"expirationSeconds": 86400}})
+            self._tokens[node] = json.loads(response)["status"]["token"]
+
+    def _megabytes(self, kind: str) -> list[float]:
+        return [replica.process.megabytes(kind) for replica in self._replicas]
+
+    async def _observe(self, phase: str, work: Awaitable[common.Row]) -> common.Row:
+        """Run a phase, and add the resource use and the failures during it to its result."""
+        kube = self._cluster.kube
+        processes = [Process(self._cluster.processes["apiserver"].pid), Process(self._generator.pid)]
+        processes += [replica.process for replica in self._replicas]
+        requests, status = await request_counts(kube), await self._generator("agent status")
+        began, replaced, used = time.monotonic(), self.dataset.replaced, [each.cpu() for each in processes]
+        result = await work
+        seconds = time.monotonic() - began
+        api, agents, *replicas = (each.cpu() - before for each, before in zip(processes, used, strict=True))
+        after = await self._generator("agent status")
+        row = {
+            "phase": phase,
+            "s": seconds,
+            **result,
+            "Pods/s": round((self.dataset.replaced - replaced) / seconds),
+            "CPU s": [round(each, 1) for each in replicas],
+            "peak MB": [round(each) for each in self._megabytes("VmHWM")],
+            "API CPU s": api,
+            "API requests": (await request_counts(kube) - requests).total(),
+            "agents' CPU s": agents,
+            "retries": after["retries"] - status["retries"],
+            "failed reports": after["failedReports"] - status["failedReports"],
+        }
+        self._log(row)
+        return row
+
+    def _log(self, row: common.Row) -> None:
+        self._progress("  " + "; ".join(f"{key} {common.text(value)}" for key, value in row.items()))
+
+    async def _connect(self) -> common.Row:
+        factor, several = period_factor(self.dataset.nodes), len(self._replicas) > 1
+        crowd = {
+            "replicas": [f"127.0.0.1:{replica.controller_port}" for replica in self._replicas],
+            "tokens": {node: self._tokens[node] for node in map(node_name, range(self._agents))},
+            "query": f"&beats=1&beatFactor={factor}" if several else "",
+            "opening": heartbeat.OPENING * factor if several else watch.IDLE,
+            "silence": heartbeat.SILENCE * factor if several else watch.IDLE,
+            "spread": report.longest_delay(self.dataset.nodes),
+            "statistics": PERIOD * factor,
+        }
+        row = await self._synchronize(self._generator("agents", crowd=crowd))
+        growth = sum(self._megabytes("VmRSS")) - self._idle_megabytes
+        return row | {"KiB/agent": round(1024 * growth / self._agents)}
+
+    async def _synchronize(self, cause: Awaitable[object]) -> common.Row:
+        began = time.monotonic()
+        await cause
+        await self._wait_for("synced")
+        seconds = time.monotonic() - began
+        await self._wait_for("reported")
+        return {"synced s": seconds}
+
+    async def _wait_for(self, state: str) -> None:
+        async def reached() -> bool:
+            return bool((await self._generator("agent status"))[state] == self._agents)
+
+        await eventually(reached, f"all agents have {state}", PATIENCE)
+
+    async def _policies(self, samples: int) -> common.Row:
+        """Create policies that apply to a Pod on every Node, each after the previous one is reported."""
+        change = partial(
+            self._generator, "change", target=load.administrator(self._cluster), seconds=PATIENCE
+        )
+        rule = {"name": "deny", "action": "Drop", "from": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}
+        spec = {"priority": 1, "appliedTo": [{"podSelector": {"matchLabels": DAEMON}}], "ingress": [rule]}
+        head = {"apiVersion": CLUSTER_POLICIES.api_version, "kind": "ClusterNetworkPolicy"}
+        times = []
+        for number in range(samples):
+            name = f"measured-{number:04}"
+            body = json.dumps({**head, "metadata": {"name": name}, "spec": spec})
+            seen = await change(
+                method="POST", path=CLUSTER_POLICIES.path(), body=body, needle=name, expect=self._agents
+            )
+            times.append(1000 * seen["last"])
+            await self._wait_for("reported")
+        await self._cluster.kube.delete(CLUSTER_POLICIES.path())
+        return percentiles(times)
+
+
+@asynccontextmanager
+async def running(nodes: int, progress: common.Progress) -> AsyncIterator[Bench]:
+    """Yield a Bench for a filled cluster, with no replica running yet."""
+    async with AsyncExitStack() as stack:
+        scratch = Path(stack.enter_context(TemporaryDirectory(prefix="bench-scale-")))
+        generator = await stack.enter_async_context(load.running())
+        cluster = Cluster(scratch, controllers=(), arguments=filling.ARGUMENTS, audit=False)
+        stack.push_async_callback(cluster.stop)
+        await cluster.start()
+        installer = InstalledPlane(scratch, cluster)
+        await installer.start_api()
+        await installer.bootstrap()
+        etcd = await stack.enter_async_context(RestClient(Endpoint(cluster.etcd_url)))
+        dataset = Dataset(cluster.kube, etcd, nodes)
+        progress("filling the Kubernetes API")
+        await dataset.fill()
+        api = Process(cluster.processes["apiserver"].pid)
+        await eventually(partial(api.idle, 0.1), "kube-apiserver is idle", PATIENCE)
+        bench = Bench(cluster, dataset, generator, progress)
+        stack.push_async_callback(bench.stop_replicas)
+        yield bench

@@ -1,0 +1,141 @@
+"""Run episodes of faults against a cluster with traffic and churn."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import time
+from collections.abc import Iterable
+from contextlib import ExitStack
+
+from client.rest import RestClient
+from lab.errors import LabError
+from tests.chaos import faults, pools, resources, workload
+from tests.chaos.churn import Churn
+from tests.chaos.cluster import STORE_MIB, Cluster
+from tests.chaos.recovery import Recovery, require
+from tests.chaos.report import RECOVERY_LIMIT, Report
+from tests.chaos.schedule import AGGREGATOR, Episode
+from tests.chaos.traffic import Traffic
+from tests.chaos.verdicts import expected_restarts
+from tests.support.patience import stretched
+
+
+async def run(cluster: Cluster, episodes: Iterable[Episode], seconds: float, report: Report) -> None:
+    """Start episodes for ``seconds``. A violation is recorded, and does not end the run."""
+    async with cluster.lab.client() as client, asyncio.TaskGroup() as tasks:
+        traffic, churn = await workload.create(cluster.lab, client, cluster.mode), Churn(client)
+        runner = _Runner(cluster, client, traffic, churn, report)
+        sending = tasks.create_task(traffic.run())
+        await runner.enforce_policies()
+        churning = tasks.create_task(churn.run())
+        deadline = time.monotonic() + seconds
+        for number, episode in enumerate(episodes, 1):
+            report.episode = f"episode {number} {episode}"
+            report.log(report.episode)
+            await runner.play(episode)
+            if time.monotonic() > deadline:
+                break
+        report.log(
+            f"{traffic.denied_attempts} denied probes, {traffic.allowed_attempts} allowed connections, "
+            f"{churn.created} objects of churn"
+        )
+        sending.cancel()
+        churning.cancel()
+
+
+class _Runner:
+    def __init__(
+        self, cluster: Cluster, client: RestClient, traffic: Traffic, churn: Churn, report: Report
+    ) -> None:
+        self._cluster, self._lab, self._client = cluster, cluster.lab, client
+        self._traffic, self._churn, self._report = traffic, churn, report
+        self._permanent_addresses: dict[str, str] = {}
+
+    async def enforce_policies(self) -> None:
+        """Show that every denied path works without policies, so that silence has a meaning. Apply them."""
+        self._permanent_addresses = await pools.allocations(self._client)
+        await _wait_for_progress(self._traffic.last_passed)
+        self._report.log("all paths work without policies")
+        await workload.apply_manifest(self._client, "policies.yaml")
+
+        async def is_quiet() -> bool:
+            await asyncio.sleep(5)
+            await self._traffic.finish_attempts()
+            if found := self._traffic.take_observations():
+                raise LabError(f"{found[-1].path.name}: {found[-1].symptom}")
+            return True
+
+        await require("the policies", is_quiet)
+        self._traffic.policies_enforced.set()
+        self._report.log("the policies are enforced")
+        await self.play(Episode((), 0))
+
+    async def play(self, episode: Episode) -> None:
+        before = await asyncio.to_thread(self._lab.status)
+        recovered = math.inf
+        try:
+            await self._apply_faults(episode)
+            limit = stretched(RECOVERY_LIMIT)
+            self._report.add_recovery(await self._recover(), max(limit, stretched(RECOVERY_LIMIT)))
+            await self._traffic.finish_attempts()
+            recovered = time.time()
+            await _wait_for_progress(self._traffic.last_answered)
+            await self._sample()
+        except LabError as error:
+            self._report.add_violation(str(error))
+        self._report.add_observations(self._traffic.take_observations(), episode.faults, recovered)
+        after = await asyncio.to_thread(self._lab.status)
+        for old, new in zip(before["processes"], after["processes"], strict=True):
+            if new["restarts"] - old["restarts"] > sum(
+                expected_restarts(each, new["name"]) for each in episode.faults
+            ):
+                self._report.add_violation(f"{new['name']} exited by itself: {new['lastExit']}")
+
+    async def _apply_faults(self, episode: Episode) -> None:
+        repairs, loop = ExitStack(), asyncio.get_running_loop()
+
+        def wait_until_serving() -> None:
+            asyncio.run_coroutine_threadsafe(self._recover(released=True), loop).result()
+
+        try:
+            for fault in episode.faults:
+                await asyncio.to_thread(faults.inject, self._cluster, fault, repairs, wait_until_serving)
+            await asyncio.sleep(episode.seconds)
+        finally:
+            await asyncio.to_thread(repairs.close)
+        self._report.log("  faults ended")
+
+    async def _recover(self, released: bool = False) -> dict[str, float]:
+        recovery = Recovery(self._lab, self._client, self._traffic)
+        await recovery.measure(released)
+        for failure in recovery.failures:
+            self._report.add_violation(failure + (" (during the rollback)" if released else ""))
+        return recovery.seconds
+
+    async def _sample(self) -> None:
+        """Measure resources while only the permanent objects exist."""
+        async with self._churn.paused:
+            await require("the deletion of the churn's objects", self._churn.shrink)
+            await require(
+                "the release of pool addresses",
+                lambda: pools.check_allocations(self._client, self._permanent_addresses),
+            )
+            await asyncio.sleep(4)  # the counter flows of deleted rules stay for up to 3 s
+            role = await resources.controller_role(self._client)
+            self._report.add_sample(await asyncio.to_thread(resources.sample, self._lab, role))
+        stored = resources.disk_use(self._cluster.disks[AGGREGATOR][0].path) // 1024
+        if stored > STORE_MIB:
+            self._report.add_violation(f"the flow store uses {stored} MiB; its limit is {STORE_MIB} MiB")
+
+
+async def _wait_for_progress(times: dict[str, float]) -> None:
+    """Wait until each path has a time later than now."""
+    now = time.monotonic()
+
+    async def check() -> bool:
+        if silent := [name for name, last in times.items() if last < now]:
+            raise LabError(f"no response on {', '.join(silent)}")
+        return True
+
+    await require("traffic", check)

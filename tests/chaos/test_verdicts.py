@@ -1,0 +1,101 @@
+"""The verdicts accept only the documented exceptions, and distinguish leaks from warm-up and peaks."""
+
+import pathlib
+
+import pytest
+
+from tests.chaos.report import Report
+from tests.chaos.schedule import NODES, TARGETS, Episode, Fault
+from tests.chaos.traffic import Observation, Path
+from tests.chaos.verdicts import Needs, Route, Symptom, exception_for, growth
+from tests.support.multicast import Host
+
+FAULTS = [Fault(kind, target) for kind, targets in TARGETS.items() for target in targets]
+
+
+@pytest.mark.parametrize(
+    ("symptom", "needs", "kinds"),
+    [
+        (Symptom.LEAK, ~Needs.NOTHING, set()),
+        (Symptom.BROKEN, Needs.NFTABLES, {"power-off"}),
+        (Symptom.BROKEN, Needs.SURICATA, {"power-off", "rollback"}),
+        (Symptom.UNAVAILABLE, Needs.SURICATA, {"power-off", "ovs-gone", "rollback"}),
+        (Symptom.WRONG_ANSWER, ~Needs.NOTHING, set()),
+        (Symptom.BROKEN, Needs.UNDERLAY, {"power-off"}),
+        (Symptom.UNAVAILABLE, Needs.NOTHING, {"power-off", "ovs-gone"}),
+        (Symptom.UNAVAILABLE, Needs.UNDERLAY, {"power-off", "ovs-gone", "cut-underlay"}),
+    ],
+)
+def test_faults_that_explain_a_symptom(symptom: Symptom, needs: Needs, kinds: set[str]) -> None:
+    route = Route(frozenset(NODES), needs)
+    assert {fault.kind for fault in FAULTS if exception_for(symptom, route, [fault])} == kinds
+
+
+@pytest.mark.parametrize("symptom", Symptom)
+def test_a_fault_on_another_node_explains_nothing(symptom: Symptom) -> None:
+    elsewhere = [fault for fault in FAULTS if fault.host in ("node-1", "node-3", "api")]
+    assert exception_for(symptom, Route(frozenset({"node-2"}), ~Needs.NOTHING), elsewhere) is None
+
+
+@pytest.mark.parametrize(("node", "explained"), [("node-2", True), ("node-3", False)])
+def test_conntrack_is_lost_only_if_a_node_loses_ovs_during_a_rollback(node: str, explained: bool) -> None:
+    faults = Episode.parse(f"ovs-gone:node-2,rollback:{node}/antrea-agent").faults
+    assert bool(exception_for(Symptom.BROKEN, Route(frozenset(NODES)), faults)) == explained
+
+
+@pytest.mark.parametrize(
+    ("name", "values", "grows"),
+    [
+        ("agent memory", [80_000 + 300 * step for step in range(40)], True),
+        ("agent memory", [60_000] * 5 + [90_000] * 35, False),
+        ("agent descriptors", list(range(40)), True),
+        ("node counters", [260] * 15 + [110] + [260] * 24, False),
+        ("node counters", [260] * 25 + [340] * 15, True),
+        ("node flows", [300] * 25 + [301] * 15, True),
+        ("node flows", [300] * 38 + [400] * 2, False),
+    ],
+)
+def test_growth(name: str, values: list[int], grows: bool) -> None:
+    assert bool(growth({name: values})) == grows
+
+
+@pytest.mark.parametrize(("kind", "explained"), [("rollback", True), ("kill", False), ("freeze", False)])
+def test_a_failover_breaks_egress_connections_only_with_an_older_agent(kind: str, explained: bool) -> None:
+    route = Route(frozenset(NODES), Needs.EGRESS_IP | Needs.UNDERLAY, transit="node-3")
+    faults = [Fault("cut-underlay", "node-3"), Fault(kind, "node-2/antrea-agent")]
+    assert bool(exception_for(Symptom.BROKEN, route, faults)) == explained
+
+
+@pytest.mark.parametrize(
+    ("fault", "explained"),
+    [("rollback:node-2", True), ("stop:node-2", False), ("kill:node-2", False), ("rollback:node-3", False)],
+)
+def test_a_flush_explains_a_leak_only_on_a_rolled_back_node(fault: str, explained: bool) -> None:
+    faults = Episode.parse(f"{fault}/antrea-agent,flush-nftables:node-2").faults
+    assert bool(exception_for(Symptom.LEAK, Route(frozenset(NODES), Needs.NFTABLES), faults)) == explained
+    assert not exception_for(Symptom.LEAK, Route(frozenset(NODES)), faults)
+
+
+def test_a_fault_explains_no_failed_connection_after_the_recovery(tmp_path: pathlib.Path) -> None:
+    report = Report(tmp_path / "events")
+    path = Path("web", Host("", ""), Host("", ""), 80, Route(frozenset({"node-2"})))
+    seen = [Observation(path, Symptom.UNAVAILABLE, time, f"at {time}") for time in (1, 3)]
+    report.add_observations(seen, [Fault("power-off", "node-2")], recovered=2)
+    (violation,) = report.violations
+    assert "at 3" in violation
+
+
+def test_the_report_keeps_all_violations_and_counts_exceptions(tmp_path: pathlib.Path) -> None:
+    report = Report(tmp_path / "events")
+    path = Path("web", Host("", ""), Host("", ""), 80, Route(frozenset({"node-2"})))
+    seen = [Observation(path, symptom, 0.0, "TCP") for symptom in (Symptom.LEAK, Symptom.BROKEN)]
+    report.add_observations(seen, [Fault("power-off", "node-2")])
+    report.add_recovery({"quick": 9.0, "slow": 11.0}, limit=10.0)
+    for count in range(12):
+        report.add_sample({"node-1 flows": count})
+    report.finish()
+    leak, slow, flows = report.violations
+    assert "web: a denied packet passed" in leak
+    assert "slow took 11.0 s" in slow
+    assert "node-1 flows grew from 3 to 9" in flows
+    assert "exceptions: 1 of an established connection broke" in (tmp_path / "events").read_text()

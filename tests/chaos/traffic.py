@@ -1,0 +1,252 @@
+"""Send allowed and denied traffic continuously, and record every unexpected result.
+
+The servers run here too, so a denied datagram counts when it arrives, even if no reply could return.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import struct
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing, suppress
+from dataclasses import dataclass
+
+from agent.net import dns
+from lab.probing.ports import SourcePorts
+from runtime.timeouts import wait_for
+from tests.chaos.verdicts import Needs, Route, Symptom
+from tests.support.multicast import Host
+from tests.support.podnet import inside
+
+TIMEOUT = 5.0  # seconds for a new connection
+STALL_LIMIT = 75.0  # seconds of silence that count as a broken connection; covers TCP's back-off
+DATAGRAM_INTERVAL = 0.2
+Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+_ports = SourcePorts()
+
+
+@dataclass(frozen=True)
+class Path:
+    name: str
+    source: Host
+    server: Host
+    port: int
+    route: Route
+    via: tuple[str, int] | None = None  # a Service address or multicast group to send to
+    seen_as: str = ""  # the source address that the server must see
+    url: str = "/public"
+
+    @property
+    def destination(self) -> tuple[str, int]:
+        return self.via or (self.server.ip, self.port)
+
+    @property
+    def multicast(self) -> bool:
+        return Needs.MULTICAST in self.route.needs
+
+
+@dataclass(frozen=True)
+class Observation:
+    path: Path
+    symptom: Symptom
+    time: float  # since the epoch, for comparison with logs
+    detail: str
+
+
+def _open(host: Host, kind: int) -> socket.socket:
+    with inside(host.netns):
+        sock = socket.socket(socket.AF_INET, kind)
+    if kind == socket.SOCK_DGRAM:
+        sock.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 3)
+    sock.setblocking(False)
+    return sock
+
+
+@asynccontextmanager
+async def connect(source: Host, destination: tuple[str, int], timeout: float) -> AsyncIterator[Streams]:
+    """Connect from a port that no conntrack entry has. Raises OSError."""
+    with _open(source, socket.SOCK_STREAM) as sock:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.bind((source.ip, _ports.take("chaos")))
+        await wait_for(asyncio.get_running_loop().sock_connect(sock, destination), timeout)
+        reader, writer = await asyncio.open_connection(sock=sock.dup())
+        with closing(writer):
+            yield reader, writer
+
+
+async def _request(streams: Streams, url: str, timeout: float) -> list[str]:
+    """Return the server's address and the client's address as the server sees it."""
+    reader, writer = streams
+    writer.write(f"GET {url} HTTP/1.1\r\nHost: chaos.test\r\n\r\n".encode())
+    head = await wait_for(reader.readuntil(b"\r\n\r\n"), timeout)
+    return head.decode().split()[-2:]
+
+
+async def _respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with closing(writer), suppress(OSError, EOFError, asyncio.CancelledError):
+        while await wait_for(reader.readuntil(b"\r\n\r\n"), 2 * STALL_LIMIT):
+            ends = " ".join(writer.get_extra_info(end)[0] for end in ("sockname", "peername"))
+            writer.write(f"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nAddresses: {ends}\r\n\r\n".encode())
+
+
+async def _serve_http(host: Host, port: int) -> None:
+    sock = _open(host, socket.SOCK_STREAM)
+    sock.bind((host.ip, port))
+    with closing(await asyncio.start_server(_respond, sock=sock)):
+        await asyncio.Future()
+
+
+async def _serve_dns(host: Host) -> None:
+    """Answer every query with the host's own address."""
+    loop = asyncio.get_running_loop()
+    record = struct.pack("!HHHIH4s", 0xC00C, 1, 1, 300, 4, socket.inet_aton(host.ip))
+    with _open(host, socket.SOCK_DGRAM) as sock:
+        sock.bind((host.ip, 53))
+        while True:
+            query, client = await loop.sock_recvfrom(sock, 512)
+            with suppress(OSError):
+                sock.sendto(query[:2] + struct.pack("!5H", 0x8180, 1, 1, 0, 0) + query[12:] + record, client)
+
+
+async def _resolve(path: Path) -> None:
+    with _open(path.source, socket.SOCK_DGRAM) as sock:
+        for _ in range(2):  # as resolvers do; the agent drops a response that it has held for 2 s
+            sock.sendto(dns.question(1, "www.chaos.test", 1), (path.server.ip, 53))
+            with suppress(TimeoutError):
+                await wait_for(asyncio.get_running_loop().sock_recv(sock, 512), TIMEOUT / 2)
+                return
+    raise TimeoutError("no DNS response")
+
+
+class Traffic:
+    """Runs the clients and servers of all paths."""
+
+    def __init__(self, allowed: list[Path], denied: list[Path]) -> None:
+        self.allowed = allowed
+        self.denied = denied
+        self.denied_attempts = 0
+        self.allowed_attempts = 0
+        # By path name: the monotonic time at which the last successful attempt began.
+        self.last_passed = {path.name: 0.0 for path in allowed + denied}
+        # The same for requests on the long-lived connections.
+        self.last_answered = {path.name: 0.0 for path in allowed if not path.multicast}
+        self._observations: list[Observation] = []
+        self._attempts: set[asyncio.Task[None]] = set()
+        self.policies_enforced = asyncio.Event()  # long-lived connections begin when this is set
+
+    def take_observations(self) -> list[Observation]:
+        taken, self._observations = self._observations, []
+        return taken
+
+    def _observe(self, path: Path, symptom: Symptom, detail: str) -> None:
+        self._observations.append(Observation(path, symptom, time.time(), detail))
+
+    def _passed(self, path: Path, began: float, protocol: str) -> None:
+        self.last_passed[path.name] = max(began, self.last_passed[path.name])
+        if path in self.denied:
+            self._observe(path, Symptom.LEAK, protocol)
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        paths = self.allowed + self.denied
+        async with asyncio.TaskGroup() as tasks:
+            for host, port in {(path.server, path.port) for path in paths if not path.multicast}:
+                tasks.create_task(_serve_http(host, port))
+                sock = _open(host, socket.SOCK_DGRAM)
+                sock.bind((host.ip, port))
+                tasks.create_task(self._receive(sock))
+            for path in paths:
+                if path.multicast:
+                    tasks.create_task(self._receive(path.server.join(path.destination[0])))
+                elif path in self.allowed:
+                    tasks.create_task(self._connect_repeatedly(path, tasks))
+                    tasks.create_task(self._hold_connection(path))
+                else:
+                    tasks.create_task(self._try_denied_connections(path))
+                if path.multicast or (path in self.denied and Needs.SURICATA not in path.route.needs):
+                    tasks.create_task(self._send_datagrams(path))
+                if Needs.DNS_INTERCEPTION in path.route.needs:
+                    tasks.create_task(_serve_dns(path.server))
+
+    async def _receive(self, sock: socket.socket) -> None:
+        paths = {path.name: path for path in self.allowed + self.denied}
+        with sock:
+            sock.setblocking(False)
+            while True:
+                sent, name = (await asyncio.get_running_loop().sock_recv(sock, 512)).decode().split(" ", 1)
+                self._passed(paths[name], float(sent), "UDP")
+
+    def send_from(self, source: Host, path: Path) -> None:
+        """Send one datagram of a path from another source, to which the same policy applies."""
+        with _open(source, socket.SOCK_DGRAM) as sock:
+            sock.sendto(f"{time.monotonic()} {path.name}".encode(), path.destination)
+
+    async def _send_datagrams(self, path: Path) -> None:
+        while True:
+            with _open(path.source, socket.SOCK_DGRAM) as sock:
+                for _ in range(50):
+                    now = time.monotonic()
+                    with suppress(OSError):
+                        sock.sendto(f"{now} {path.name}".encode(), path.destination)
+                    if path in self.denied:
+                        self.denied_attempts += 1
+                    elif now - self.last_passed[path.name] > TIMEOUT:
+                        self._observe(path, Symptom.UNAVAILABLE, "no datagram arrives")
+                    await asyncio.sleep(DATAGRAM_INTERVAL)
+
+    async def _try_denied_connections(self, path: Path) -> None:
+        while True:
+            began = time.monotonic()
+            self.denied_attempts += 1
+            with suppress(OSError, EOFError):
+                async with connect(path.source, path.destination, 2.0) as streams:
+                    if Needs.SURICATA in path.route.needs:  # layer 7 rules allow the handshake
+                        await _request(streams, path.url, 2.0)
+                    self._passed(path, began, "TCP")
+            await asyncio.sleep(began + 4.0 - time.monotonic())
+
+    async def _connect_repeatedly(self, path: Path, tasks: asyncio.TaskGroup) -> None:
+        while True:
+            attempt = tasks.create_task(self._connect_once(path))
+            self._attempts.add(attempt)
+            attempt.add_done_callback(self._attempts.discard)
+            await asyncio.sleep(2.0)
+
+    async def finish_attempts(self) -> None:
+        """Wait for the results of the new connections that have begun."""
+        if self._attempts:
+            await asyncio.wait(self._attempts)
+
+    async def _connect_once(self, path: Path) -> None:
+        began = time.monotonic()
+        self.allowed_attempts += 1
+        try:
+            if Needs.DNS_INTERCEPTION in path.route.needs:
+                await _resolve(path)
+            async with connect(path.source, path.destination, TIMEOUT) as streams:
+                server, client = await _request(streams, path.url, TIMEOUT)
+        except (OSError, EOFError) as error:
+            self._observe(path, Symptom.UNAVAILABLE, f"{error!r} after {time.monotonic() - began:.1f} s")
+            return
+        if server == path.server.ip and path.seen_as in ("", client):
+            self._passed(path, began, "TCP")
+        else:
+            self._observe(path, Symptom.WRONG_ANSWER, f"{server} saw {client}")
+
+    async def _hold_connection(self, path: Path) -> None:
+        await self.policies_enforced.wait()
+        while True:
+            established = False
+            try:
+                async with connect(path.source, path.destination, TIMEOUT) as streams:
+                    while True:
+                        began = time.monotonic()
+                        await _request(streams, path.url, STALL_LIMIT if established else TIMEOUT)
+                        established, self.last_answered[path.name] = True, began
+                        await asyncio.sleep(0.5)
+            except (OSError, EOFError) as error:
+                if established:
+                    self._observe(path, Symptom.BROKEN, repr(error))
+            await asyncio.sleep(0.5)

@@ -1,0 +1,123 @@
+"""Decide which observations are violations. docs/chaos.md lists the same exceptions."""
+
+from __future__ import annotations
+
+import enum
+import statistics
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from tests.chaos.schedule import AGENTS, Fault
+
+MIN_SAMPLES = 12
+# The growth that counts as flat, by the last word of a measurement's name: (absolute, fraction).
+TOLERANCES = {"memory": (4096, 0.05), "descriptors": (4, 0.0), "disk": (256, 0.0), "counters": (0, 0.25)}
+
+
+class Symptom(enum.StrEnum):
+    LEAK = "a denied packet passed"
+    WRONG_ANSWER = "the wrong Pod answered, or the source address was wrong"
+    BROKEN = "an established connection broke"
+    UNAVAILABLE = "a new connection failed"
+
+
+class Needs(enum.Flag):
+    """What a path depends on, in addition to Open vSwitch on its nodes."""
+
+    NOTHING = 0
+    UNDERLAY = enum.auto()
+    NFTABLES = enum.auto()
+    EGRESS_IP = enum.auto()
+    SURICATA = enum.auto()
+    DNS_INTERCEPTION = enum.auto()
+    MULTICAST = enum.auto()
+
+
+@dataclass(frozen=True)
+class Route:
+    """The nodes that a path crosses, and the mechanisms that it uses."""
+
+    nodes: frozenset[str]
+    needs: Needs = Needs.NOTHING
+    transit: str = ""  # the node with the Egress IP or the NodePort
+
+
+def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> str | None:
+    """Return why one of the faults must cause the symptom, or None if the symptom is a violation."""
+    faults = list(faults)
+    if symptom is Symptom.BROKEN and _fails_over_with_older_agent(route, faults):
+        return "the older release does not copy the NAT state of an Egress IP"
+    faults = [fault for fault in faults if fault.host in route.nodes]
+    restarting = {fault.host for fault in faults if fault.restarts_agent}
+    without_agent = {fault.kind for fault in faults if fault.host in restarting}
+    flushed = {fault.host for fault in faults if fault.kind == "flush-nftables"}
+    rolled_back = {fault.host for fault in faults if fault.kind == "rollback"}
+    unprotected = flushed & rolled_back and Needs.NFTABLES in route.needs
+    if unprotected and symptom is not Symptom.WRONG_ANSWER:
+        return "the older release does not protect its nftables rules"
+    if symptom is Symptom.BROKEN and {"ovs-gone", "rollback"} <= without_agent:
+        return "the older release stores no conntrack snapshot"
+    reasons = (_exception(symptom, route, fault) for fault in faults)
+    return next(filter(None, reasons), None)
+
+
+def _fails_over_with_older_agent(route: Route, faults: Sequence[Fault]) -> bool:
+    return (
+        Needs.EGRESS_IP in route.needs
+        and any(
+            fault.kind in ("cut-underlay", "ovs-gone") and fault.host == route.transit for fault in faults
+        )
+        and any(fault.kind == "rollback" and fault.target in AGENTS for fault in faults)
+    )
+
+
+def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
+    needs = route.needs
+    if symptom in (Symptom.LEAK, Symptom.WRONG_ANSWER):
+        return None
+    if fault.kind == "power-off":
+        return "its node lost power"
+    if fault.kind == "rollback" and Needs.SURICATA in needs:
+        return "the older release starts its own Suricata"
+    if symptom is Symptom.BROKEN:
+        return None
+    if fault.kind == "ovs-gone":
+        return "the userspace datapath is part of ovs-vswitchd"
+    if fault.kind in ("cut-underlay", "partition") and Needs.UNDERLAY in needs:
+        return "its link is cut"
+    if (fault.restarts_agent or fault.kind == "freeze") and Needs.DNS_INTERCEPTION in needs:
+        return "DNS responses for fqdn rules pass through the agent"
+    if fault.kind == "rollback" and Needs.MULTICAST in needs:
+        return "the older release has no multicast"
+    return None
+
+
+def levels(name: str, values: Sequence[int]) -> tuple[int, int]:
+    """Return the minimums of the second and the last quarter, which ignores warm-up and peaks.
+
+    Counter flows have dips instead of peaks, because outages end connections, so their medians are compared.
+    """
+    level = statistics.median_low if name.endswith(" counters") else min
+    quarter = max(1, len(values) // 4)
+    return level(values[quarter : 2 * quarter] or values), level(values[-quarter:])
+
+
+def growth(series: Mapping[str, Sequence[int]]) -> list[str]:
+    """Return a message for each measurement that has enough samples and is not flat."""
+    messages = []
+    for name, values in series.items():
+        early, late = levels(name, values)
+        absolute, fraction = TOLERANCES.get(name.split()[-1], (0, 0.0))
+        if len(values) >= MIN_SAMPLES and late - early > max(absolute, fraction * early):
+            messages.append(f"{name} grew from {early} to {late}")
+    return messages
+
+
+def expected_restarts(fault: Fault, process: str) -> int:
+    """Return how often the fault itself restarts the process."""
+    if fault.kind == "power-off":
+        return int(process.startswith(f"{fault.target}/"))
+    if fault.kind == "ovs-gone":
+        return int(process.startswith(f"{fault.target}/ovs"))
+    restarts = {"kill": 1, "stop": 1, "stop-multicluster": 1, "rollback": 3 if process in AGENTS else 2}
+    return restarts.get(fault.kind, 0) if process == fault.target else 0
