@@ -1,10 +1,9 @@
-"""What every test may count on, and which tiers this machine can carry.
+"""Shared test setup, and detection of the test tiers that this machine can run.
 
-Tier 2 (marker ``lab``) needs root and Open vSwitch, tier 3 (``kubernetes``) a real kube-apiserver; the tier
-``kernel`` needs user-mode Linux, for Open vSwitch's kernel datapath, and ``cluster`` containerd, for real
-nodes. Where a tier cannot run, its tests are skipped with a sentence that says what is missing; in CI that
-is a failure, because a tier that silently stops running protects nobody. (The kernel tier is only skipped
-there, too: whether user-mode Linux runs depends on the processor.)
+Tier 2 (marker ``lab``) needs root and Open vSwitch, and tier 3 (``kubernetes``) a real kube-apiserver.
+``kernel`` needs user-mode Linux for the OVS kernel datapath, and ``cluster`` needs containerd for real nodes.
+If a tier cannot run, its tests are skipped with the reason. In CI that is an error, so that a tier cannot
+stop running unnoticed. For the kernel tier, which CI may be unable to set up, tools/tiers decides.
 """
 
 from __future__ import annotations
@@ -21,23 +20,24 @@ from tests.cluster import prepare
 from tests.deploy import helm, image
 from tests.kernel import guest
 from tests.kubernetes import binaries
+from tests.support.steadyclock import steady_clock  # noqa: F401
 
-# CI tries the same examples each time, so that what it says of a change is about the change; everybody else
-# tries new ones, and so finds what nobody thought of.
+# CI uses fixed examples, so that its result depends only on the change. Other runs try new ones.
 settings.register_profile(
     "any machine",
     derandomize=bool(os.environ.get("CI")),
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
 )
+settings.register_profile("fuzz", settings.get_profile("any machine"), max_examples=20_000)
 settings.load_profile("any machine")
 
 os.environ["PATH"] = os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
-os.environ.setdefault("GOGC", "400")  # Kubernetes' programs live for seconds here: memory for processor time
+os.environ.setdefault("GOGC", "400")  # short-lived Kubernetes processes: trade memory for CPU time
 
 
 def why_no_lab() -> str | None:
-    """The sentence to skip the lab tier with, or None when the machine can carry it."""
+    """Return the reason to skip the lab tier, or None if it can run."""
     if os.geteuid() != 0:
         return "the lab tier makes network namespaces and needs root: run `make test` as root"
     for command, package in (
@@ -74,7 +74,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
-    """Modules and tests live to the end: no garbage collection has to walk through them."""
+    """Exclude collected modules and tests from garbage collection, since they live until exit."""
     gc.disable()
     try:
         return (yield)
@@ -86,7 +86,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> None:
-    """What tiers are made of is built before the first test, whose time limit it would exceed."""
+    """Build the tiers' prerequisites up front, because that would exceed the first test's timeout."""
     for marker, build in (
         ("kubernetes", binaries.provide),
         ("kubernetes", helm.require),

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import subprocess
 import sys
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from tests.cluster import images, installation
 from tests.cluster.controlplane import ControlPlane
 from tests.cluster.node import Node
 from tests.cluster.place import place
+from tests.deploy import wheel
 
 
 @dataclass
@@ -20,14 +23,28 @@ class Cluster:
     directory: Path
     plane: ControlPlane
     nodes: list[Node]
+    antctl_path: Path  # installed from the wheel
+
+    def antctl(self, *arguments: str, **options: Any) -> subprocess.CompletedProcess[str]:
+        kubeconfig = f"--kubeconfig={self.plane.admin}"
+        return self.plane.machine.run(self.antctl_path, *arguments, kubeconfig, timeout=1500, **options)
 
     def kubectl(self, *arguments: str | Path, **options: object) -> str:
         return self.plane.kubectl(*arguments, **options)  # type: ignore[arg-type]
 
 
 @contextmanager
-def running(nodes: int = 2, gates: Mapping[str, bool] = {}) -> Iterator[Cluster]:
-    """Raises binaries.Unavailable and MachineError. Everything ends with the block, or with this process."""
+def running(
+    nodes: int = 2,
+    gates: Mapping[str, bool] = {},
+    extra_images: Sequence[Path] = (),
+    index: int = 0,
+    settings: Sequence[str] = (),
+) -> Iterator[Cluster]:
+    """Raises binaries.Unavailable and MachineError. Everything ends with the block, or with this process.
+
+    ``index`` chooses the address ranges. ``settings`` are values for `antctl install --set`.
+    """
     began = time.monotonic()
 
     def say(text: str) -> None:
@@ -37,18 +54,19 @@ def running(nodes: int = 2, gates: Mapping[str, bool] = {}) -> Iterator[Cluster]
         images.archives()
         say("images are there")
         directory = stack.enter_context(place())
-        plane = ControlPlane(directory)
+        antctl = wheel.install(directory / "wheel")
+        plane = ControlPlane(directory, index)
         stack.callback(plane.machine.end)
         say("the control plane is ready")
         members = []
         for number in range(1, nodes + 1):
             name = f"node-{number}"
-            members.append(Node(name, f"172.30.0.{10 + number}", plane, directory / name))
+            members.append(Node(name, str(plane.network[10 + number]), plane, directory / name))
             stack.callback(members[-1].machine.end)
-            members[-1].start()
+            members[-1].start(extra_images)
         say("the nodes run")
         for node in members:
             plane.machine.until(*plane.command("get", "node", node.name))
-        installation.install(plane, members, directory / "helm", gates)
+        installation.install(plane, members, antctl, gates, settings)
         say("antrea-py is ready")
-        yield Cluster(directory, plane, members)
+        yield Cluster(directory, plane, members, antctl)

@@ -5,34 +5,40 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
+from ipaddress import ip_network
 from pathlib import Path
 
 from tests.cluster.machine import Machine
 from tests.kubernetes import binaries
 from tests.kubernetes.keys import Keys
 
-ADDRESS = "172.30.0.1"  # on the nodes' network, 172.30.0.0/24
-SERVICES, PODS = "10.96.0.0/16", "10.10.0.0/16"
+ADDRESS = "172.30.0.1"  # of the first cluster, on the nodes' network
 ETCD = "http://127.0.0.1:2379"
 SERVER_NAMES = (
-    ADDRESS, "127.0.0.1", "10.96.0.1", "localhost",
+    "127.0.0.1", "localhost",
     "kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local",
 )  # fmt: skip
 
 
 class ControlPlane:
-    def __init__(self, directory: Path) -> None:
-        self.keys = Keys(directory / "keys", f"https://{ADDRESS}:6443", SERVER_NAMES)
+    def __init__(self, directory: Path, index: int = 0) -> None:
+        """Clusters with different ``index`` values have disjoint address ranges."""
+        self.network = ip_network(f"172.30.{index}.0/24")
+        self.pods = ip_network(f"10.{10 + index}.0.0/16")
+        self.services = ip_network(f"10.{96 + index}.0.0/16")
+        self.address, self.dns_address = str(self.network[1]), str(self.services[10])
+        names = (self.address, str(self.services[1]), *SERVER_NAMES)
+        self.keys = Keys(directory / "keys", f"https://{self.address}:6443", names)
         self.admin = self.keys.user(directory / "admin.kubeconfig", "kubernetes-admin", ["system:masters"])
         self.machine = Machine("cp", directory / "cp")
         self.machine.shell(
             """
-            ip link add nodes type bridge mcast_snooping 0
+            ip link add nodes address 02:00:00:00:00:01 type bridge mcast_snooping 0
             ip addr add "$1/24" dev nodes
             ip link set nodes up
             sysctl -qw net.ipv4.ip_forward=1
             """,
-            ADDRESS,
+            self.address,
         )
         self._start_storage()
         self._start_apiserver()
@@ -51,8 +57,8 @@ class ControlPlane:
         self.keys.client("kubelet-client", "kube-apiserver-kubelet-client", ["system:masters"])
         flags = {
             "etcd-servers": ETCD,
-            "advertise-address": ADDRESS,
-            "service-cluster-ip-range": SERVICES,
+            "advertise-address": self.address,
+            "service-cluster-ip-range": str(self.services),
             "tls-cert-file": keys / "server.crt",
             "tls-private-key-file": keys / "server.key",
             "client-ca-file": keys / "ca.crt",
@@ -91,8 +97,8 @@ class ControlPlane:
             "cluster-signing-cert-file": keys / "ca.crt",
             "cluster-signing-key-file": keys / "ca.key",
             "allocate-node-cidrs": "true",
-            "cluster-cidr": PODS,
-            "service-cluster-ip-range": SERVICES,
+            "cluster-cidr": str(self.pods),
+            "service-cluster-ip-range": str(self.services),
         }
         self._start("kube-controller-manager", as_admin | flags)
         self._start("kube-scheduler", as_admin)
@@ -139,5 +145,5 @@ class ControlPlane:
             ip link set eth0 up
             ip route add default via "$2"
             """,
-            address, ADDRESS,
+            address, self.address,
         )  # fmt: skip

@@ -58,9 +58,9 @@ def of_policy_suite() -> Path:
     files: Members = {}
     if not (target / _file_name(name)).exists():
         target.mkdir(parents=True, exist_ok=True)
-        files = _tools(target / "debs")
+        files = tool_files(target / "debs")
         for path, program in (("agnhost", programs.RAW_SCTP), ("usr/bin/agnhost", "agnhost")):
-            files[path] = _file(path, programs.require(program).read_bytes())
+            files[path] = executable(path, programs.require(program).read_bytes())
     return _write(target, name, files, "agnhost")
 
 
@@ -69,20 +69,21 @@ def _suite(target: Path) -> Iterator[Path]:
     yield _write(target, REGRESSION, {}, "regression-issue-74839")
     archive = target / _file_name(AGNHOST)
     if not archive.exists():
-        _write(target, AGNHOST, _tools(programs.directory() / "debs"), "agnhost", "coredns")
+        _write(target, AGNHOST, tool_files(programs.directory() / "debs"), "agnhost", "coredns")
     yield archive
 
 
-def _tools(debs: Path) -> Members:
-    image.script("fetch").fetch_packages(debs, TOOLS)
+def tool_files(debs: Path, *more: str) -> Members:
+    """Return the files of ``TOOLS`` and of ``more`` Debian packages, which are downloaded into ``debs``."""
+    image.script("fetch").fetch_packages(debs, [*TOOLS, *more])
     files: Members = image.script("build").debian(sorted(debs.glob("*.deb")))
     files["usr/bin/nc"] = _link("usr/bin/nc", "nc.openbsd")
-    files["usr/bin/wget"] = _file("usr/bin/wget", WGET)
+    files.setdefault("usr/bin/wget", executable("usr/bin/wget", WGET))
     files["agnhost-2"] = _link("agnhost-2", "agnhost")
     with tempfile.TemporaryDirectory() as scratch:  # `agnhost porter` serves with what lies beside it
         Keys(Path(scratch, "keys"), "https://localhost", ["localhost", "127.0.0.1"])
         for kind in ("crt", "key"):
-            files[f"localhost.{kind}"] = _file(
+            files[f"localhost.{kind}"] = executable(
                 f"localhost.{kind}", Path(scratch, "keys", f"server.{kind}").read_bytes()
             )
     return files
@@ -95,7 +96,7 @@ def _write(target: Path, name: str, files: Members, *commands: str) -> Path:
         for old in target.glob(f"{archive.name.rpartition('-')[0]}*"):
             old.unlink()
         for command in commands:
-            files.setdefault(command, _file(command, programs.require(command).read_bytes()))
+            files.setdefault(command, executable(command, programs.require(command).read_bytes()))
         config: dict[str, Any] = {"Entrypoint": [f"/{commands[0]}"], "Env": [PATH]}
         if commands[0] == "agnhost":
             config["Cmd"] = ["pause"]
@@ -113,7 +114,7 @@ def _file_name(name: str) -> str:
     return f"{name.rpartition('/')[2].replace(':', '-')}-{made_by}.tar"
 
 
-def _file(name: str, content: bytes) -> tuple[tarfile.TarInfo, bytes]:
+def executable(name: str, content: bytes) -> tuple[tarfile.TarInfo, bytes]:
     info = tarfile.TarInfo(name)
     info.size, info.mode = len(content), 0o755
     return info, content

@@ -7,6 +7,7 @@ import fcntl
 import hashlib
 import shutil
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 from tests.cluster import images, programs
@@ -16,14 +17,16 @@ CONTAINERD = Path("/var/lib/containerd")
 DATABASES = "*/*.db"  # these are written to
 
 
-def fill(node: Machine) -> None:
+def fill(node: Machine, extra_images: Sequence[Path] = ()) -> None:
     """Before the node's containerd starts. Raises what ``images.archives`` raises, and MachineError."""
     target = node.directory / f"disk{CONTAINERD}"
     parent = programs.directory() / "containerd"
     parent.mkdir(exist_ok=True)
     with (parent / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        store = _store(parent, node.directory.with_name("images"))
+        # Each node needs its own: another checkout's cluster can replace the store between two nodes.
+        scratch = node.directory.with_name(f"images-{node.directory.name}")
+        store = _store([*images.archives(), *extra_images], parent, scratch)
         subprocess.run(["cp", "--archive", "--link", f"{store}/.", target], check=True)
     for database in target.glob(DATABASES):
         copy = database.with_suffix(".new")
@@ -31,8 +34,7 @@ def fill(node: Machine) -> None:
         copy.replace(database)
 
 
-def _store(parent: Path, scratch: Path) -> Path:
-    archives = images.archives()
+def _store(archives: list[Path], parent: Path, scratch: Path) -> Path:
     version = subprocess.run(["containerd", "--version"], capture_output=True, check=True).stdout
     key = hashlib.sha256(repr((archives, images.ALSO)).encode() + version).hexdigest()[:16]
     if not (parent / key).exists():

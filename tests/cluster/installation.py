@@ -1,15 +1,17 @@
-"""The project in a cluster, installed as docs/helm.md says."""
+"""Install the project with antctl from a wheel, and follow docs/helm.md afterwards."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from agent.container.install_cni import has_datapath
 from tests.cluster.controlplane import ADDRESS, ControlPlane
 from tests.cluster.node import Node
 from tests.deploy import helm
 from tests.deploy.image import NAME
+from tests.docs.pages import code
 
 MANIFESTS = Path(__file__).with_name("manifests")
 # There is no kube-proxy, so agents and controller take the API server's own address.
@@ -25,21 +27,38 @@ VALUES: dict[str, Any] = {
 
 def follow(heading: str, plane: ControlPlane, directory: Path, **values: Any) -> str:
     """A section of docs/helm.md, with more values; what it prints."""
+    directory.mkdir(exist_ok=True)
     return plane.machine.shell(helm.script(heading, directory, plane.admin, VALUES | values))
 
 
-def install(plane: ControlPlane, nodes: list[Node], directory: Path, gates: Mapping[str, bool] = {}) -> None:
+def install(
+    plane: ControlPlane,
+    nodes: list[Node],
+    antctl: Path,
+    gates: Mapping[str, bool] = {},
+    settings: Sequence[str] = (),
+) -> None:
     """Over when all of it is ready, the cluster's DNS as well."""
     # Where the machine is busy, the node authorizer hears of new Pods late, and kubelets cannot report them.
     plane.kubectl(
         "create", "clusterrolebinding", "nodes", "--clusterrole=system:node", "--group=system:nodes"
     )
-    directory.mkdir()
-    follow("Install", plane, directory, featureGates=dict(gates))
-    plane.kubectl("apply", "-f", MANIFESTS / "dns.yaml")
+    for node in nodes:
+        plane.kubectl("wait", "--for=jsonpath={.spec.podCIDR}", "--timeout=300s", f"node/{node.name}")
+    plane.machine.until(*plane.command("-n", "kube-system", "get", "serviceaccount/default"))
+    arguments = code("install.md", "Install with antctl")[0].split()[1:]
+    arguments += [f"--set=featureGates.{name}={str(on).lower()}" for name, on in gates.items()]
+    arguments += [f"--set={setting}" for setting in settings]
+    if has_datapath():  # the tests need the userspace datapath, which antctl would not choose here
+        arguments.append("--set=ovsDatapathType=netdev")
+    done = plane.machine.run(antctl, *arguments, f"--kubeconfig={plane.admin}", check=False, timeout=1500)
+    print(done.stderr, done.stdout)
+    done.check_returncode()
+    dns = (MANIFESTS / "dns.yaml").read_text().replace("10.96.0.10", plane.dns_address)
+    plane.kubectl("apply", "-f", "-", input=dns)
     for node in nodes:
         pods = plane.kubectl("get", "node", node.name, "-o", "jsonpath={.spec.podCIDR}")
         # kube-apiserver is on no node, and is asked to reach Pods all the same.
         plane.machine.run("ip", "route", "replace", pods, "via", node.address)
-    workloads = plane.kubectl("-n", "kube-system", "get", "deployments,daemonsets", "-o", "name").split()
-    plane.kubectl("-n", "kube-system", "rollout", "status", "--timeout=600s", *workloads)
+    # antctl has waited for its own workloads.
+    plane.kubectl("-n", "kube-system", "rollout", "status", "--timeout=600s", "deployment/coredns")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
 
 from tests.cluster import cgroups, images, imagestore
@@ -27,9 +28,9 @@ class Node:
         self.machine = Machine(name, directory)
         control_plane.connect(self.machine, address)
 
-    def start(self) -> None:
+    def start(self, extra_images: Sequence[Path] = ()) -> None:
         directory = self.machine.directory
-        imagestore.fill(self.machine)
+        imagestore.fill(self.machine, extra_images)
         (directory / "containerd.toml").write_text(CONTAINERD)
         self.machine.spawn("containerd", "containerd", "--config", directory / "containerd.toml")
         self.machine.until("ctr", "version")
@@ -59,7 +60,7 @@ class Node:
             "tlsCertFile": str(keys.directory / f"{self.name}.crt"),
             "tlsPrivateKeyFile": str(keys.directory / f"{self.name}.key"),
             "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
-            "clusterDNS": ["10.96.0.10"],
+            "clusterDNS": [self._plane.dns_address],
             "clusterDomain": "cluster.local",
             "resolvConf": str(resolver),
             "cgroupDriver": "cgroupfs",

@@ -19,9 +19,14 @@ PACKAGES = {
     "agnhost": "k8s.io/kubernetes/test/images/agnhost",
     "regression-issue-74839": "k8s.io/kubernetes/test/images/regression-issue-74839",
 }
-# Built on demand only (tests.cluster.policyapi).
-POLICY_SUITE, RAW_SCTP = "network-policy-api-0.2.0.test", "rawsctp"
+# Built on demand only (tests.cluster.policyapi and tests.cluster.antrea).
+POLICY_SUITE, RAW_SCTP = "network-policy-api-0.2.0.test", "rawsctp-2"
+COLLECTOR, SHIM = "collector", "containerd-shim-runc-v2"
+TOOL_MODULES = {COLLECTOR: binaries.MODULE / "collector", SHIM: binaries.MODULE / "shim"}
 POLICY_API, POLICY_MODULE = "sigs.k8s.io/network-policy-api", binaries.MODULE / "policyapi"
+# Built on demand only (tests.cluster.mcsapi).
+MCS_SUITE, MCS_COREDNS = "mcs-api-0.5.2.test", "coredns-1.12.4"
+MCS_MODULE = binaries.MODULE / "mcsapi"
 COREDNS = "github.com/coredns/coredns@v1.11.4"
 
 
@@ -61,8 +66,19 @@ def _build(name: str, target: Path) -> None:
             "test", "-c", "-vet=off", "-trimpath", *UNOPTIMIZED, "-o", f"{target / name}",
             f"{POLICY_API}/conformance", module=POLICY_MODULE,
         )  # fmt: skip
+    elif name == MCS_SUITE:
+        binaries.go_run(
+            "test", "-c", "-vet=off", "-trimpath", *UNOPTIMIZED, "-o", f"{target / name}",
+            "sigs.k8s.io/mcs-api/conformance", module=MCS_MODULE,
+        )  # fmt: skip
+    elif name == MCS_COREDNS:
+        binaries.go_run(
+            "build", "-trimpath", *UNOPTIMIZED, "-o", f"{target / name}", "./coredns", module=MCS_MODULE
+        )
     elif name == RAW_SCTP:
-        binaries.go_build([f"./{name}"], target, *UNOPTIMIZED)
+        binaries.go_run("build", "-trimpath", *UNOPTIMIZED, "-o", f"{target / name}", "./rawsctp")
+    elif name in TOOL_MODULES:
+        binaries.go_build(["tool"], target, *UNOPTIMIZED, module=TOOL_MODULES[name])
     elif name == "coredns":
         _coredns(target)
     else:

@@ -46,7 +46,7 @@ def reader(cluster: Cluster) -> Reader:
 
 
 def test_install(reader: Reader) -> None:
-    """tests/kubernetes installs by this page, and runs the whole check of an installation."""
+    """tests/kubernetes installs with this overlay, and test_install.py checks the installation."""
     reader.follow(
         "install.md", {"check installation": SKIP, **DRY_APPLY}, only=["Apply the manifests", "Check health"]
     )
@@ -71,7 +71,8 @@ def test_monitoring(reader: Reader) -> None:
     finally:
         reader.run("cat proxies.log; kill $(cat proxies)")
     named = re.findall(r"`(antrea_\w+)`", (DOCS / "monitoring.md").read_text())
-    named = [name for name in named if not re.search("flow_(export|aggregator)", name)]  # off in this cluster
+    gated_off = "flow_export|flow_aggregator|node_latency"  # in this cluster
+    named = [name for name in named if not re.search(gated_off, name)]
     assert [name for name in named if f"# TYPE {name} " not in printed] == []
 
 
@@ -79,7 +80,10 @@ def test_upgrade(reader: Reader) -> None:
     """tests/e2e/test_upgrades.py replaces the processes."""
     reader.run("sed -i 's/newTag: [^}]*/newTag: next/' ../my-cluster/kustomization.yaml")
     diff = AGENTS + "  # prints: image: registry.example/antrea-py:next"
-    reader.follow("upgrade.md", {"kubectl drain": DRY, "kubectl diff": diff, **DRY_APPLY})
+    reader.follow(
+        "upgrade.md",
+        {"antctl install": "{} --dry-run", "kubectl drain": DRY, "kubectl diff": diff, **DRY_APPLY},
+    )
     saved = yaml.safe_load((reader.directory.parent / "antrea-resources.yaml").read_text())
     assert "Tier" in {each["kind"] for each in saved["items"]}
 

@@ -29,6 +29,12 @@ EXPORTING = {"featureGates": {"FlowExporter": True}, "flowExporter": {"enable": 
 Counted = dict[str, float]  # sent, echoed, longest_gap (seconds)
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _managed_by_helm(cluster: Cluster) -> None:
+    follow("Move from kustomize to Helm", cluster.plane, cluster.directory / "helm")
+    cluster.antctl("status", "--wait=15m")
+
+
 @pytest.fixture(scope="module")
 def addresses(cluster: Cluster) -> Iterator[dict[str, str]]:
     """Of the server and its Service."""
@@ -88,13 +94,16 @@ def test_helm_upgrade_keeps_edits_upgrades_crds_and_costs_no_packet(
     older = [{"op": "remove", "path": "/spec/versions/0/additionalPrinterColumns"}]
     kubectl("patch", crds[1], "--type=json", "-p", json.dumps(older))
 
+    controller = ("get", "deployment/antrea-controller", "-o", "jsonpath={.metadata.generation}")
+    generation = kubectl(*controller)
+
     upgrade = functools.partial(follow, UPGRADE, cluster.plane, cluster.directory / "helm", **EXPORTING)
     found = replace(cluster, "daemonset/antrea-agent", addresses, upgrade)
 
     running = kubectl("exec", "daemonset/antrea-agent", "--", "cat", "/etc/antrea/antrea-agent.conf")
     assert {"fqdnCacheMinTTL: 17", "  FlowExporter: true"} <= set(running.splitlines())
     assert kubectl(*crds) == current
-    assert kubectl("get", "deployment/antrea-controller", "-o", "jsonpath={.metadata.generation}") == "1"
+    assert kubectl(*controller) == generation
     for (pod, *_), counted in found.items():
         assert counted["echoed"] == (counted["sent"] if pod == "friend" else 0), found
 

@@ -1,4 +1,4 @@
-"""A cluster that `helm install` has given its network: Pods, Services and NodePorts from every node."""
+"""Pods, Services and NodePorts from every node."""
 
 from __future__ import annotations
 

@@ -12,7 +12,12 @@ from markdown_it.token import Token
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
-PAGES = ["../README.md", "../CONTRIBUTING.md", *sorted(path.name for path in DOCS.glob("*.md"))]
+PAGES = [
+    "../README.md",
+    "../CONTRIBUTING.md",
+    "../CHANGELOG.md",
+    *sorted(path.name for path in DOCS.glob("*.md")),
+]
 
 
 @dataclass(frozen=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 from pathlib import Path
 
@@ -10,16 +11,19 @@ import yaml
 
 from aggregator import config
 from lab.directory import write_atomically
+from lab.handle import Lab
+from lab.probing import Prober
 from lab.supervisor.flows import configuration_file
 from tests.docs.pages import blocks
 from tests.docs.reader import SKIP, LabReader
+from tests.e2e.servicelab import ServiceLab
 from tests.support.lab import command, running_lab
 
 
 @pytest.mark.lab
 @pytest.mark.timeout(900)
 def test_from_packets_to_policies(tmp_path: Path) -> None:
-    with running_lab("flows", flows=True) as lab, (tmp_path / "live").open("w") as live:
+    with running_lab("flows", flows=True, proxy_all=True) as lab, (tmp_path / "live").open("w") as live:
         path = configuration_file(lab.directory)
         logger = {"flowLogger": {"enable": True, "path": str(tmp_path / "log")}}
         write_atomically(path, yaml.safe_dump(yaml.safe_load(path.read_text()) | logger))
@@ -42,6 +46,28 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
         reader.follow("flow-aggregator.md", {"lab up": SKIP, "apply -k": SKIP, "exec deploy/": inside})
         own = reader.run("kubectl get flows -n office --no-headers --as system:serviceaccount:office:default")
         assert {"office/client" in line for line in own.splitlines()} == {True}
+        asyncio.run(suggest_for_node_port(lab, reader))
+
+
+async def suggest_for_node_port(lab: Lab, reader: LabReader) -> None:
+    """Only one endpoint is seen. With the suggested policies the other works too, behind source NAT."""
+    async with lab.client() as client:
+        with Prober(lab.directory.probe_ports) as prober:
+            world = ServiceLab(lab, client, prober)
+            await world.prepare()
+            reader.run("kubectl label pod two app=spare track=canary --overwrite")
+            async with world.service("web", type="NodePort") as web:
+                port, nodes = web.node_ports["TCP"], ["172.31.0.1", "172.31.0.2"]
+                for source, node in zip(("outside", "client"), nodes, strict=True):
+                    await world.expect(source, [node], {"one"}, port=port, times=1)
+                reader.run("antctl flows -n default --from 172.31.0.254  # prints: default/one")
+                reader.run("antctl flows -n default --from client  # prints: default/client")
+                reader.run("kubectl label pod two app=web --overwrite")
+                reader.run("antctl flows -n default --suggest-policy | kubectl apply -f -")
+                await world.expect("stranger", web.ips, {"timeout"}, times=2)
+                await world.expect("client", world.pods["stranger"].ips, {"timeout"}, times=1)
+                await world.expect("outside", nodes, {"one", "two"}, port=port)
+                await world.expect("client", nodes[1:], {"one", "two"}, port=port)
 
 
 @pytest.mark.soak

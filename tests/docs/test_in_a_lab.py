@@ -10,6 +10,7 @@ import pytest
 from lab.handle import Lab
 from tests.docs.reader import SKIP, LabReader
 from tests.support.lab import running_lab
+from tests.support.whatif import antrea_policy
 
 pytestmark = [pytest.mark.lab, pytest.mark.soak, pytest.mark.timeout(900)]
 
@@ -37,6 +38,20 @@ def test_services(reader: LabReader) -> None:
     assert "via 169.254.0.253 dev antrea-gw0" in printed
 
 
+def test_what_if_reports_a_policy_past_a_limit(reader: LabReader) -> None:
+    rules = ", ".join(f"{{action: Drop, ports: [{{port: {port}}}]}}" for port in range(1, 82))
+    draft = antrea_policy("p", f"tier: baseline, ingress: [{rules}]").replace("shop", "default")
+    printed = reader.run(f"echo '{draft}' | antctl what-if -f - 2>&1 || echo status $?")
+    assert "namespaceLimits.baselinePriorities" in printed
+    assert "status 1" in printed
+
+
+def test_a_shared_cluster(reader: LabReader) -> None:
+    reader.follow("shared-cluster.md")
+    reader.run("kubectl -n store delete pods --all --now; kubectl delete namespace store")
+    reader.run("kubectl label tiers emergency securityops policy.antrea.io/restricted-")
+
+
 def test_node_port_local(reader: LabReader) -> None:
     reader.follow("nodeportlocal.md")
 
@@ -50,6 +65,19 @@ def test_traceflow(reader: LabReader) -> None:
         "{} & while kill -0 $! 2>&-; do antrea-lab probe client web:80 --timeout 0.2 || true; done; wait $!"
     )
     reader.follow("traceflow.md", {" -L ": beside})
+    reader.run("antctl query networkpolicyevaluation client pod/web  # prints: Isolate")
+    reader.run("antrea-lab exec node/node-1 -- antctl trace-packet client web:53/udp  # prints: tp_dst=53")
+
+
+def test_the_proxy_to_the_controller(reader: LabReader) -> None:
+    reader.run("antctl proxy --controller -p 0  # prints: use `antrea-lab antctl proxy`")
+    reader.run("antrea-lab antctl proxy --controller -u api >log 2>&1 & echo $! >pid")
+    try:
+        reader.run(
+            "curl -s --noproxy '*' --unix-socket api http://localhost/metrics  # prints: antrea_controller_"
+        )
+    finally:
+        reader.run("cat log; kill $(cat pid)")
 
 
 def test_egress(reader: LabReader) -> None:

@@ -4,6 +4,7 @@ python echo.py serve PORT                 echoes TCP and UDP until it is killed
 python echo.py talk tcp|udp HOST PORT     a numbered message every 5 ms until stdin closes, then one line
                                           of JSON: sent, echoed, longest_gap (seconds without an echo)
 
+A line on stdin makes `talk` print the numbers of sent and echoed messages so far.
 $ECHO_INTERVAL is another time between messages, in seconds; $ECHO_PATIENCE, how long the last are waited for.
 """
 
@@ -20,10 +21,21 @@ import time
 
 INTERVAL = float(os.environ.get("ECHO_INTERVAL", "0.005"))
 PATIENCE = float(os.environ.get("ECHO_PATIENCE", "2"))
+SO_RCVBUFFORCE = 33
+
+
+def udp_socket() -> socket.socket:
+    """Return a socket that can queue all datagrams that arrive while this process waits for a CPU."""
+    sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    with contextlib.suppress(PermissionError):
+        sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 8 << 20)
+    return sock
 
 
 def serve(port: int) -> None:
-    threading.Thread(target=serve_udp, args=(port,), daemon=True).start()
+    udp = udp_socket()
+    udp.bind(("0.0.0.0", port))
+    threading.Thread(target=serve_udp, args=(udp,), daemon=True).start()
     with socket.create_server(("0.0.0.0", port)) as listener:
         print("ready", flush=True)
         while True:
@@ -38,9 +50,8 @@ def serve_tcp(connection: socket.socket) -> None:
             connection.sendall(data)
 
 
-def serve_udp(port: int) -> None:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        sock.bind(("0.0.0.0", port))
+def serve_udp(sock: socket.socket) -> None:
+    with sock:
         while True:
             data, sender = sock.recvfrom(4096)
             sock.sendto(data, sender)
@@ -48,9 +59,8 @@ def serve_udp(port: int) -> None:
 
 def talk(protocol: str, host: str, port: int) -> dict[str, float]:
     """Eight bytes a message; a TCP stream is cut into them again, so every lost one is missed."""
-    kind = socket.SOCK_STREAM if protocol == "tcp" else socket.SOCK_DGRAM
-    with socket.socket(socket.AF_INET, kind) as sock:
-        sock.settimeout(5)
+    with socket.socket() if protocol == "tcp" else udp_socket() as sock:
+        sock.settimeout(60)
         sock.connect((host, port))
         if protocol == "tcp":
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -82,6 +92,9 @@ def talk(protocol: str, host: str, port: int) -> dict[str, float]:
                         echoed += len(pending) // 8
                         pending = pending[len(pending) // 8 * 8 :]
                 if stop_at is None and sys.stdin in readable:
+                    if sys.stdin.readline():
+                        print(sent, echoed, flush=True)
+                        continue
                     stop_at = time.monotonic() + PATIENCE  # for what is on its way
                     due = stop_at
                 if stop_at is not None and echoed >= sent:

@@ -126,7 +126,7 @@ class Site:
 
     async def packets(self, expected: Mapping[Probe, str]) -> None:
         """Until all probes of one round meet their actions; each round waits longer for answers."""
-        for seconds in (0.3, 0.3, 0.5, 1, 2, 4, 8, 16):
+        for seconds in (0.3, 0.3, 0.5, 1, 2, 4, 8, 16, 32, 32):
             results = await asyncio.to_thread(self._prober.probe_all, list(expected), seconds)
             wrong = [each for each in results if ACTIONS.get(each.outcome) != expected[each.probe]]
             if not wrong:

@@ -17,7 +17,7 @@ from xml.etree import ElementTree
 
 import msgspec
 
-from agent.flowexport.targets import observation_domain
+from agent.features.flowexport.targets import observation_domain
 from apis.flow.ipfix.decoder import Decoder
 from apis.flow.record import Flow
 from lab.addressing import OUTSIDE

@@ -7,6 +7,7 @@ import http.client
 import socket
 import socketserver
 import ssl
+import struct
 import threading
 import time
 from collections.abc import Iterator
@@ -74,9 +75,14 @@ def serving(pod: LabPod, keys: ClusterKeys, seen: list[str]) -> Iterator[None]:
             server.server_close()
 
 
-def connect(client: LabPod, address: str, port: int = HTTP, timeout: float = PATIENCE) -> socket.socket:
+def connect(
+    client: LabPod, address: str, port: int = HTTP, timeout: float = PATIENCE, source_port: int = 0
+) -> socket.socket:
     with inside(client.netns):
-        return socket.create_connection((address, port), timeout)
+        sock = socket.create_connection((address, port), timeout, ("", source_port) if source_port else None)
+    if source_port:  # skip TIME_WAIT, so that the port can be used again
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    return sock
 
 
 def answered(sock: socket.socket, request: str, host: str = "any.test", body: bytes = b"") -> bool:
@@ -125,10 +131,10 @@ async def enforce(client: RestClient, *policies: Manifest) -> None:
         await status(client, each["metadata"]["name"], "Realized")
 
 
-async def status(client: RestClient, name: str, phase: str, words: str = "") -> None:
+async def status(client: RestClient, name: str, phase: str, words: str = "", path: str = POLICIES) -> None:
     deadline = time.monotonic() + 3 * PATIENCE
     while True:
-        found = (await client.request("GET", f"{POLICIES}/{name}")).json()
+        found = (await client.request("GET", f"{path}/{name}")).json()
         said = found.get("status", {})
         current = said.get("observedGeneration") == found["metadata"]["generation"]
         if current and said["phase"] == phase and words in str(said):
@@ -137,12 +143,12 @@ async def status(client: RestClient, name: str, phase: str, words: str = "") -> 
         await asyncio.sleep(0.05)
 
 
-def suricata_of(lab: Lab, node: str) -> int:
-    """The process id, among the children of the node's agent."""
-    agent = lab.process(f"{node}/antrea-agent")["pid"]
+def suricata_of(lab: Lab, node: str, parent: str = "antrea-agent") -> int:
+    """Return the process ID of the Suricata that is a child of this lab process."""
+    parent_pid = lab.process(f"{node}/{parent}")["pid"]
     for path in Path("/proc").glob("[0-9]*/stat"):
         with suppress(OSError):
             name, _, rest = path.read_text().rpartition(")")
-            if int(rest.split()[1]) == agent and name.endswith("Suricata-Main"):
+            if int(rest.split()[1]) == parent_pid and name.endswith("Suricata-Main"):
                 return int(path.parent.name)
-    raise AssertionError(f"the agent of {node} runs no Suricata")
+    raise AssertionError(f"{parent} of {node} runs no Suricata")

@@ -20,6 +20,7 @@ from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.probing import Outcome, Probe, Prober, Stream
 from tests.e2e.test_restarts import ECHO, PORT, Conversation
+from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 PATIENCE = 30.0  # seconds for a change to be in force
@@ -133,7 +134,7 @@ class ServiceLab:
 
         A machine with too little time for all these connections would lose them for ever if each try gave up
         before the answers are there, and left its packets to the next one: the later ones wait longer."""
-        ips, deadline = tuple(ips), time.monotonic() + PATIENCE
+        ips, deadline = tuple(ips), time.monotonic() + stretched(PATIENCE)
         silence, most = SILENCE
         while True:
             found = await self.answers(who, ips, port, protocol, times, silence)
@@ -146,7 +147,7 @@ class ServiceLab:
     async def only_answer(self, who: str, ip: str) -> str:
         """Who answers all connections. What a client opens at once with its first one may go elsewhere: Open
         vSwitch takes up to half a second to see that there is a choice for it."""
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(stretched(PATIENCE)):
             while True:
                 found = (await self.answers(who, [ip]))[ip]
                 if len(found) == 1 and found <= PODS.keys():
@@ -154,7 +155,7 @@ class ServiceLab:
 
     def stream(self, who: str, ip: str) -> Stream:
         """A connection every 50 ms, until it is stopped."""
-        return self._prober.stream(Probe("all", self.namespace(who), ip, 80), rate=20)
+        return self._prober.stream(Probe("all", self.namespace(who), ip, 80), rate=20, timeout=stretched(1))
 
     @asynccontextmanager
     async def new_agent(self, node: str) -> AsyncIterator[None]:
@@ -162,7 +163,7 @@ class ServiceLab:
         log = self.lab.directory.node(node).log / "antrea-agent.log"
         end = log.stat().st_size
         yield
-        async with asyncio.timeout(60):
+        async with asyncio.timeout(stretched(60)):
             while b" is ready" not in log.read_bytes()[end:]:
                 await asyncio.sleep(0.1)
 
@@ -193,7 +194,7 @@ class ServiceLab:
             asking.connect((ip, asked or port))
             for sock in (listening, asking):
                 sock.setblocking(False)
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(stretched(PATIENCE)):
                 while True:
                     with suppress(OSError):
                         asking.send(question)
@@ -211,7 +212,7 @@ class ServiceLab:
             sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         with sock:
             sock.setblocking(False)
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(stretched(PATIENCE)):
                 loop = asyncio.get_running_loop()
                 await loop.sock_connect(sock, (ip, port))
                 await loop.sock_sendall(sock, f"GET {path} HTTP/1.1\r\nHost: node\r\n\r\n".encode())

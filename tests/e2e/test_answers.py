@@ -22,6 +22,8 @@ from lab.probing import Prober
 from tests.computation.oracle import Oracle
 from tests.e2e.nativesets import EveryKindGenerator, NativeGenerator
 from tests.e2e.nativeverdicts import NativeOracle
+from tests.e2e.pathlab import STOPPED, PathLab
+from tests.e2e.pathsets import EGRESS_IP
 from tests.e2e.policysets import Generator, Operation
 from tests.e2e.runner import SETTLE, Arena, Cell
 from tests.e2e.test_audit_log import logged
@@ -116,7 +118,10 @@ async def review(client: RestClient, cell: Cell) -> dict[str, Any]:
 def lab() -> Iterator[Lab]:
     made = lab_of_checkout("e2e-answers")
     made.up(
-        nodes=2, feature_gates={**GATES, "NodeNetworkPolicy": True, "L7NetworkPolicy": True}, load=DEFINITIONS
+        nodes=2,
+        feature_gates={**GATES, "NodeNetworkPolicy": True, "L7NetworkPolicy": True},
+        load=DEFINITIONS,
+        proxy_all=True,
     )
     try:
         yield made
@@ -205,6 +210,18 @@ async def test_the_flow_that_enforces_it_counts_and_a_change_does_what_was_said(
         await asyncio.to_thread(prober.probe_all, [probe], 0.3)
         assert await packets() > before
         await place.clear()
+
+
+async def test_explanations_follow_packets_through_services_egresses_and_nodes(
+    lab: Lab, client: RestClient
+) -> None:
+    with Prober(lab.directory.probe_ports) as prober:
+        place = PathLab(lab, client, prober)
+        async with place.running():
+            for seed in seeds(6003, 3):
+                wrong = await place.disagreements(seed)
+                assert not wrong, "\n".join(wrong)
+    assert {STOPPED, "web-1", "host-2", f"outside sees {EGRESS_IP}"} <= place.results
 
 
 async def antctl(lab: Lab, *words: str) -> tuple[int, str]:

@@ -12,9 +12,9 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from agent.pipeline.registers import PACKET_IN_REASON
-from agent.pipeline.telling import Reason
-from agent.statistics import feature as statistics
+from agent.datapath.pipeline.packet_in_flows import Reason
+from agent.datapath.pipeline.registers import PACKET_IN_REASON
+from agent.features.statistics import feature as statistics
 from client.errors import ApiError, ConnectionFailed
 from client.rest import MERGE_PATCH
 from lab.handle import Lab
@@ -25,7 +25,7 @@ from tests.e2e.test_faults import policy
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 PATIENCE = 60.0  # seconds for a busy machine
 ANNOTATION = "networkpolicy.antrea.io/enable-logging"
@@ -72,9 +72,9 @@ def logged(lab: Lab) -> list[str]:
     ]
 
 
-async def find(lab: Lab, pattern: str, patience: float = 10.0) -> str:
+async def find(lab: Lab, pattern: str, patience: float = 30.0) -> str:
     """The first line that the pattern describes from its table on; it comes a moment after the packet."""
-    deadline = asyncio.get_running_loop().time() + patience
+    deadline = asyncio.get_running_loop().time() + stretched(patience)
     while asyncio.get_running_loop().time() < deadline:
         for line in logged(lab):
             if re.fullmatch(r"\d{4}/\d\d/\d\d \d\d:\d\d:\d\d\.\d{6} " + pattern, line):
@@ -265,7 +265,7 @@ async def test_a_flood_of_denied_packets_keeps_nobody_waiting(lab: Lab, arena: A
         late = pod_manifest("y", "a", target.node)
         late["metadata"]["name"] = "late"
         await arena.client.create("/api/v1/namespaces/y/pods", late)
-        await lab.wait_pods_ready(arena.client, ["y/late"], timeout=30)
+        await lab.wait_pods_ready(arena.client, ["y/late"], timeout=stretched(30))
         await arena.client.request("DELETE", "/api/v1/namespaces/y/pods/late")
         assert flood.returncode is None
     finally:

@@ -7,19 +7,24 @@ of case 128 the NodePort client waits for Services.
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
 
+from client.resources import SERVICES
 from lab.handle import Lab
 from lab.probing import Outcome, Probe
+from tests.controller.control_plane import eventually
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import SETTLE, Arena, arena_of
 from tests.e2e.test_faults import policy
 from tests.support.lab import lab_of_checkout
+from tests.support.patience import stretched
+from tests.support.podnet import arrives, udp_socket
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 
 @pytest.fixture(scope="module")
@@ -36,7 +41,9 @@ async def arena(lab: Lab) -> AsyncIterator[Arena]:
         yield made
 
 
-async def reaches(arena: Arena, source: str, destination: str, port: int, protocol: str) -> set[bool]:
+async def reaches(
+    arena: Arena, source: str, destination: str, port: int, protocol: str, timeout: float
+) -> set[bool]:
     """From a pod "ns/name" or a node "node-1": the answers over every family, one if all agree."""
     pods = {pod.key: pod for pod in arena.pods}
     where = pods[source].netns if source in pods else str(arena.lab.node_netns(source))
@@ -46,19 +53,21 @@ async def reaches(arena: Arena, source: str, destination: str, port: int, protoc
         address = pods[destination].ip(version)
         assert address is not None
         probe = Probe(source, where, address, port, protocol, expect=destination)
-        outcome = (await asyncio.to_thread(arena.prober.probe, probe, 0.6 * arena.patience)).outcome
-        assert outcome in (Outcome.ALLOWED, Outcome.TIMEOUT), f"{probe}: {outcome.value}"
-        found.add(outcome is Outcome.ALLOWED)
+        outcome = (await asyncio.to_thread(arena.prober.probe, probe, timeout)).outcome
+        assert outcome in (Outcome.ALLOWED, Outcome.MUTE, Outcome.TIMEOUT), f"{probe}: {outcome.value}"
+        found.add(outcome is not Outcome.TIMEOUT)
     return found
 
 
 async def expect(arena: Arena, table: list[tuple[str, str, int, str, bool]]) -> None:
     """Rows of (source, destination, port, protocol, reached), tried again while a change is on its way."""
-    deadline = asyncio.get_running_loop().time() + SETTLE * arena.patience
+    deadline = asyncio.get_running_loop().time() + stretched(3 * SETTLE) * arena.patience
     while True:
         wrong = []
         for source, destination, port, protocol, wanted in table:
-            found = await reaches(arena, source, destination, port, protocol)
+            # A probe opens a second connection after a fifth of its timeout, which statistics would count.
+            timeout = 15 if wanted else min(stretched(0.6), 1.5) * arena.patience
+            found = await reaches(arena, source, destination, port, protocol, timeout)
             if found != {wanted}:
                 wrong.append(f"{source} → {destination} {protocol} {port}: expected {wanted}, found {found}")
         if not wrong:
@@ -161,3 +170,65 @@ async def test_131_a_range_allows_its_ports_and_no_others(arena: Arena) -> None:
             ("y/a", "x/b", 80, "TCP", True),
         ],
     )
+
+
+async def test_statistics_include_the_last_connections_of_a_rule(arena: Arena) -> None:
+    pods = {pod.key: pod for pod in arena.pods}
+    probe = Probe("y/a", pods["y/a"].netns, pods["x/a"].ip(4), 80, "UDP", expect="x/a")
+    path = "/apis/stats.antrea.io/v1alpha1/namespaces/x/networkpolicystats/counted"
+
+    async def apply(pod, *ports):
+        ingress = [{"ports": [{"protocol": "UDP", "port": port} for port in ports]}]
+        await arena.operate(
+            policy("x", "counted", podSelector={"matchLabels": {"pod": pod}}, ingress=ingress)
+        )
+
+    async def connect():
+        await expect(arena, [("y/a", "x/a", 80, "TCP", False)])
+        for _ in range(10):
+            assert (await asyncio.to_thread(arena.prober.probe, probe, 30)).outcome is Outcome.ALLOWED
+
+    async def counted(sessions):
+        rules = json.loads(await arena.client.get(path)).get("ruleTrafficStats", ())
+        return {rule["name"]: rule["trafficStats"].get("sessions", 0) >= sessions for rule in rules} == {
+            "ingress[0]": True
+        }
+
+    await apply("a", 80)
+    await connect()
+    await apply("a", 80, 81)
+    await eventually(lambda: counted(10), "the connections before an edit are counted")
+    await connect()
+    await apply("none", 80, 81)
+    await eventually(lambda: counted(20), "the connections before the policy left the node are counted")
+    await expect(arena, [("y/a", "x/a", 80, "TCP", True)])
+    await apply("a", 80, 81)
+    await connect()
+    await eventually(lambda: counted(30), "the totals continue when the policy returns")
+
+
+async def test_an_endpoint_cannot_open_a_denied_service_connection(arena: Arena) -> None:
+    """DNAT creates a conntrack entry before the client's egress policy drops the packet."""
+    pods = {pod.key: (str(pod.netns), pod.ips[0]) for pod in arena.pods}
+    spec = {"selector": {"pod": "b"}, "ports": [{"protocol": "UDP", "port": 5000}]}
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "denied"}, "spec": spec}
+    await arena.client.create(SERVICES.path(namespace="x"), service)
+    path = SERVICES.path("denied", "x")
+    try:
+        address = (await arena.client.request("GET", path)).json()["spec"]["clusterIP"], 5000
+        with udp_socket(*pods["x/b"], 5000) as endpoint:
+            for _ in range(60):  # until the Service is installed
+                with udp_socket(*pods["x/a"]) as client:
+                    if reached := await arrives(client, address, endpoint, 1):
+                        break
+            assert reached
+        selector = {"matchLabels": {"pod": "a"}}
+        await arena.operate(policy("x", "closed", podSelector=selector, policyTypes=["Ingress", "Egress"]))
+        assert await arena.disagreements([("UDP", 80)]) == []
+        with udp_socket(*pods["x/a"], 5001) as client, udp_socket(*pods["x/b"], 5000) as endpoint:
+            assert not await arrives(client, address, endpoint, 1)
+            assert not await arrives(endpoint, client.getsockname(), client, 1)
+            assert not await arrives(client, address, endpoint, 1)
+    finally:
+        await arena.client.delete(path)
+        await arena.clear()

@@ -121,7 +121,7 @@ def kill_and_watch(lab: Lab, arena: Arena, prober: Prober, nodes: list[str], rou
 
 
 @pytest.mark.lab
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 async def test_three_rounds_of_kills_let_nothing_through(lab: Lab) -> None:
     await endure(lab, 3)
 

@@ -17,35 +17,38 @@ from typing import Any
 
 import pytest
 
-from agent.layer7.settings import SOCKET
+from agent.core.suricata.settings import SOCKET
 from apis.flow.record import EndReason, FlowType, PolicyType, RuleAction
 from client import resources
 from lab.addressing import OUTSIDE
 from lab.apply import Applier
 from lab.handle import Lab
 from lab.inventory import LabPod
+from tests.deploy import monitoring
 from tests.e2e.flowlab import PATIENCE, Collector, by_tshark, collecting, outside
 from tests.e2e.layer7lab import HTTP, answered, policy, status, suricata_of
 from tests.e2e.policysets import Manifest
 from tests.e2e.test_layer7 import World, world  # noqa: F401
 from tests.support.lab import command, running_lab
 from tests.support.podnet import inside
+from tests.support.ports import fresh_port
 
 # ruff: noqa: F811
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 CONFIG = f"""
 L7FlowExporter: true
 flowCollectorAddr: {OUTSIDE[4]}:4739:tcp
 flowPollInterval: 1s
+nodePortLocal: {{enable: true}}
 flowExporter: {{activeFlowExportTimeout: 1s, protocolFilter: [udp]}}
 """
-PORTS = itertools.count(21_000)
 PATHS = {
     "FlowExporterDestination": resources.FLOW_EXPORTER_DESTINATIONS,
     "ClusterNetworkPolicy": resources.CLUSTER_POLICIES,
     "NetworkPolicy": resources.NETWORK_POLICIES,
     "Egress": resources.EGRESSES,
+    "Service": resources.SERVICES,
 }
 
 
@@ -97,7 +100,8 @@ def applied(lab: Lab, given: Manifest) -> Iterator[None]:
             call(lab, lambda client: status(client, given["metadata"]["name"], "Realized"))
         yield
     finally:
-        call(lab, lambda client: client.delete(PATHS[given["kind"]].path(**given["metadata"])))
+        path = PATHS[given["kind"]].path(given["metadata"]["name"], given["metadata"].get("namespace", ""))
+        call(lab, lambda client: client.delete(path))
 
 
 @contextmanager
@@ -124,7 +128,7 @@ def opened(pod: LabPod | None, address: str, kind: int = socket.SOCK_STREAM) -> 
     """With a port that no other has had."""
     with inside(pod.netns if pod else None):
         sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, kind)
-    sock.bind(("", next(PORTS)))
+    sock.bind(("", fresh_port()))
     sock.settimeout(PATIENCE)
     return sock
 
@@ -187,16 +191,21 @@ def test_packets_and_bytes_are_counted_exactly(world: World, collector: Collecto
 def test_a_traceflow_is_no_connection(lab: Lab, world: World, collector: Collector) -> None:
     a, b, ports = world.pods["a"], world.pods["b"], []
     spec = {"podSelector": {"matchLabels": {"pod": "b"}}, "ingress": [{"ports": [{"port": HTTP}]}]}
+
+    def trace(target: int) -> str:
+        ports.append(fresh_port())
+        words = ["traceflow", "-S", "x/a", "-D", "x/b", "-f", f"tcp,tcp_src={ports[-1]},tcp_dst={target}"]
+        return subprocess.check_output(
+            [command("antctl"), "-k", lab.kubeconfig, *words, "-t", "2m"], text=True
+        )
+
     with applied(lab, manifest("NetworkPolicy", "web", spec, namespace="x")):
-        for target, outcome in (HTTP, "delivered"), (22, "dropped"):
-            ports.append(next(PORTS))
-            trace = ["traceflow", "-S", "x/a", "-D", "x/b", "-f", f"tcp,tcp_src={ports[-1]},tcp_dst={target}"]
-            said = subprocess.check_output([command("antctl"), "-k", lab.kubeconfig, *trace], text=True)
-            assert outcome in said.lower()
+        until(lambda: "dropped" in trace(22).lower())
+        assert "delivered" in trace(HTTP).lower()
     later = ask(a, b.ips[0])
     for node in "node-1", "node-2":
         collector.expect(node, later, flow_end_reason=EndReason.END_OF_FLOW)
-        assert [collector.records(node, port) for port in ports] == [[], []]
+        assert [collector.records(node, port) for port in ports] == [[]] * len(ports)
 
 
 def test_records_name_pods_services_and_rules(lab: Lab, world: World, collector: Collector) -> None:
@@ -243,6 +252,26 @@ def test_clients_outside_are_known_behind_a_node_port(lab: Lab, world: World, co
             destination_service_ip=node, destination_service_port=node_ports[name],
         )  # fmt: skip
     collector.expect("node-2", flow.proxy_snat_port, source_ip=flow.proxy_snat_ip, destination_pod_name="b")
+
+
+def test_a_node_port_local_connection_names_its_service(lab: Lab, world: World, collector: Collector) -> None:
+    node, node_port = "172.31.0.1", 61000  # the first of the range
+    spec = {"selector": {"pod": "a"}, "ports": [{"port": 80, "targetPort": HTTP}]}
+    metadata = {"name": "local", "namespace": "x", "annotations": {"nodeportlocal.antrea.io/enabled": "true"}}
+
+    def named() -> bool:
+        with suppress(OSError):
+            with outside(lab):
+                port = ask(None, node, node_port)
+            flow = collector.expect(
+                "node-1", port, source_ip=OUTSIDE[4], destination_pod_name="a", proxy_snat_port=0,
+                destination_service_ip=node, destination_service_port=node_port,
+            )  # fmt: skip
+            return flow.destination_service_port_name == "x/local"
+        return False
+
+    with applied(lab, {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}):
+        until(named)
 
 
 def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:
@@ -364,7 +393,7 @@ def test_what_waits_for_a_wrong_address_goes_to_the_corrected_one(
 
     log = lab.directory.node("node-1").log / "antrea-agent.log"
     with collecting(lab) as right, applied(lab, at(1)):
-        until(lambda: "Flows for edited have to wait" in log.read_text())
+        until(lambda: "Failed to send flow records to edited" in log.read_text())
         port = ask(world.pods["a"], world.pods["b"].ips[0])
         collector.expect("node-1", port, flow_end_reason=EndReason.END_OF_FLOW)
         call(lab, lambda client: Applier(client).apply(at(right.server_address[1])))
@@ -375,7 +404,9 @@ def test_metrics(lab: Lab, world: World, collector: Collector) -> None:
     collector.expect("node-1", ask(world.pods["a"], world.pods["b"].ips[0]))
     token = next(lab.directory.path.glob("**/node-1/**/loopback-client-token")).read_text().strip()
     command = ["curl", "-sk", "--noproxy", "*", "--oauth2-bearer", token, "https://127.0.0.1:10350/metrics"]
-    found = dict(re.findall(r"^antrea_agent_(\S+) (.*)", lab.run_on_node("node-1", command).stdout, re.M))
+    text = lab.run_on_node("node-1", command).stdout
+    assert monitoring.missing_metrics("agent", text) == set()
+    found = dict(re.findall(r"^antrea_agent_(\S+) (.*)", text, re.M))
     ours, total, most = (float(found[f"conntrack_{n}_connection_count"]) for n in ("antrea", "total", "max"))
     assert 0 < min(ours, total) < most
     assert float(found["conntrack_poll_cycle_duration_seconds_count"]) > 0

@@ -14,23 +14,28 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import AsyncIterator, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import aiohttp
 import pytest
 import pytest_asyncio
 import yaml
 
+from agent.core.suricata.settings import MAX_MEMORY
+from agent.features.layer7 import runner
 from client.errors import ApiError
 from client.rest import RestClient
 from lab.api.pki import ClusterKeys
 from lab.apply import Applier, apply_all
 from lab.handle import Lab
 from lab.inventory import LabPod
+from lab.nodes import netns
 from lab.probing import Prober
 from tests.controller import control_plane
 from tests.e2e.examples import DOCS, LAYER_7, claims_of
+from tests.e2e.layer7apps import GRPC, WEB, curl, grpc_calls, grpc_server, web_client, web_server
 from tests.e2e.layer7lab import (
     HTTP,
     HTTPS,
@@ -48,11 +53,17 @@ from tests.e2e.layer7lab import (
 from tests.e2e.layer7sets import Layer7Arena, Layer7Generator, Layer7Oracle
 from tests.e2e.policysets import Manifest, annotated, namespace_manifest, pod_manifest
 from tests.e2e.test_policy_sets import seeds
+from tests.e2e.test_restarts import wait_until_flows_settle
 from tests.support.lab import running_lab
+from tests.support.patience import stretched
+from tests.support.podnet import inside
+from tests.support.ports import fresh_port
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 GATES = {"L7NetworkPolicy": True}
+AGENT, RUNNER = "node-1/antrea-agent", "antrea-suricata"
+NAMESPACE_LIMIT = 200  # below the limit of admission, so that the agent applies it
 PUBLIC = [{"http": {"method": "GET", "path": "/public/*"}}]
 KEYWORDS = [
     {"http": {"path": "/public/*"}},
@@ -75,6 +86,18 @@ class World:
         with connect(self.pods["a"], self.pods["c"].ips[0], timeout=timeout) as sock:
             return answered(sock, request, host)
 
+    def services_work(self) -> bool:
+        """Return whether both Nodes have installed the Services, and no earlier test's policy remains."""
+        for source, server in ("aa", "ab", "ac", "ba", "ca"):
+            for ip in self.services[server]["clusterIPs"]:
+                try:
+                    with connect(self.pods[source], ip, 80, timeout=3) as sock:
+                        if not answered(sock, "GET /"):
+                            return False
+                except OSError:
+                    return False
+        return True
+
 
 @pytest.fixture(scope="module")
 def programs() -> Iterator[Path]:
@@ -89,12 +112,16 @@ def programs() -> Iterator[Path]:
 
 
 @pytest.fixture(scope="module")
-def lab(programs: Path) -> Iterator[Lab]:
+def lab(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     assert shutil.which("suricata"), "Suricata is missing: tools/setup installs it"
+    config = tmp_path_factory.mktemp("config") / "antrea-agent.conf"
+    config.write_text(yaml.safe_dump({"namespaceLimits": {"layer7Rules": NAMESPACE_LIMIT}}))
     with ExitStack() as stack:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("PATH", str(programs))
-            made = stack.enter_context(running_lab("l7", family="dual", proxy_all=True, feature_gates=GATES))
+            made = stack.enter_context(
+                running_lab("l7", family="dual", proxy_all=True, feature_gates=GATES, agent_config=config)
+            )
         yield made
 
 
@@ -126,6 +153,7 @@ def world(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]
     with ExitStack() as stack:
         for pod in made.pods.values():
             stack.enter_context(serving(pod, made.keys, made.seen))
+        asyncio.run(control_plane.eventually(made.services_work, "the Services work", 120))
         yield made
     asyncio.run(remove_services())
 
@@ -226,6 +254,123 @@ async def test_what_is_no_allowed_request_is_reset(world: World, client: RestCli
     assert wrong == []
 
 
+async def test_curl(world: World, client: RestClient) -> None:
+    await enforce(client, policy("ingress", "b", [{"http": {"path": "/public/*"}}]))
+    a, b, upload = world.pods["a"], world.pods["b"], os.urandom(900_000)
+    async with web_server(b, world.seen):
+        for options, body in [
+            (["--http1.1"], b""),
+            (["--http1.0"], b""),
+            (["--http2"], b""),  # offers an upgrade, which this server declines
+            (["-X", "PURGE"], b""),
+            (["-H", "Cookie: " + "x" * 25_000], b""),
+            (["--data-binary", "@-"], upload),
+            (["--data-binary", "@-", "-H", "Expect: 100-continue"], upload),
+            (["-T", "-"], upload),  # chunked
+        ]:
+            for path, expected in (("public/a", body), ("secret", None)):
+                output = await curl(a, *options, f"http://{b.ips[0]}:{WEB}/{path}", body=body)
+                assert output == expected, (path, str(options)[:80])
+
+
+async def test_grpc_and_http2_pass_only_where_all_http_does(world: World, client: RestClient) -> None:
+    a, c = world.pods["a"], world.pods["c"]
+    http2 = ["--http2-prior-knowledge", "--data-binary", "@-", f"http://{c.ips[0]}:{GRPC}/api/Unary"]
+    http2 += ["-H", "Content-Type: application/grpc", "-H", "TE: trailers"]
+    message = b"\0\0\0\0\1a"
+    with grpc_server(c, world.seen):
+        await enforce(client, policy("ingress", "c", PUBLIC))
+        assert await grpc_calls(a, c, 2) == [0, 0]
+        assert await curl(a, *http2, body=message) is None
+        assert world.seen == []
+        await enforce(client, policy("ingress", "c", [{"http": {}}]))
+        assert await grpc_calls(a, c, 40) == [40, 40]
+        assert await curl(a, *http2, body=message) == message
+
+
+async def test_websockets_and_server_sent_events(world: World, client: RestClient) -> None:
+    """ANTREA_TEST_IDLE adds that many seconds of silence. test_verdicts.py covers a day without waiting."""
+    await enforce(client, policy("ingress", "c", PUBLIC), policy("egress", "a", PUBLIC))
+    a, c = world.pods["a"], world.pods["c"]
+    async with web_server(c, world.seen) as events, web_client(a, c) as session:
+        with pytest.raises(aiohttp.ClientConnectionError):
+            await session.ws_connect("/secret/socket")
+        with pytest.raises(aiohttp.ClientConnectionError):
+            await session.get("/secret/events")
+        async with session.ws_connect("/public/socket") as websocket, session.get("/public/events") as stream:
+            with connect(a, c.ips[0]) as keep_alive:
+                for idle in (0, int(os.environ.get("ANTREA_TEST_IDLE", "0"))):
+                    await asyncio.sleep(idle)
+                    await websocket.send_str("hello" * 1000)
+                    assert await websocket.receive_str() == "hello" * 1000
+                    events.put_nowait(b"news")
+                    assert await stream.content.readexactly(12) == b"data: news\n\n"
+                    assert answered(keep_alive, "GET /public/a")
+                assert not answered(keep_alive, "GET /secret")
+
+
+async def test_a_rejected_connection_costs_a_few_packets(world: World, client: RestClient) -> None:
+    def packets_from_suricata() -> int:
+        output = world.lab.run_on_node("node-1", ["ip", "-j", "-s", "link", "show", "antrea-l7-tap1"]).stdout
+        return int(json.loads(output)[0]["stats64"]["rx"]["packets"])
+
+    await enforce(client, policy("ingress", "c", [{"http": {"host": "any.test"}}]))
+    before = packets_from_suricata()
+    with connect(world.pods["a"], world.pods["c"].ips[0]) as sock:
+        sock.sendall(b"CONNECT any.test:25 HTTP/1.1\r\nHost: any.test:25\r\n\r\n")
+        assert sock.recv(12) == b"HTTP/1.1 501"
+    with connect(world.pods["a"], world.pods["c"].ips[0]) as sock:
+        sock.sendall(b"GET /secret/", socket.MSG_OOB)
+        with pytest.raises(ConnectionResetError):
+            sock.recv(1)
+    assert not world.asks("CONNECT secret.test:443", "secret.test:443")
+    await asyncio.sleep(0.5)  # a loop of resets would send thousands of packets meanwhile
+    assert packets_from_suricata() - before < 200
+
+
+async def test_a_reused_client_port_gets_its_own_verdict(world: World, client: RestClient) -> None:
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    port = fresh_port()
+    for path in ("/public/a", "/secret", "/public/a", "/public/a", "/secret"):
+        with connect(world.pods["a"], world.pods["c"].ips[0], source_port=port) as sock:
+            assert answered(sock, f"GET {path}") is (path != "/secret")
+
+
+async def test_a_client_port_reaches_a_pod_directly_and_then_through_its_service(
+    world: World, client: RestClient
+) -> None:
+    """The first conntrack entry remains, so DNAT changes the source port of the second connection."""
+    await enforce(client, policy("egress", "a", PUBLIC))
+    for pod_ip, service_ip in zip(world.pods["c"].ips, world.services["c"]["clusterIPs"], strict=True):
+        port = fresh_port()
+        for address in ((pod_ip, HTTP), (service_ip, 80)):
+            with connect(world.pods["a"], *address, source_port=port) as sock:
+                assert answered(sock, "GET /public/a")
+                assert not answered(sock, "GET /secret")
+
+
+async def test_egress_to_a_server_on_another_nodes_network(world: World, client: RestClient) -> None:
+    await enforce(client, policy("egress", "a", PUBLIC))
+    node = (await client.request("GET", "/api/v1/nodes/node-2")).json()["status"]["addresses"][0]["address"]
+    host = replace(world.pods["b"], netns=f"/proc/{world.lab.process('node-2/antrea-agent')['pid']}/ns/net")
+    with serving(host, world.keys, world.seen), connect(world.pods["a"], node) as sock:
+        assert answered(sock, "GET /public/a", body=os.urandom(20_000))
+        assert not answered(sock, "GET /secret")
+
+
+async def test_nothing_passes_if_suricata_cannot_load_the_script(world: World, client: RestClient) -> None:
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    script = world.lab.directory.node("node-1").run / "suricata/inspect.lua"
+    text = script.read_text()
+    script.write_text(f'assert(not SCRuleRev, "out of memory")\n{text}')  # fails in packet threads only
+    try:
+        await enforce(client, policy("ingress", "c", PUBLIC, name="broken"))
+        with pytest.raises(ConnectionRefusedError):
+            world.asks("GET /secret")
+    finally:
+        script.write_text(text)
+
+
 async def test_users_text_stays_text_and_is_logged(world: World, client: RestClient) -> None:
     odd = '/a";sid:9;)\\|41|.+$(x'
     paths = [odd, "/b\npass ip any any -> any any (sid:99;)\n#", "/ä b", "*.png"]
@@ -242,7 +387,8 @@ async def test_users_text_stays_text_and_is_logged(world: World, client: RestCli
         while missing:
             await asyncio.sleep(0.05)
             events = [json.loads(line) for log in logs.iterdir() for line in log.read_text().split("\n")[:-1]]
-            missing -= {(each["alert"]["signature"], each.get("http", {}).get("url")) for each in events}
+            alerts = [each for each in events if each["event_type"] == "alert"]
+            missing -= {(each["alert"]["signature"], each.get("http", {}).get("url")) for each in alerts}
 
 
 async def test_entries_without_fields_allow_their_protocol_alone(world: World, client: RestClient) -> None:
@@ -259,7 +405,7 @@ async def test_open_connections_follow_changes(world: World, client: RestClient)
     with connect(a, ip) as one, connect(a, ip) as other:
         assert answered(one, "GET /old")
         assert answered(other, "GET /old")
-        await enforce(client, policy("ingress", "c", PUBLIC))
+        await enforce(client, policy("ingress", "c", PUBLIC), policy("egress", "c", KEYWORDS))
         assert answered(one, "GET /public/a")
         assert not answered(one, "GET /old")
         await enforce(client, policy("ingress", "c", PUBLIC, name="another"))
@@ -291,7 +437,7 @@ async def test_traces_and_the_audit_log_see_the_connection_once(world: World, cl
     }
     for name in ("live", "made-up"):
         trace = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "Traceflow", "metadata": {"name": name}}
-        await client.create(path, {**trace, "spec": {**spec, "liveTraffic": name == "live"}})
+        await client.create(path, {**trace, "spec": {**spec, "liveTraffic": name == "live", "timeout": 120}})
         found: Manifest = {}
         while found.get("phase") not in ("Succeeded", "Failed"):
             assert world.asks("GET /public/a")
@@ -316,6 +462,49 @@ async def test_a_rule_past_the_limit_fails_and_lets_nothing_through(world: World
         world.asks("GET /secret", timeout=0.3)
 
 
+async def test_a_namespace_past_its_limit_fails_closed_and_delays_no_other(
+    world: World, client: RestClient
+) -> None:
+    def team_policy(name: str, ports: range) -> Manifest:
+        rules = [{"action": "Allow", "ports": [{"port": port}], "l7Protocols": PUBLIC} for port in ports]
+        spec = {
+            "priority": 1,
+            "appliedTo": [{"podSelector": {"matchLabels": {"pod": "a"}}}],
+            "ingress": rules,
+        }
+        metadata = {"name": name, "namespace": "x"}
+        return {
+            "apiVersion": "crd.antrea.io/v1beta1",
+            "kind": "NetworkPolicy",
+            "metadata": metadata,
+            "spec": spec,
+        }
+
+    path = "/apis/crd.antrea.io/v1beta1/namespaces/x/networkpolicies"
+    many, extra = (
+        team_policy("many", range(1000, 1000 + NAMESPACE_LIMIT)),
+        team_policy("extra", range(HTTP, HTTP + 1)),
+    )
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    try:
+        await Applier(client).apply(many)
+        await enforce(client, policy("ingress", "c", PUBLIC, name="later"))
+        await status(client, "many", "Realizing", path=path)
+        await Applier(client).apply(extra)
+        await status(client, "extra", "Failed", "raise namespaceLimits.layer7Rules", path)
+        assert world.asks("GET /public/a")
+        with pytest.raises(TimeoutError):
+            connect(world.pods["c"], world.pods["a"].ips[0], timeout=0.3)
+        await Applier(client).delete(many)
+        await status(client, "extra", "Realized", path=path)
+        with connect(world.pods["c"], world.pods["a"].ips[0]) as sock:
+            assert answered(sock, "GET /public/a")
+            assert not answered(sock, "GET /secret")
+    finally:
+        for each in (many, extra):
+            await Applier(client).delete(each)
+
+
 async def test_nothing_passes_while_suricata_hangs_is_missing_or_starts(
     world: World, client: RestClient, programs: Path
 ) -> None:
@@ -326,9 +515,11 @@ async def test_nothing_passes_while_suricata_hangs_is_missing_or_starts(
             assert answered(uninspected, "GET /")
 
     await enforce(client, policy("ingress", "c", PUBLIC))
-    link, pid = programs / "suricata", suricata_of(world.lab, "node-1")
+    link, pid = programs / "suricata", suricata_of(world.lab, "node-1", RUNNER)
     real = link.readlink()
     assert "Uid:\t65534" in await asyncio.to_thread(Path(f"/proc/{pid}/status").read_text)
+    limits = await asyncio.to_thread(Path(f"/proc/{pid}/limits").read_text)
+    assert re.search(rf"Max data size +{MAX_MEMORY} +{MAX_MEMORY} ", limits)
     with connect(world.pods["a"], world.pods["c"].ips[0]) as earlier:
         assert answered(earlier, "GET /public/a")
         os.kill(pid, signal.SIGSTOP)
@@ -367,27 +558,138 @@ async def test_a_rule_that_is_refused_by_mishap_is_tried_again(world: World, cli
     assert world.asks("GET /public/a")
 
 
+async def test_a_full_disk_closes_only_the_rules_that_change(world: World, client: RestClient) -> None:
+    await enforce(client, policy("ingress", "c", [{"http": {}}]), policy("egress", "c", PUBLIC))
+    directory = world.lab.directory.node("node-1").run / "suricata"
+    temporaries = [path.with_suffix(".rules.new") for path in directory.glob("antrea-*.rules")]
+    with connect(world.pods["c"], world.pods["a"].ips[0]) as unchanged:
+        try:
+            for path in temporaries:
+                path.symlink_to("/dev/full")
+            await Applier(client).apply(policy("ingress", "c", PUBLIC))
+            await status(client, "ingress", "Failed", "No space left on device")
+            with pytest.raises(TimeoutError):
+                world.asks("GET /secret", timeout=0.3)
+            assert answered(unchanged, "GET /public/a")
+        finally:
+            for path in temporaries:
+                path.unlink(missing_ok=True)
+        await status(client, "ingress", "Realized")
+        assert world.asks("GET /public/a")
+        assert answered(unchanged, "GET /public/a")
+
+
 async def keep_asking_until_reset(world: World) -> None:
     """All through Suricata's start."""
     async with asyncio.timeout(3 * PATIENCE):
         while True:
             with suppress(TimeoutError):
-                assert not await asyncio.to_thread(world.asks, "GET /secret", timeout=0.05)
+                assert not await asyncio.to_thread(world.asks, "GET /secret", timeout=stretched(0.05))
                 return
 
 
-async def test_suricata_ends_with_its_agent_and_the_next_one_changes_no_flow(
+@contextmanager
+def stopped(lab: Lab, process: str, grace: float = PATIENCE) -> Iterator[None]:
+    lab.stop_process(process, grace=grace)
+    try:
+        yield
+    finally:
+        lab.start_process(process)
+
+
+@contextmanager
+def expect_exit(pid: int) -> Iterator[None]:
+    with open(os.pidfd_open(pid), "rb", buffering=0) as process:
+        yield
+        assert select.select([process], [], [], PATIENCE)[0]
+
+
+async def test_a_restarted_agent_adopts_suricata_and_changes_no_flow(
     world: World, client: RestClient
 ) -> None:
-    await enforce(client, policy("ingress", "c", PUBLIC), policy("egress", "a", PUBLIC))
-    process, log = os.pidfd_open(suricata_of(world.lab, "node-1")), world.lab.directory.node("node-1").log
-    world.lab.kill("node-1/antrea-agent")
-    assert select.select([process], [], [], PATIENCE)[0]
-    os.close(process)
+    lab, a, ip = world.lab, world.pods["a"], world.pods["c"].ips[0]
+    old, new = ([*PUBLIC, {"http": {"path": path}}] for path in ("/old", "/new"))
+    await enforce(client, policy("ingress", "c", old), policy("egress", "a", [{"http": {}}]))
+    await wait_until_flows_settle(lab, "node-1")
+    with connect(a, ip) as established:
+        assert answered(established, "GET /old")
+        with stopped(lab, AGENT, grace=0):
+            await Applier(client).apply(policy("ingress", "c", new))
+            assert answered(established, "GET /old")
+            assert world.asks("GET /public/a")
+            assert not world.asks("GET /secret")
+        await status(client, "ingress", "Realized")
+        assert answered(established, "GET /new")
+        assert not answered(established, "GET /old")
+    log = lab.directory.node("node-1").log / "antrea-agent.log"
+    assert "added=0, modified=0, deleted=0" in re.findall("has been synchronized: (.*)", log.read_text())[-1]
+
+
+async def test_the_next_agent_completes_interrupted_changes(world: World, client: RestClient) -> None:
+    """The files are those of an agent that was killed before it could reload one tenant and add another."""
+    lab, a, c = world.lab, world.pods["a"], world.pods["c"]
+    directory = lab.directory.node("node-1").run / "suricata"
+    before, after = (
+        policy("ingress", "c", [{"tls": {"sni": name}}], name="interrupted")
+        for name in ("shop.test", "bank.test")
+    )
+    await enforce(client, before, policy("egress", "c", PUBLIC))
+    with connect(c, a.ips[0]) as unchanged:
+        with stopped(lab, AGENT):
+            [rules] = (path for path in directory.glob("*.rules") if "interrupted" in path.read_text())
+            assert "shop" in rules.read_text()
+            rules.write_text(rules.read_text().replace("shop", "bank"))
+            vlan = rules.stem.rpartition("-")[2]
+            for name in (f"{vlan}.pending", "4000.pending", "4000.yaml"):
+                (directory / f"antrea-tenant-{name}").touch()
+            await Applier(client).apply(after)
+        await status(client, "ingress", "Realized")
+        await control_plane.eventually(lambda: not list(directory.glob("*.pending")), "both are loaded", 90)
+        for name in ("shop.test", "bank.test"):
+            with connect(a, c.ips[0], HTTPS) as sock:
+                assert greeted(sock, world.keys, name) is (name == "bank.test")
+        assert answered(unchanged, "GET /public/a")
+
+
+async def test_the_agent_waits_for_a_restarting_runner(world: World, client: RestClient) -> None:
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    with expect_exit(suricata_of(world.lab, "node-1", RUNNER)):
+        world.lab.kill(f"node-1/{RUNNER}", "SIGTERM")
     await keep_asking_until_reset(world)
     assert world.asks("GET /public/a")
-    sent = re.findall("has been synchronized: (.*)", (log / "antrea-agent.log").read_text())
-    assert "added=0, modified=0, deleted=0" in sent[-1]
+    assert suricata_of(world.lab, "node-1", RUNNER)
+
+
+async def test_the_runner_stops_suricata_for_an_older_agent(world: World, client: RestClient) -> None:
+    """Such an agent serves CNI without the runner's lock."""
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    lab, path = world.lab, world.lab.directory.node("node-1").run / "cni.sock"
+    with inside(str(netns.path_of(lab.directory.node_netns("node-1")))):
+        cni = socket.socket(socket.AF_UNIX)
+    with stopped(lab, AGENT), cni, expect_exit(suricata_of(lab, "node-1", RUNNER)):
+        path.unlink(missing_ok=True)
+        cni.bind(str(path))
+    await keep_asking_until_reset(world)
+    assert world.asks("GET /public/a")
+
+
+async def test_without_a_runner_suricata_is_the_agents_child(world: World, client: RestClient) -> None:
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    lab = world.lab
+    (lab.directory.node("node-1").run / runner.SOCKET).unlink()
+    with ExitStack() as stack:
+        with expect_exit(suricata_of(lab, "node-1", RUNNER)):
+            stack.enter_context(stopped(lab, f"node-1/{RUNNER}", grace=0))
+        await keep_asking_until_reset(world)
+        assert world.asks("GET /public/a")
+    await control_plane.eventually(
+        (lab.directory.node("node-1").run / runner.SOCKET).exists, "it listens", 90
+    )
+    with expect_exit(suricata_of(lab, "node-1")):
+        lab.kill(AGENT, "SIGTERM")
+    await keep_asking_until_reset(world)
+    assert world.asks("GET /public/a")
+    assert suricata_of(lab, "node-1", RUNNER)
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ import json
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
@@ -18,13 +19,14 @@ from lab.handle import Lab
 from lab.probing import Outcome
 from lab.probing import Probe as Attempt
 from tests.agent.packets.test_fqdn import first_packet_passes, look_up
+from tests.controller.control_plane import eventually
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_audit_log import find
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import Host, inside
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 API = "/apis/crd.antrea.io/v1beta1"
 
@@ -56,8 +58,8 @@ async def expect(arena: Arena, source: str, target: str, port: int, protocol: st
     """Tried again while a change is on its way."""
     pods = {pod.key: pod for pod in arena.pods}
     attempt = Attempt(source, str(pods[source].netns), pods[target].ips[0], port, protocol, target)
-    found = None
-    for _ in range(30):
+    found, began = None, time.monotonic()
+    while time.monotonic() - began < stretched(30):
         found = (await asyncio.to_thread(arena.prober.probe, attempt, 1.0)).outcome
         if found is wanted:
             return
@@ -155,11 +157,11 @@ def servers(lab: Lab) -> Iterator[dict[str, str]]:
         yield {node["name"]: node["addresses"][0] for node in lab.status()["nodes"]}
 
 
-def reaches(lab: Lab, source: str, address: str, port: int) -> bool:
+def reaches(lab: Lab, source: str, address: str, port: int, timeout: float = 1.5) -> bool:
     with inside(str(lab.node_netns(source))):
         sock = socket.socket()
     with sock:
-        sock.settimeout(1.5)  # who has to ask twice asks after a second
+        sock.settimeout(timeout)  # the default allows for one retransmission
         try:
             sock.connect((address, port))
         except TimeoutError:
@@ -186,8 +188,8 @@ async def test_a_node_decides_who_reaches_it(lab: Lab, arena: Arena, servers: di
     path = f"{API}/clusternetworkpolicies"
     async with policy(arena, path, "ClusterNetworkPolicy", spec):
         await until(lab, two, servers[one], PORTS[1], False)
-        assert reaches(lab, two, servers[one], PORTS[0])
-        assert reaches(lab, one, servers[two], PORTS[1]), "the policy is not about the other node"
+        assert reaches(lab, two, servers[one], PORTS[0], 30)
+        assert reaches(lab, one, servers[two], PORTS[1], 30), "the policy is not about the other node"
         async with asyncio.timeout(stretched(30)):
             while (status := (await arena.client.request("GET", f"{path}/p")).json().get("status", {})).get(
                 "phase"
@@ -198,7 +200,10 @@ async def test_a_node_decides_who_reaches_it(lab: Lab, arena: Arena, servers: di
         assert not reaches(lab, two, servers[one], PORTS[1]), "the rules do not need the agent"
         lab.start_process(f"{one}/antrea-agent")
     await until(lab, two, servers[one], PORTS[1], True)
-    assert "antrea-policies" not in lab.run_on_node(one, ["nft", "list", "tables"]).stdout
+    await eventually(
+        lambda: "antrea-policies" not in lab.run_on_node(one, ["nft", "list", "tables"]).stdout,
+        "the table is deleted",
+    )
 
 
 async def test_a_node_that_may_do_nothing_hears_that_it_may_again(

@@ -25,7 +25,7 @@ from tests.e2e.policysets import Generator
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import policy
 from tests.e2e.test_policy_sets import BASE
-from tests.e2e.test_restarts import kill_and_wait, list_messages, received_mods
+from tests.e2e.test_restarts import kill_and_wait, list_messages, settled_mods
 from tests.e2e.test_traffic_modes import flows, pod_on, routes, seen_by, until
 from tests.e2e.underlay import Wiretap
 from tests.support.lab import running_lab
@@ -33,7 +33,7 @@ from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(180)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 NODES = ("node-1", "node-2")
 FAMILIES = (4, 6)
@@ -63,7 +63,8 @@ async def test_pods_see_each_other_by_the_first_plugins_addresses(arena: Arena, 
         with Wiretap(arena.lab) as wire:
             assert seen_by(str(destination.netns), str(destination.ip(version)), source) == source.ip(version)
             packets = wire.packets()
-        between = [packet for packet in packets if packet.destination in destination.ips]
+        ends = {source.ip(version), destination.ip(version)}  # the previous pair's packets can come late
+        between = [packet for packet in packets if packet.ends == ends]
         assert (bool(between), any(packet.tunnelled for packet in packets)) == (here != there, False)
 
 
@@ -99,13 +100,14 @@ async def test_a_restarted_agent_sends_nothing_and_connections_live_on(arena: Ar
     lab, node = arena.lab, "node-1"
     await arena.operate(policy("x", "closed", podSelector={}, policyTypes=["Ingress"]))
     assert await arena.disagreements([("TCP", 80)]) == []
-    before, kept = received_mods(lab, node), flows(lab, node)
+    before, kept = await settled_mods(lab, node), flows(lab, node)
     assert before  # what has been sent so far is counted
     gone = pod_on(arena, node).ip(4)
     lab.run_on_node(node, ["ip", "route", "del", f"{gone}/32"])  # when it is back, flows have been seen to
     await asyncio.to_thread(kill_and_wait, lab, f"{node}/antrea-agent")
     await asyncio.to_thread(until, lambda: routes(lab, node), wanted_routes(arena, node))
-    assert (received_mods(lab, node), flows(lab, node)) == (before, kept)
+    assert (await settled_mods(lab, node))[len(before) :] == []
+    assert flows(lab, node) == kept
     assert await arena.disagreements([("TCP", 80)]) == []
 
 

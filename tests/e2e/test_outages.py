@@ -1,20 +1,26 @@
-"""What goes on while the Kubernetes API is away: a restarted agent still finds its controller."""
+"""What works while the Kubernetes API or the controller is unavailable."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 
 import pytest
 
+from apis import policy_subjects
+from client.resources import CONFIG_MAPS, NETWORK_POLICIES, PODS
 from lab.handle import Lab
 from lab.probing import Prober
+from tests.controller.control_plane import eventually
+from tests.e2e.policysets import pod_manifest
 from tests.e2e.runner import Arena
 from tests.e2e.test_faults import POLICIES, policy
 from tests.e2e.test_restarts import kill_and_wait
 from tests.support.lab import lab_of_checkout
+from tests.support.patience import stretched
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 REVIEWS_LAST = 11.0  # seconds; a controller asks the Kubernetes API about a token again after 10 s
 CONNECTED = "Connected to the controller"
@@ -30,7 +36,7 @@ def restart_without_the_api(lab: Lab, node: str) -> None:
     time.sleep(REVIEWS_LAST)
     before = connections(lab, node)
     kill_and_wait(lab, f"{node}/antrea-agent")
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + stretched(30)
     while connections(lab, node) == before:
         assert time.monotonic() < deadline, "the agent did not find its controller without the Kubernetes API"
         time.sleep(0.1)
@@ -53,7 +59,7 @@ async def test_an_agent_finds_its_controller_without_the_kubernetes_api() -> Non
                 assert await arena.disagreements([("TCP", 80)]) == []
 
                 await asyncio.to_thread(lab.start_process, "api")
-                deadline = asyncio.get_running_loop().time() + 30
+                deadline = asyncio.get_running_loop().time() + stretched(30)
                 while True:
                     try:
                         await client.get("/readyz")
@@ -63,5 +69,38 @@ async def test_an_agent_finds_its_controller_without_the_kubernetes_api() -> Non
                         await asyncio.sleep(0.2)
                 await arena.operate(policy("z", "closed", podSelector={}, policyTypes=["Ingress"]))
                 assert await arena.disagreements([("TCP", 80)]) == []
+    finally:
+        lab.down()
+
+
+async def test_without_a_controller_only_pods_that_no_policy_selects_start() -> None:
+    lab = lab_of_checkout("e2e-new-pods")
+    lab.up(nodes=1, family="ipv4")
+    try:
+        (node,) = lab.directory.nodes()
+        async with lab.client() as client:
+
+            async def address(name):
+                return json.loads(await client.get(PODS.path(name, "default")))["status"].get("podIP")
+
+            async def published():
+                stored = json.loads(await client.get(CONFIG_MAPS.path(policy_subjects.NAME, "kube-system")))
+                return policy_subjects.decode(stored["binaryData"][policy_subjects.KEY])
+
+            async def explained():
+                return b"default/a waits for antrea-controller" in await client.get("/api/v1/events")
+
+            deny = policy("default", "deny", podSelector={"matchLabels": {"pod": "a"}})
+            await client.create(NETWORK_POLICIES.path(namespace="default"), deny.manifest)
+            await eventually(published, "the controller knows the policy")
+            await asyncio.to_thread(lab.stop_process, "antrea-controller")
+            for name in "ab":
+                await client.create(PODS.path(namespace="default"), pod_manifest("default", name, node=node))
+            await eventually(lambda: address("b"), "the Pod that no policy selects starts")
+            await eventually(explained, "an Event explains why the other waits")
+            assert not await address("a")
+
+            await asyncio.to_thread(lab.start_process, "antrea-controller")
+            await eventually(lambda: address("a"), "the selected Pod starts", 120)
     finally:
         lab.down()

@@ -33,7 +33,7 @@ from tests.e2e.test_native_sets import DEFINITIONS, GATES
 from tests.support.lab import lab_of_checkout
 from tests.support.patience import stretched
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 PATIENCE = 60.0
 
@@ -154,7 +154,7 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
 
     async with shop.having(*policies):
         await eventually(realized, True)
-        assert all(shop.passes(*ends, 5) for ends in (client, client, client, web, node))
+        assert all(shop.passes(*ends, 30) for ends in (client, client, client, web, node))
         words = "policy=K8sNetworkPolicy:shop/db rule=<nil> from=office/client to=shop/db"
         await find(
             shop.lab, f"IngressDefaultRule K8sNetworkPolicy <nil> Ingress WouldDrop .* {words}", PATIENCE
@@ -184,7 +184,7 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
         ):
             denied = (client, node, ("office/client", "shop/web:80"))
             await eventually(lambda: any(shop.passes(*ends) for ends in denied), False)
-            assert shop.passes(*web, 5)
+            assert shop.passes(*web, 30)
             assert table("staged -A", 1) == []
             assert "ENFORCEMENT" not in shop.kubectl("get networkpolicies.controlplane.antrea.io")[0]
             await eventually(
@@ -206,7 +206,7 @@ def reader(shop: Shop, tmp_path: Path) -> Iterator[LabReader]:
 
 @pytest.mark.parametrize("page", ["../README.md", "troubleshoot-connection.md"])
 def test_the_commands_of(reader: LabReader, page: str) -> None:
-    reader.follow(page, {"make ": SKIP} if "README" in page else {})
+    reader.follow(page, only=["Try it in a lab"] if "README" in page else [])
 
 
 def test_the_commands_of_the_pages_about_policies(reader: LabReader) -> None:

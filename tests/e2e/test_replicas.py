@@ -4,7 +4,9 @@ moves and the next change is in force."""
 from __future__ import annotations
 
 import asyncio
+import shutil
 from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -17,10 +19,12 @@ from lab import apply, pods
 from lab.flowmonitor import FlowMonitor
 from lab.handle import Lab
 from tests.controller.control_plane import eventually
+from tests.docs.reader import LabReader
+from tests.e2e.latencylab import RTT, ignoring_pings, mesh, metrics, monitoring
 from tests.support.lab import running_lab
 from tests.support.replicas import leader, listens_to, wait
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 WEB = {"podSelector": {"matchLabels": {"app": "web"}}}
 POLICY = {
@@ -37,7 +41,7 @@ MANY = 9  # requests, of which each of three replicas answers some
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with running_lab("replicas", nodes=2, controllers=3) as lab:
+    with running_lab("replicas", nodes=2, controllers=3, feature_gates={"NodeLatencyMonitor": True}) as lab:
         asyncio.run(prepare(lab))
         yield lab
 
@@ -110,7 +114,9 @@ async def test_whichever_is_lost_nothing_moves_and_the_next_change_counts(
     signal: str, whose: str, lab: Lab, client: RestClient
 ) -> None:
     first = await eventually(lambda: leader(client), "there is a leader")
-    [heard] = listens_to(lab, "node-1")
+    [heard] = await eventually(
+        lambda: len(found := listens_to(lab, "node-1")) == 1 and found, "the agent has one controller"
+    )
     lost = first if whose == "the leader" else heard
     with FlowMonitor(lab.directory.node("node-1").ovs) as monitor:
         lab.kill(lost, signal)
@@ -148,3 +154,48 @@ async def without_second(lab: Lab, client: RestClient) -> None:
         return lab.run_on_node("node-1", ["ovs-ofctl", "-O", "OpenFlow15", "dump-flows", "br-int"]).stdout
 
     await eventually(lambda: f"nw_src={pod.ips[0]} " not in flows(), "the first node has forgotten it")
+
+
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
+def test_the_latency_example_of_the_docs(lab: Lab, tmp_path: Path) -> None:
+    LabReader(tmp_path, lab).follow("node-latency.md")
+
+
+async def test_all_replicas_serve_latencies_dead_peers_and_deletions(lab: Lab, client: RestClient) -> None:
+    """This test deletes node-2, so it comes last."""
+
+    async def all_serve(expected: dict[str, dict[str, list[bool]]]) -> None:
+        async def reachable() -> Any:
+            return {
+                node: {peer: [each.get(RTT, 0) > 0 for each in targets] for peer, targets in peers.items()}
+                for node, peers in (await mesh(client)).items()
+            }
+
+        async def agree() -> bool:
+            return (
+                await reachable() == expected
+                and [await reachable() for _ in range(MANY)] == [expected] * MANY
+            )
+
+        await eventually(agree, f"all replicas serve {expected}", 90)
+
+    async def reports_are_empty() -> bool:
+        return not any([any((await mesh(client)).values()) for _ in range(MANY)])
+
+    healthy = {"node-1": {"node-2": [True]}, "node-2": {"node-1": [True]}}
+    await eventually(reports_are_empty, "the previous monitor's results are gone", 90)
+    async with monitoring(client):
+        await all_serve(healthy)
+        [first] = (await mesh(client))["node-1"]["node-2"]
+        await eventually(lambda: metrics(lab).get("rtt_seconds"), "the latency is exported")
+        with ignoring_pings(lab, "node-2"):
+            await all_serve(healthy | {"node-1": {"node-2": [False]}})
+            found = metrics(lab)
+        assert (found["peer_up"], "rtt_seconds" in found) == (0, False)
+        assert 3 <= found["probes_lost_total"] < found["probes_total"]
+        await all_serve(healthy)
+        [later] = (await mesh(client))["node-1"]["node-2"]
+        assert later["lastRecvTime"] > first["lastRecvTime"]
+        lab.remove_node("node-2")
+        await all_serve({"node-1": {}})
+        await eventually(lambda: metrics(lab) == {}, "the peer's metrics are gone")

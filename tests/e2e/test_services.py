@@ -24,13 +24,14 @@ from tests.e2e.test_restarts import (
     kill_and_wait,
     list_messages,
     received_mods,
+    settled_mods,
     wait_until_connections_are_known,
 )
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(180)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 REFUSED, UNREACHABLE, LOST = "refused", "unreachable", "timeout"
 __all__ = ["test_what_somebody_takes_from_a_node_is_put_back"]
@@ -63,14 +64,14 @@ async def test_a_restart_of_the_agent_costs_no_packet(world: ServiceLab) -> None
     ports = [{"name": each, "protocol": each.upper(), "port": PORT} for each in ("tcp", "udp")]
     async with world.service("echo", app="stranger", ports=ports) as echo, world.service("web") as web:
         await world.expect("client", web.ips, {"one", "two"})
+        list_messages(lab, "node-1")
+        before = await settled_mods(lab, "node-1")
         with conversations(world.pods["client"], world.pods["stranger"], echo.ips[0]) as talking:
             connecting = world.stream("client", web.ips[0])
-            list_messages(lab, "node-1")
-            before = received_mods(lab, "node-1")
             async with world.new_agent("node-1"):
                 await asyncio.to_thread(kill_and_wait, lab, "node-1/antrea-agent")
             await asyncio.sleep(AFTERWARDS)
-            assert received_mods(lab, "node-1") == before
+            assert received_mods(lab, "node-1")[len(before) :] == []
             connecting.stop()
             assert [each for each in connecting.results() if not each.allowed] == []
             for each in talking:
@@ -87,9 +88,10 @@ async def test_pods_reach_endpoints_on_all_nodes(world: ServiceLab) -> None:
 
 async def test_the_lab_probes_services_by_name(world: ServiceLab) -> None:
     async with world.service("web", app="client", type="NodePort") as web:
-        await world.expect("outside", NODE_IPS["node-2"], {"client"}, port=web.node_ports["TCP"], times=2)
+        for ips in NODE_IPS.values():
+            await world.expect("outside", ips, {"client"}, port=web.node_ports["TCP"], times=2)
         for way in (("stranger", "service/web:80"), ("outside", f"172.31.0.1:{web.node_ports['TCP']}")):
-            probe = [command("antrea-lab"), "probe", "--name", world.lab.name, *way]
+            probe = [command("antrea-lab"), "probe", "--name", world.lab.name, "--timeout=30", *way]
             done = await asyncio.to_thread(subprocess.run, probe, capture_output=True, text=True)
             assert "allowed (by default/client)" in done.stdout, done
 
@@ -205,7 +207,11 @@ async def test_who_is_allowed_at_a_service_reaches_endpoints_everywhere(world: S
             "priority": 1,
             "appliedTo": [{"service": {"name": name, "namespace": "default"}} for name in ("web", "host")],
             "ingress": [
-                {"action": "Allow", "from": [sender], "ports": [{"protocol": "TCP"}]},
+                {
+                    "action": "Allow",
+                    "from": [sender, {"ipBlock": {"cidr": "10.0.0.0/8"}}],
+                    "ports": [{"protocol": "TCP"}],
+                },
                 {"action": "Drop", "from": [sender]},
             ],
         },
@@ -219,6 +225,7 @@ async def test_who_is_allowed_at_a_service_reaches_endpoints_everywhere(world: S
     ):
         await world.expect("outside", ips, {LOST}, port=web.node_ports["UDP"], protocol="UDP", times=4)
         await world.expect("outside", ips, {"one", "two"}, port=web.node_ports["TCP"])
+        await world.expect("node-1", ips, {"one", "two"}, port=web.node_ports["TCP"])  # from its gateway
         await world.expect("outside", ips, {"host"}, port=program.node_ports["TCP"], times=4)
 
 

@@ -7,6 +7,7 @@ import itertools
 import os
 import re
 import subprocess
+import sys
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -14,7 +15,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from agent.services.objects import PROXY_LABEL
+from agent.core.services.objects import PROXY_LABEL
 from apis.antrea.traceflows import TAGS
 from client.resources import EGRESSES, SERVICES, TRACEFLOWS
 from lab import apply, pods
@@ -26,7 +27,7 @@ from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
 from tests.support.lab import command, running_lab
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(240), pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600), pytest.mark.asyncio(loop_scope="module")]
 
 API = "crd.antrea.io/v1beta1"
 SERVICE_PORT = 8080
@@ -60,7 +61,7 @@ class Tracing:
     async def begin(self, source: str, destination: str, **spec: Any) -> str:
         """Ends are namespace/pod, service:namespace/name, an address or nothing."""
         name = f"t{next(self._numbers)}"
-        body = {"source": _end(source), "destination": _end(destination), "timeout": 20, **spec}
+        body = {"source": _end(source), "destination": _end(destination), "timeout": 60, **spec}
         document = {"apiVersion": API, "kind": "Traceflow", "metadata": {"name": name}, "spec": body}
         await self._client.create(TRACEFLOWS.path(), document)
         return name
@@ -83,24 +84,27 @@ class Tracing:
         return str((await self.end(await self.begin(source, destination, **spec)))["reason"])
 
     @asynccontextmanager
-    async def traffic(self, source: str, target: str, port: int = 80) -> AsyncIterator[set[Outcome]]:
+    async def traffic(
+        self, source: str, target: str, port: int = 80, timeout: float = 0.3
+    ) -> AsyncIterator[set[Outcome]]:
         """New connections, one after the other, and what has become of them. The target is a pod or an
         address."""
         known = {pod.key: pod for pod in self._arena.pods}
         address, expected = (known[target].ips[0], target) if target in known else (target, None)
         probe = Probe(source, str(known[source].netns), address, port, "TCP", expected)
         found: set[Outcome] = set()
+        stop = asyncio.Event()
 
         async def run() -> None:
-            while True:
-                found.add((await asyncio.to_thread(self._arena.prober.probe, probe, 0.3)).outcome)
+            while not stop.is_set():
+                found.add((await asyncio.to_thread(self._arena.prober.probe, probe, timeout)).outcome)
 
         task = asyncio.create_task(run())
         try:
             yield found
         finally:
-            task.cancel()
-            await asyncio.wait([task])
+            stop.set()
+            await task  # a cancelled probe would keep sending, and the next live trace would capture it
 
 
 def _end(text: str) -> Document:
@@ -138,7 +142,7 @@ async def test_the_ways_of_packets(arena: Arena, tracing: Tracing) -> None:
         *((ip, {}, there) for ip in far.ips),
         *((ip, {}, out) for ip in OUTSIDE.values()),
         ("10.10.1.1", {}, "Delivered to Node node-1 itself"),
-        ("x/nobody", {}, "Node: node-1, error: failed to get the destination Pod: there is no Pod x/nobody"),
+        ("x/nobody", {}, 'Node: node-1, error: failed to get the destination Pod: pods "nobody" not found'),
     ]
     wanted += [("x/b", {}, there)] * (len(TAGS) + 1 - len(wanted))
     found = await asyncio.gather(*(tracing.reason("x/a", to, packet=packet) for to, packet, _ in wanted))
@@ -182,7 +186,7 @@ async def test_services(arena: Arena, tracing: Tracing) -> None:
         )
         assert await tracing.reason("x/a", "service:x/none") == nobody
         live = await tracing.begin("x/a", "service:x/none", liveTraffic=True, droppedOnly=True)
-        async with tracing.traffic("x/a", await cluster_ip(arena, "none"), SERVICE_PORT) as found:
+        async with tracing.traffic("x/a", await cluster_ip(arena, "none"), SERVICE_PORT, 30) as found:
             assert (await tracing.end(live))["reason"] == nobody
             await eventually(lambda: found, "a connection has ended")
             assert found == {Outcome.REFUSED}, "the client is told, too"
@@ -208,16 +212,15 @@ async def test_policies_on_the_way_to_a_service(arena: Arena, tracing: Tracing) 
     ]  # fmt: skip
     applier = apply.Applier(arena.client)
 
-    async def denied() -> Document | None:
+    async def denied(reason: str) -> Document | None:
         status = await tracing.end(await tracing.begin("x/a", "service:x/far"))
-        return status if status["reason"].startswith("Dropped") else None
+        return status if status["reason"] == reason else None
 
     async with service(arena, "far", "b"):
         address = next(pod.ips[0] for pod in arena.pods if pod.key == "x/b")
         for document, ending in documents:
             await applier.apply(document)
-            status = await eventually(denied, "the policy is in force")
-            assert status["reason"] == ending
+            status = await eventually(lambda ending=ending: denied(ending), ending)
             assert translated(status) == ["node-1 LB Forwarded " + address]
             await applier.delete(document)
 
@@ -358,13 +361,91 @@ async def test_what_policies_do(lab: Lab, arena: Arena, tracing: Tracing) -> Non
     await arena.clear()
 
 
+async def test_observations_have_the_fields_of_upstream(arena: Arena, tracing: Tracing) -> None:
+    """Upstream's end-to-end suite compares these fields, also where they are empty."""
+    compared = (
+        "component",
+        "componentInfo",
+        "action",
+        "pod",
+        "networkPolicy",
+        "networkPolicyRule",
+        "srcPodIP",
+    )
+
+    async def observed(name: str) -> list[str]:
+        return [
+            " ".join(step[field] for field in compared if field in step)
+            for result in (await tracing.end(name))["results"]
+            for step in result["observations"]
+        ]
+
+    for name, spec in {
+        "out": {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{}]},
+        "in": {"podSelector": {"matchLabels": {"pod": "c"}}, "policyTypes": ["Ingress"]},
+    }.items():
+        head = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy"}
+        policy: Document = {**head, "metadata": {"name": name, "namespace": "x"}, "spec": spec}
+        await arena.operate(Operation("apply", "x", name, policy))
+    assert await arena.disagreements([("TCP", 80)]) == []
+    source = next(pod.ips[0] for pod in arena.pods if pod.key == "x/a")
+    sent, allowed = (
+        f"SpoofGuard Forwarded {source}",
+        "NetworkPolicy EgressRule Forwarded K8sNetworkPolicy:x/out",
+    )
+    received, delivered = "Forwarding Received", "Forwarding Output Delivered"
+    dropped, tunneled = "NetworkPolicy IngressDefaultRule Dropped", "Forwarding Output Forwarded"
+    async with service(arena, "far", "b"), service(arena, "own", "a"):
+        for destination, expected in {
+            "x/c": [sent, allowed, dropped],
+            "10.10.1.1": [sent, allowed, delivered],
+            "service:x/far": [sent, "LB Forwarded x/b", allowed, tunneled, received, delivered],
+            "service:x/own": [sent, "LB Forwarded x/a", allowed, delivered],
+        }.items():
+            assert await observed(await tracing.begin("x/a", destination)) == expected
+    live = await tracing.begin(source, "x/c", liveTraffic=True, droppedOnly=True)
+    async with tracing.traffic("x/a", "x/c"):
+        assert await observed(live) == [received, dropped]
+    last = (await tracing.end(live))["results"][0]["observations"][-1]
+    assert last["details"] == {"networkPolicy": "K8sNetworkPolicy:x/in"}
+    await arena.clear()
+
+
+async def test_a_pod_that_sends_the_tag_is_not_captured(lab: Lab, arena: Arena, tracing: Tracing) -> None:
+    """y/a sends from node-2, which the trace does not concern, to y/b on node-1, where it runs."""
+    name = await tracing.begin("x/a", "x/c", liveTraffic=True, timeout=200)
+    words = ["ovs-ofctl", "-OOpenFlow15", "--names", "dump-flows", "br-int", "table=SpoofGuard"]
+
+    async def reserved() -> int:
+        status = (await arena.client.request("GET", TRACEFLOWS.path(name))).json().get("status") or {}
+        assert status.get("phase") not in ("Succeeded", "Failed"), status
+        tos = status.get("dataplaneTag", 0) << 2
+        dumps = (lab.run_on_node(node, words).stdout for node in lab.directory.nodes())
+        return tos if all(f"nw_tos={tos} " in dump for dump in dumps) else 0
+
+    tos = await eventually(reserved, "both nodes know the tag")
+    await eventually(showing(lab, "node-1", 1), "node-1 looks for the packet")
+    known = {pod.key: pod for pod in arena.pods}
+    client = (
+        f"import socket; s = socket.socket(); s.setsockopt(socket.SOL_IP, socket.IP_TOS, {tos}); "
+        f"s.connect(('{known['y/b'].ips[0]}', 80))"
+    )
+    line = ["nsenter", f"--net={known['y/a'].netns}", sys.executable, "-c", client]
+    await asyncio.to_thread(subprocess.run, line, check=True, timeout=60)
+    async with tracing.traffic("x/a", "x/c"):
+        assert steps(await tracing.end(name)) == [
+            "node-1 SpoofGuard Forwarded",
+            "node-1 Forwarding Delivered",
+        ]
+
+
 async def test_live_traffic_while_processes_are_killed(lab: Lab, arena: Arena, tracing: Tracing) -> None:
     """Whoever starts again goes on with the traces that run."""
     calm = await tracing.reason("x/a", "x/b", liveTraffic=True, timeout=1)
     assert calm.startswith("Traceflow timeout: no packet of a new connection that matches came within 1 s")
     traces = [
-        await tracing.begin("x/a", "x/b", liveTraffic=True, timeout=60),
-        await tracing.begin("", "x/b", liveTraffic=True, timeout=60),
+        await tracing.begin("x/a", "x/b", liveTraffic=True, timeout=240),
+        await tracing.begin("", "x/b", liveTraffic=True, timeout=240),
     ]
     killed = ("antrea-controller", "node-1/antrea-agent", "node-2/antrea-agent")
     for process in killed:
@@ -411,7 +492,7 @@ async def test_out_through_an_egress_as_antctl_draws_it(lab: Lab, arena: Arena) 
 
     home = await eventually(assigned, "a node has the address")
     pod = next(pod for pod in arena.pods if pod.name == "a" and pod.node != home)
-    words = [command("antctl"), "traceflow", "-S", pod.key, "-D", OUTSIDE[4], "-o", "drawing"]
+    words = [command("antctl"), "traceflow", "-S", pod.key, "-D", OUTSIDE[4], "-o", "drawing", "-t", "50s"]
     variables = {**os.environ, "KUBECONFIG": str(lab.kubeconfig)}
 
     async def drawn() -> str:
@@ -435,5 +516,13 @@ async def test_out_through_an_egress_as_antctl_draws_it(lab: Lab, arena: Arena) 
 Succeeded: Leaves the pod network on Node {home} with the address {address} of Egress out
 """
     )
+    tracing = Tracing(arena)
+    status = await tracing.end(await tracing.begin(pod.key, OUTSIDE[4]))
+    assert status["results"][1]["observations"][1] == {
+        "component": "Egress",
+        "action": "MarkedForSNAT",
+        "egressIP": address,
+        "details": {"egress": "out", "egressNode": home},
+    }
     left = (await arena.client.request("GET", TRACEFLOWS.path())).json()["items"]
     assert not [item for item in left if "-to-" in item["metadata"]["name"]], "antctl cleans up"

@@ -12,16 +12,17 @@ import contextlib
 import secrets
 import shutil
 import subprocess
+import sys
 import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from agent.egress.marks import Marks
-from agent.pipeline.client import ConjunctionIds, GroupNumbers
+from agent.datapath.pipeline.client import ConjunctionIds, GroupNumbers
+from agent.features.egress.marks import Marks
 from client.rest import RestClient
-from lab import apply, bootstrap
+from lab import apply, upgrade
 from lab.addressing import OUTSIDE
 from lab.handle import SUPERVISOR_TIMEOUT, Lab
 from lab.inventory import probe_between
@@ -32,9 +33,11 @@ from tests.e2e.nativeverdicts import NativeOracle
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
 from tests.e2e.test_faults import POLICIES, policy
-from tests.e2e.test_restarts import conversations, talk_policy, wait_until_up
-from tests.support.lab import print_logs
-from tests.support.release import Installation
+from tests.e2e.test_restarts import conversations, talk_policy
+from tests.support import release
+from tests.support.lab import command, print_logs
+from tests.support.patience import stretched
+from tests.support.release import COMMIT, Installation
 
 API = "crd.antrea.io/v1beta1"
 EGRESS_IP = "172.31.0.100"
@@ -147,15 +150,18 @@ class Cluster:
         self.nodes = lab.directory.nodes()
         self._installation = installation
         self._pods = 0
+        # 0.1.0 has one rule for a cluster-scoped FQDN peer. It becomes one per Namespace, with new IDs.
+        self._split_rules: set[str] = set()
 
     async def fill(self) -> None:
         await self.arena.prepare(self.nodes)
         for operation in DECIDING:
             await self.arena.operate(operation)
         await apply.apply_all(self.client, OTHERS)
-        async with asyncio.timeout(30 * self.arena.patience):
+        async with asyncio.timeout(stretched(30) * self.arena.patience):
             while await asyncio.to_thread(self._leaves_as) != EGRESS_IP:
                 await asyncio.sleep(0.1)
+        assert await self.arena.disagreements([("TCP", 80)], STARTED) == []
 
     def _leaves_as(self) -> str:
         return self.arena.prober.probe(self.outwards(), self.arena.patience).answer.strip()
@@ -166,33 +172,35 @@ class Cluster:
         return Probe(source.key, source.netns, OUTSIDE[4], 80)
 
     # -- replacing ---------------------------------------------------------------------------------
-    async def apply_manifests(self, released: bool) -> None:
-        """What `kubectl apply -k` does first, in either direction."""
-        paths = [str(path) for path in bootstrap.MANIFESTS]
-        if released:
-            told = "from lab import bootstrap; print(*bootstrap.MANIFESTS, sep='\\n')"
-            paths = self._installation.run("python", "-c", told).split()
-        await apply.apply_all(self.client, apply.read(map(Path, paths)))
+    async def restore_manifests(self) -> None:
+        """Apply the release's manifests, as a rollback does first."""
+        script = "from lab import bootstrap; print(*bootstrap.MANIFESTS, sep='\\n')"
+        paths = self._installation.run("python", "-c", script).split()
+        documents = apply.read(map(Path, paths))
+        await upgrade.remove_obsolete_webhooks(self.client, documents)
+        await apply.apply_all(self.client, documents)
 
-    async def replace(self, command: str, released: bool) -> None:
-        """One process after the other, as a rolling update does. Pods start and policies follow."""
-        change = self._installation.restore if released else self._installation.replace
-        change(command)
-        for process in [CONTROLLER] if command == CONTROLLER else [f"{node}/{AGENT}" for node in self.nodes]:
-            before = int(self.lab.process(process)["restarts"])
-            self.lab.kill(process, "SIGTERM")
-            await asyncio.to_thread(wait_until_up, self.lab, process, before)
+    async def restart(self, process: str, released: bool) -> None:
+        home = self._installation.commands.parent if released else sys.prefix
+        words = [command("antrea-lab"), "restart", "--name", self.lab.name, process, "--from", home]
+        await asyncio.to_thread(subprocess.run, words, check=True)
+
+    async def replace(self, program: str, released: bool) -> None:
+        """Replace processes one by one, as a rolling update does. Then start Pods and change policies."""
+        for process in [CONTROLLER] if program == CONTROLLER else [f"{node}/{AGENT}" for node in self.nodes]:
+            await self.restart(process, released)
             await self._start_pods()
             pid = self.lab.process(process)["pid"]
             assert self._installation.runs(pid) == released, f"{process} is of the other version"
         await self._change_policies()
+        self._split_rules |= {key.partition("/@")[0] for key in await self.numbers() if "/@" in key}
 
     async def _start_pods(self) -> None:
         """On each node: an agent gives a pod its network once its policies are in force."""
         self._pods += 1
         names = {f"default/late-{self._pods}-{node}": node for node in self.nodes}
         await apply.apply_all(self.client, [pod(name, node=node) for name, node in names.items()])
-        await self.lab.wait_pods_ready(self.client, names, timeout=60 * self.arena.patience)
+        await self.lab.wait_pods_ready(self.client, names, timeout=stretched(60) * self.arena.patience)
 
     async def _change_policies(self) -> None:
         """One that was there is changed, one is new, another one goes."""
@@ -240,7 +248,8 @@ class Cluster:
         for stream in [*denied, leaving]:
             stream.stop()
         after = await self.numbers()
-        assert {key: after.get(key) for key in numbers} == numbers
+        changed = [key for key in numbers.keys() - self._split_rules if after.get(key) != numbers[key]]
+        assert not changed, f"{changed} changed; new: {sorted(after.keys() - numbers.keys())}"
         assert [str(stream.probe) for stream in denied if stream.leaks()] == []
         assert min(len(stream.results()) for stream in denied) > 0
         assert {result.answer.strip() for result in leaving.results() if result.allowed} == {EGRESS_IP}
@@ -280,14 +289,15 @@ def _until_up(lab: Lab) -> None:
 
 @contextlib.asynccontextmanager
 async def released_cluster(
-    directory: Path, datapath: str = "userspace", patience: float = 1.0
+    directory: Path, datapath: str = "userspace", patience: float = 1.0, commit: str = COMMIT
 ) -> AsyncIterator[Cluster]:
     """A cluster of two nodes, brought up by the released version."""
-    installation = Installation(directory)
+    installation = Installation(directory, release.source(commit))
     lab = Lab(f"upgrade-{secrets.token_hex(2)}")
     failed = True
     try:
         options = ["--name", lab.name, "--nodes", "2", "--datapath", datapath]
+        options += [] if commit == COMMIT else ["--flows"]
         try:
             await asyncio.to_thread(installation.run, "antrea-lab", "up", *options, timeout=300.0)
         except subprocess.CalledProcessError:

@@ -122,8 +122,10 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 def lab() -> Iterator[Lab]:
     """Two nodes on the kernel datapath, in both families; one lab for all tests."""
     gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True, "L7NetworkPolicy": True}
+    gates |= {"PacketCapture": True}
     gates |= {"FlowExporter": True, "L7FlowExporter": True}  # idle until a test names a destination
     gates |= {"ExternalNode": True}
+    gates |= {"TrafficControl": True, "NodeLatencyMonitor": True}
     with running_lab(
         "kernel",
         nodes=2,

@@ -8,6 +8,7 @@ and capabilities of its specification. The node's /run is mounted noexec, as sys
 from __future__ import annotations
 
 import base64
+import re
 import shlex
 import shutil
 import subprocess
@@ -26,8 +27,6 @@ from tests.deploy import image
 from tests.kernel.encrypted import PATIENCE, Cluster
 from tests.kubernetes import binaries
 
-# Those of CRI-O, which gives fewer than containerd.
-CAPABILITIES = "chown dac_override fsetid fowner setgid setuid setpcap net_bind_service kill"
 TOKEN = {"name": "token", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount", "readOnly": True}
 
 Document = dict[str, Any]
@@ -108,7 +107,7 @@ class Pod:
         name, below = mount["name"], mount.get("subPath", "")
         volume = self._sources.get(name, self._directory / name)
         source = self._sources.get(f"{name}/{below}", volume / below)
-        target = mount["mountPath"].lstrip("/")
+        target = re.sub("^/var/run", "/run", mount["mountPath"]).lstrip("/")  # the image's link is absolute
         options = "rbind" + ",ro" * mount.get("readOnly", False) + ",noexec" * ("var-run" in name)
         make = f"touch {target}" if source.is_file() else f"mkdir -p {source} {target}"
         return f"{make}; mount -o {options} {source} {target}"
@@ -116,7 +115,8 @@ class Pod:
     def _inside(self, container: Document, words: list[str]) -> list[str]:
         context = container["securityContext"]
         if not context.get("privileged"):
-            kept = ",+".join([*CAPABILITIES.split(), *map(str.lower, context["capabilities"]["add"])])
+            assert context["capabilities"]["drop"] == ["ALL"]
+            kept = ",+".join(map(str.lower, context["capabilities"]["add"]))
             words = ["setpriv", f"--bounding-set=-all,+{kept}", *words]
         environment = [
             "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
@@ -140,7 +140,7 @@ class Pod:
 def agent_pod(cluster: Cluster, node: str, overlay: str) -> Iterator[Pod]:
     """The node's pods stay; its session keys go, so that only the containers' own can carry packets."""
     if not image.UNPACKED.exists():
-        pytest.skip("the container image is not built: `tools/setup --kubernetes` fetches its parts")
+        pytest.skip("the container image is not built: `tools/setup --kubernetes` installs buildah")
     with ExitStack() as stack:
         for name in ("antrea-agent", "antrea-ipsec", "ovs-vswitchd", "ovsdb-server"):
             cluster.lab.stop_process(f"{node}/{name}")

@@ -13,11 +13,14 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from apis.antrea.packetcaptures import STARTED
+from client.resources import PACKET_CAPTURES
 from lab.inventory import LabPod
 from lab.pods import pod
 from lab.probing import Probe
 from tests.e2e.runner import Arena
 from tests.e2e.test_faults import policy
+from tests.e2e.test_packetcapture import Shop, peer
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.kernel
@@ -50,6 +53,20 @@ async def test_the_flows_are_in_the_kernel(arena: Arena) -> None:
         assert "ct(zone=65520" in on_node(arena, node, "ovs-dpctl", "dump-flows")
 
 
+async def test_a_capture_sees_both_directions_at_a_port_of_the_kernel(arena: Arena) -> None:
+    shop = Shop(arena.lab, arena.client, {each.key: each for each in arena.pods})
+    packet = {"transportHeader": {"udp": {"dstPort": 4444}}}
+    await shop.create("sent", 1, source=peer("a", "x"), destination={}, packet=packet)
+    await shop.create("received", 1, source={}, destination=peer("c", "x"), packet=packet)
+    for name in ("sent", "received"):
+        await shop.wait(name, STARTED)
+    shop.send(3, b"hello", "x/a", "x/c")
+    for name in ("sent", "received"):
+        await shop.wait(name)
+        assert (await shop.download(name)).count(b"hello") == 1
+        await arena.client.delete(PACKET_CAPTURES.path(name))
+
+
 async def test_sctp_connections_have_ports(arena: Arena) -> None:
     """One allowed port opens no other, also once packets have passed."""
     node = arena.lab.directory.nodes()[0]
@@ -60,7 +77,7 @@ async def test_sctp_connections_have_ports(arena: Arena) -> None:
         await arena.operate(allowed)
         sources = [one for one in arena.pods if one.key in ("x/a", "y/a")]  # of this node and the other
 
-        async def answers(port: int) -> dict[str, bool]:
+        async def answers(port: int, timeout: float = 1.0) -> dict[str, bool]:
             found = {}
             for source in sources:
                 for version in arena.families:
@@ -68,14 +85,14 @@ async def test_sctp_connections_have_ports(arena: Arena) -> None:
                     address = target.ip(version)
                     assert address is not None
                     probe = Probe(source.key, source.netns, address, port, "SCTP", expect=target.key)
-                    found[str(probe)] = (await asyncio.to_thread(arena.prober.probe, probe, 1.0)).allowed
+                    found[str(probe)] = (await asyncio.to_thread(arena.prober.probe, probe, timeout)).allowed
             return found
 
         deadline = time.monotonic() + PATIENCE
         while any((await answers(81)).values()) and time.monotonic() < deadline:
             await asyncio.sleep(0.1)  # the policy is on its way
         for _ in range(2):
-            assert set((await answers(80)).values()) == {True}
+            assert set((await answers(80, 5.0)).values()) == {True}
             dump = on_node(arena, node, "ovs-dpctl", "dump-conntrack").splitlines()  # they live for 3 seconds
             assert set((await answers(81)).values()) == {False}
             connections = [
@@ -131,8 +148,7 @@ def arriving(source: LabPod, target: LabPod, frames: Mapping[str, bytes]) -> set
     seen: set[str] = set()
     with receiver, sender:
         receiver.settimeout(0.1)
-        deadline = time.monotonic() + 2.0
-        while time.monotonic() < deadline:
+        for _ in range(20):  # rounds, because a stall of the guest could use up a time limit
             for frame in frames.values():
                 sender.send(frame)
             try:

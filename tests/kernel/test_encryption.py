@@ -12,26 +12,35 @@ import signal
 import socket
 import subprocess
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
-from agent.ipsec.ports import port_name
-from agent.nodes.objects import WIREGUARD_ANNOTATION
+from agent.core.nodes.objects import WIREGUARD_ANNOTATION
+from agent.features.encryption.ipsec.ports import port_name
+from agent.net.wellknown import FLOWTABLE
 from client.resources import CONFIG_MAPS, EGRESSES, EXTERNAL_IP_POOLS, NODES, SECRETS
 from lab import apply
 from lab.addressing import OUTSIDE
 from lab.bootstrap import kubeadm_config
 from lab.inventory import LabPod
+from runtime import yamlwriting
+from tests.deploy import monitoring
+from tests.docs.reader import LabReader
+from tests.e2e.flowlab import collecting
 from tests.e2e.test_egress import pool_and_egress
-from tests.kernel import containers, encrypted
+from tests.kernel import accelerated, containers, encrypted
 from tests.kernel.encrypted import PATIENCE, Cluster, answers, connect, reaches, until
 from tests.support.lab import command, print_logs
+from tests.support.multicast import Host, delivers_once, new_group, reach
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 
 PSK_IN_GRE: dict[str, Any] = {"tunnelType": "gre", "ipsec": {"authenticationMode": "psk"}}
-WIREGUARD: dict[str, Any] = {"trafficEncryptionMode": "wireGuard"}
+MULTICAST: dict[str, Any] = {"multicast": {"enable": True}}
+WIREGUARD: dict[str, Any] = {"trafficEncryptionMode": "wireGuard", **MULTICAST}
 
 
 @pytest.fixture(scope="module")
@@ -56,6 +65,15 @@ def carries_whole_packets(cluster: Cluster, kind: str, *pods: LabPod) -> None:
         with connect(pods[0] if pods else cluster.a, address) as connection:
             assert answers(connection)
     assert cluster.underlay.seen() == {kind}
+
+
+def encrypts_multicast(cluster: Cluster) -> None:
+    sender, group = Host.of(cluster.a), new_group()
+    with Host.of(cluster.b).join(group) as receiver:
+        delivers_once(sender, receiver)
+        sender.send(group, encrypted.SECRET)
+        assert (encrypted.SECRET, sender.ip) in reach(sender, receiver)
+    assert "readable" not in cluster.underlay.seen()
 
 
 def leaves_by_egress(cluster: Cluster) -> None:
@@ -124,6 +142,7 @@ def test_a_connection_outlives_new_certificates(cluster: Cluster) -> None:
         cluster.established()
         assert answers(connection)
     assert cluster.metric("node-1", "ipsec_certificate_expiration_seconds") > end
+    assert monitoring.used_metrics("ipsec") == {"antrea_agent_ipsec_certificate_expiration_seconds"}
 
 
 def test_a_connection_outlives_charon_vswitchd_and_the_agent(cluster: Cluster) -> None:
@@ -226,8 +245,9 @@ def test_an_agent_that_finds_no_pod_ranges_ends_and_lets_no_pod_out(cluster: Clu
 
 @pytest.mark.soak
 def test_esp_in_udp_with_vxlan(cluster: Cluster) -> None:
-    cluster.configure(tunnelType="vxlan", ipsec={"udpEncapsulation": True})
+    cluster.configure(tunnelType="vxlan", ipsec={"udpEncapsulation": True}, **MULTICAST)
     carries_whole_packets(cluster, "ESP in UDP")
+    encrypts_multicast(cluster)
     printed = check_installation(cluster)
     assert "Test ipsec passed: all 2 Nodes are encrypted with one another" in printed
     assert "Test wireguard was skipped: no Node uses WireGuard" in printed
@@ -245,6 +265,7 @@ def test_wireguard_and_a_peer_without_it(cluster: Cluster) -> None:
     until(lambda: cluster.dropped("node-1", "no_key"))
     assert port_name("node-2") not in cluster.run("node-1", "ovs-vsctl list-ports br-int")
     assert "reqid" not in cluster.run("node-1", "ip xfrm policy")
+    encrypts_multicast(cluster)
     leaves_by_egress(cluster)
 
 
@@ -273,9 +294,49 @@ def test_the_containers_of_the_overlay_wireguard(cluster: Cluster) -> None:
 
 
 def test_switched_off_nothing_stays_and_the_listener_reads_along(shared: Cluster) -> None:
-    """The last one: it leaves the lab readable."""
+    """It leaves the lab readable."""
     cluster = shared
-    cluster.configure(trafficEncryptionMode="none")
+    cluster.configure(trafficEncryptionMode="none", **MULTICAST)
     until(lambda: reaches(cluster.a, cluster.b.ips[0]) and not cluster.condition("node-1"))
     assert "antrea-wg0" not in cluster.run("node-1", "ip link")
     assert "readable" in cluster.underlay.seen()
+    a, b, outside, group = Host.of(cluster.a), Host.of(cluster.b), Host.outside(cluster.lab), new_group()
+    with b.join(group) as pod, outside.join(group) as host:
+        assert delivers_once(a, pod, host) == [a.ip, "172.31.0.1"]
+        assert delivers_once(outside, pod) == [outside.ip]
+        for receiver in (pod, host):
+            reach(a, receiver, size=4000)
+
+
+def test_a_flowtable_bypasses_neither_policies_nor_flow_export_nor_the_guard(
+    shared: Cluster, tmp_path: Path
+) -> None:
+    """The last test: it leaves node-1 without an agent."""
+    cluster, lab = shared, shared.lab
+    with collecting(lab) as collector:
+        cluster.configure(**accelerated.settings(collector))
+        with accelerated.offloaded_connections(cluster) as connections:
+            LabReader(tmp_path, lab).follow("host-network.md")
+            for connection in connections:
+                accelerated.check_forward_hook_is_skipped(cluster, connection)
+                accelerated.check_all_packets_are_exported(collector, connection)
+            accelerated.check_policies_apply(cluster)
+    cluster.run("node-1", f"nft delete table {FLOWTABLE}")  # the agent restores it
+    with (
+        accelerated.offloaded_connections(cluster),
+        connect(cluster.a, cluster.b.ips[0], socket.SOCK_DGRAM) as stream,
+    ):
+        # Without Pod ranges, an agent with encryption exits before it changes a flow. Only its guard is left.
+        cluster.api(lambda client: client.delete(CONFIG_MAPS.path("kubeadm-config", "kube-system")))
+        lab.stop_process("node-1/antrea-agent", 0.0)
+        (lab.directory.node("node-1").run / "pod-ranges.json").unlink()
+        config = lab.directory.node("node-1").agent_config
+        encrypting = {"trafficEncapMode": "encap", "trafficEncryptionMode": "wireGuard"}
+        config.write_text(yamlwriting.dump(yaml.safe_load(config.read_text()) | encrypting))
+        until(lambda: accelerated.is_offloaded(cluster, stream))
+        agent = [command("antrea-agent"), "--config", str(config), "--log_dir", str(tmp_path)]
+        assert "set podCIDRs" in lab.run_on_node("node-1", agent, PATIENCE, check=False).stderr
+        assert not accelerated.has_flowtable(cluster, "node-1")
+        stream.settimeout(1.0)
+        with pytest.raises(TimeoutError):
+            accelerated.answers(stream)

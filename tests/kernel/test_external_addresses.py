@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from agent.egress.model import LocalIP, Subnet
-from agent.packets.neighbors import announcement
+from agent.features.egress.model import LocalIP, Subnet
+from agent.net.neighbors import announcement
 from tests.agent.hostips.segment import (
     Ear,
     Segment,

@@ -9,9 +9,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from agent.flowexport import kernel
-from agent.nodes import conntrack
-from agent.pipeline import registers as r
+from agent.datapath.pipeline import registers as r
+from agent.features.flowexport import kernel
+from agent.host import conntrack
+from agent.host.netlink_framing import Attributes, attribute
 from lab.handle import Lab
 from tests.e2e import test_flow_export as shared
 from tests.e2e.flowlab import Collector
@@ -41,9 +42,9 @@ def test_a_packet_wakes_its_connection_and_is_counted_once(
 ) -> None:
     a, b, c = (world.pods[name] for name in "abc")
 
-    def entry(client: socket.socket) -> conntrack.Attributes:
+    def entry(client: socket.socket) -> Attributes:
         version = 4 if client.family == socket.AF_INET else 6
-        port = conntrack.attribute(conntrack.SOURCE_PORT, client.getsockname()[1].to_bytes(2))
+        port = attribute(conntrack.SOURCE_PORT, client.getsockname()[1].to_bytes(2))
         with inside(str(lab.node_netns("node-1"))):
             found = conntrack.connections(version, [port])
         (one,) = (one for one in found if one.get(conntrack.ZONE) == r.ZONE[version].to_bytes(2))

@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from agent.model import Action, ServicePort
-from agent.nodepolicies.enforcement import remove_table
+from agent.core.nodepolicies.enforcement import remove_table
+from agent.net.model import Action, ServicePort
 from tests.agent.hostips.segment import Segment, addresses_of, eventually, node_config, wanted
 from tests.agent.nodepolicies.test_packets import enforce, into, of
 from tests.agent.policies.support import Datapath

@@ -19,6 +19,9 @@ from tests.agent.pipeline.test_native_packets import (  # noqa: F401
     test_the_baseline_tier_decides_behind_kubernetes_policies,
     test_the_first_rule_that_holds_decides,
 )
+from tests.agent.pipeline.test_packets import (
+    test_a_reply_to_a_denied_packet_is_checked_as_a_new_connection,  # noqa: F401
+)
 from tests.support.podnet import PodNet
 
 pytestmark = pytest.mark.kernel

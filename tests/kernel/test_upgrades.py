@@ -19,7 +19,7 @@ from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
 from tests.e2e.test_faults import policy
 from tests.e2e.test_restarts import conversations
-from tests.kernel.test_restarts import denied_streams, enforce_policies
+from tests.kernel.test_restarts import denied_streams, enforce_policies, start_vswitchd
 from tests.support import release
 from tests.support.lab import print_logs, running_lab
 
@@ -30,6 +30,7 @@ pytestmark = [
 ]
 PRESENT = Path(sys.executable).parents[1]
 PATIENCE = 8.0  # two labs share the guest's only processor
+INTERVAL = 0.1  # seconds between the messages of a connection
 CLOSING = policy("z", "closing", podSelector={}, policyTypes=["Ingress"])
 OPENING = Operation("delete", "z", "closing", CLOSING.manifest)
 
@@ -50,21 +51,21 @@ async def arena(lab: Lab) -> AsyncIterator[Arena]:
             yield made
 
 
-def replace(lab: Lab, node: str, environment: Path) -> None:
-    """As the agent's Pod is replaced: first all of the old one ends."""
+def replace(lab: Lab, node: str, environment: Path) -> float:
+    """Replace the agent and Open vSwitch, like a new Pod. Return how long ovs-vswitchd took to start."""
     agent, switch = f"{node}/antrea-agent", f"{node}/ovs-vswitchd"
     lab.stop_process(agent)
     lab.stop_process(switch)
-    lab.start_process(switch)
+    starting = start_vswitchd(lab, node)
     lab.replace_process(agent, environment)
+    return starting
 
 
 async def test_neither_an_upgrade_nor_the_way_back_breaks_a_connection(
     arena: Arena, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # An agent that starts has the processor: what waits meanwhile must fit into a socket.
-    monkeypatch.setenv("ECHO_INTERVAL", "0.1")
-    monkeypatch.setenv("ECHO_PATIENCE", "10")
+    monkeypatch.setenv("ECHO_INTERVAL", str(INTERVAL))
     lab, nodes = arena.lab, arena.lab.directory.nodes()
     released = tmp_path / "released"
     installation = release.Installation(released)
@@ -72,20 +73,22 @@ async def test_neither_an_upgrade_nor_the_way_back_breaks_a_connection(
     denied = denied_streams(arena, nodes[0])
     try:
         for environment in (released, PRESENT):
+            starting = 0.0  # tunnelled packets can be lost while ovs-vswitchd starts
             with conversations(arena) as talking:
                 for node, change in zip(nodes, (CLOSING, OPENING), strict=True):
-                    await asyncio.to_thread(replace, lab, node, environment)
+                    starting += await asyncio.to_thread(replace, lab, node, environment)
                     await arena.operate(change)
                     assert await arena.disagreements([("TCP", 80)]) == []
                     pid = lab.process(f"{node}/antrea-agent")["pid"]
                     assert installation.runs(pid) == (environment == released)
                 found = await asyncio.to_thread(lambda: [(each.name, each.end()) for each in talking])
             for name, counted in found:
-                print(environment.name, name, counted)
+                print(environment.name, name, counted, f"{starting=:.1f}")
                 if name.endswith("tcp"):
                     assert counted["echoed"] == counted["sent"], f"{name} broke: {counted}"
                 else:
-                    assert counted["echoed"] > 0.9 * counted["sent"], f"{name} lost datagrams: {counted}"
+                    expected = counted["sent"] - starting / INTERVAL
+                    assert counted["echoed"] > 0.9 * expected, f"{name} lost datagrams: {counted}"
         for stream in denied:
             stream.stop()
         assert [str(stream.probe) for stream in denied if stream.leaks()] == []
@@ -93,3 +96,28 @@ async def test_neither_an_upgrade_nor_the_way_back_breaks_a_connection(
     except BaseException:
         print_logs(lab, 60)
         raise
+
+
+def test_clean_node_removes_the_kernel_datapath(lab: Lab, tmp_path: Path) -> None:
+    """This is the node's part of `antctl uninstall`. It is last because the node is unusable afterwards."""
+    node = lab.directory.nodes()[0]
+
+    def shell(script: str) -> str:
+        return lab.run_on_node(node, ["sh", "-ec", script], timeout=300).stdout
+
+    lab.stop_process(f"{node}/antrea-agent")
+    lab.stop_process(f"{node}/ovs-vswitchd")
+    shell("ip link show antrea-egress0 || ip link add antrea-egress0 type dummy")
+    shell("ip rule add fwmark 1 table 101; ip route add default dev lo table 101")  # as for an Egress subnet
+    shell("ip route add 10.99.0.0/24 dev eth0 proto 97")  # as for noEncap
+    shell("ip rule add fwmark 2 table 200; nft add table inet firewall")
+    show = "ip -brief link; ip rule; ip route show table all; nft list tables"
+    own = ["antrea", "ovs-system", "genev_sys_6081", "proto 97", "lookup 101", "table 101"]
+    foreign = ["eth0", "lookup 200", "inet firewall"]
+    before = shell(show)
+    assert [each for each in own + foreign if each not in before] == []
+
+    shell(f"{sys.executable} -m agent.container.clean_node --host={tmp_path} --device=br-int")
+    after = shell(show)
+    assert [each for each in own + foreign if each in after] == foreign
+    shell("ip link add other up type geneve external dstport 6081")

@@ -24,6 +24,22 @@ _TIME = re.compile(r"20\d\d-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 # Lines that upstream does not have: where a command works that does not work here; that a list is empty.
 ELSEWHERE = re.compile(r"^(Only in .*: kubectl exec .*|No \w+ found\.)\n", re.MULTILINE)
 
+# Cases that follow kubectl instead of upstream: the exit status, and a pattern for the output.
+LIKE_KUBECTL: dict[str, tuple[int, str]] = {
+    **dict.fromkeys(
+        (
+            *(
+                f"{mode}-get-unavailable-{name}"
+                for mode in "rc"
+                for name in ("podinterface", "ovsflows", "memberlist", "bgppolicy", "foo")
+            ),
+            *("c-upgrade-in-pod", "c-mc-in-pod", "fa-mode-networkpolicy"),
+        ),
+        (1, r'^Error: unknown command "\S+" for "antctl (get|upgrade|mc)"\n'),
+    ),
+    **{f"{mode}-np-agent-flag": (0, r"^NAME .*\n(.*NetworkPolicy:data/.*\n)+$") for mode in "rc"},
+}
+
 Case = dict[str, Any]
 
 

@@ -33,9 +33,11 @@ from client.rest import RestClient
 from lab.ports import reserve
 from tests.kubernetes import binaries
 from tests.kubernetes.keys import Keys
+from tests.support.patience import stretched
 
 SERVER_NAMES = ("localhost", "127.0.0.1", "kubernetes", "kubernetes.default", "kubernetes.default.svc")
 PATIENCE = 60.0  # seconds for a process to get ready on a machine that is busy
+TOKEN_SECONDS = 30 * 86400  # the default of an hour would end long watch checks and benchmarks
 
 # What a cluster without nodes needs of the controller manager.
 CONTROLLERS = (
@@ -87,6 +89,10 @@ class Cluster:
         return f"https://127.0.0.1:{self.port}"
 
     # -- processes ---------------------------------------------------------------------------------------
+    @property
+    def etcd_url(self) -> str:
+        return f"http://127.0.0.1:{self._etcd_port}"
+
     async def start(self) -> None:
         """Everything up and ready. Raises binaries.Unavailable, or AssertionError with the end of a log."""
         paths = {name: await asyncio.to_thread(binaries.require, name) for name in ("etcd", *binaries.BUILT)}
@@ -182,7 +188,7 @@ class Cluster:
         )  # fmt: skip
 
     async def _until_ready(self) -> None:
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + stretched(PATIENCE)
         while True:
             try:
                 await self.kube.get("/readyz", accept="*/*")
@@ -196,7 +202,7 @@ class Cluster:
             await asyncio.sleep(0.05)
 
     async def _until_found(self, path: str) -> None:
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + stretched(PATIENCE)
         while True:
             try:
                 await self.kube.get(path)
@@ -222,19 +228,20 @@ class Cluster:
         """A kubeconfig with a client certificate for somebody."""
         return self.keys.user(path or self.directory / f"{name}.kubeconfig", name, groups)
 
-    async def token(self, namespace: str, name: str, audiences: Sequence[str] = ()) -> str:
-        """A ServiceAccount's token, good for an hour."""
+    async def token(self, namespace: str, name: str, audiences: Sequence[str] = (), pod: str = "") -> str:
+        """A ServiceAccount's token. With ``pod`` it is bound to that Pod."""
+        bound = {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": pod}} if pod else {}
         request = {
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenRequest",
-            "spec": {"audiences": list(audiences)},
+            "spec": {"audiences": list(audiences), "expirationSeconds": TOKEN_SECONDS, **bound},
         }
         answer = await self.kube.create(SERVICE_ACCOUNTS.path(name, namespace, "token"), request)
         return str(msgspec.json.decode(answer)["status"]["token"])
 
-    async def account(self, name: str, namespace: str = "kube-system") -> Path:
+    async def account(self, name: str, namespace: str = "kube-system", pod: str = "") -> Path:
         """A kubeconfig with the token of a ServiceAccount."""
-        token = await self.token(namespace, name)
+        token = await self.token(namespace, name, pod=pod)
         return self.keys.kubeconfig(self.directory / f"account-{name}.kubeconfig", {"token": token})
 
     async def get(self, path: str, **query: str) -> Any:

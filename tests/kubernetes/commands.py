@@ -88,6 +88,7 @@ REFUSED: list[tuple[str, str]] = [
     ("explain addressgroups.nope", r'field "nope" does not exist'),
     ("get --raw /apis/controlplane.antrea.io/v1beta2/nope", r"\(NotFound\): the server could not find the requested resource"),
     ("get --raw /apis/controlplane.antrea.io/v1beta2/addressgroups?limit=x", r'strconv.ParseInt: parsing "x": invalid syntax'),
+    ("get --raw /apis/controlplane.antrea.io/v1beta2/clustergroupmembers/a?limit=--1", r'parsing "--1": invalid syntax'),
     (f"get {POLICIES} --as=nobody", r'\(Forbidden\): networkpolicies.controlplane.antrea.io is forbidden: User "nobody" cannot list'),
     ("get supportbundles nope", r'\(NotFound\): supportBundle.system.antrea.io "nope" not found'),
 ]  # fmt: skip

@@ -25,24 +25,32 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from agent.nodes.objects import TRANSPORT_ANNOTATION
+from agent.core.cni.errors import CNIError
+from agent.core.cni.offline import OfflineGate
+from agent.core.nodes.objects import TRANSPORT_ANNOTATION
+from agent.core.policies.readiness import PolicyReadiness
+from client import kubeconfig
 from client.errors import ApiError
 from client.resources import (
     AGENT_INFOS,
     CONFIG_MAPS,
     CONTROLLER_INFOS,
+    GATEWAYS,
     NODES,
     PODS,
     SECRETS,
     SUPPORT_BUNDLE_COLLECTIONS,
     TIERS,
 )
+from client.rest import RestClient
 from tests.docs.pages import code
 from tests.kubernetes.cluster import CONTROLLERS, Cluster
 from tests.kubernetes.external_node import Server
 from tests.kubernetes.flow_aggregator import aggregate
+from tests.kubernetes.ip_pools import allocate_from_pool
 from tests.kubernetes.kubelet import Kubelet
 from tests.kubernetes.ordinary_pods import OrdinaryPods, cni
+from tests.kubernetes.packet_capture import capture
 from tests.support.fileserver import documented, file_server
 from tests.support.patience import stretched
 
@@ -69,8 +77,12 @@ GATES = (
 SETTINGS = {
     # Some rights of agent and controller are for these features alone.
     "antrea-agent.conf": "ovsDatapathType: netdev\nnodePortLocal: {enable: true}\n"
-    + GATES.replace("{", "{FlowExporter: true, L7FlowExporter: true, "),
-    "antrea-controller.conf": GATES.replace("{", "{ExternalNode: true, "),
+    + "multicluster: {enableGateway: true, enableStretchedNetworkPolicy: true}\n"
+    + GATES.replace("{", "{PacketCapture: true, FlowExporter: true, L7FlowExporter: true, ").replace(
+        "{", "{TrafficControl: true, NodeLatencyMonitor: true, Multicluster: true, "
+    ),
+    "antrea-controller.conf": "multicluster: {enableStretchedNetworkPolicy: true}\n"
+    + GATES.replace("{", "{AntreaIPAM: true, ExternalNode: true, Multicluster: true, "),
 }
 
 POLICY = """\
@@ -251,6 +263,7 @@ class Scenario:
         self.result["applied"] = [line for line in first.splitlines() if not line.endswith(" unchanged")]
         again = self.cluster.kubectl("apply", "-k", str(ROOT / "deploy")).stdout
         self.result["applied again"] = again.splitlines()
+        self.cluster.kubectl("apply", "-k", str(ROOT / "openapi" / "multicluster" / "member"))
         await self.configure()
         controller = await self.started("antrea-controller")
         await self.served(controller)
@@ -258,12 +271,17 @@ class Scenario:
         await self.reported()
         await self.announced()
         await self.enforced()
+        await self.gated()
         await self.admitted()
         await self.told_what_became_of_it()
         await self.given_addresses()
+        await allocate_from_pool(self)
         await self.reachable_at_the_node()
         await self.collected()
+        await capture(self)
         await self.older_agents()
+        await self.latency()
+        await self.gateway()
         await self.antctl()
         await asyncio.gather(self.checked(), Server(self).join())
         await asyncio.gather(self.renewed(), aggregate(self))
@@ -387,6 +405,22 @@ class Scenario:
 
         await self.eventually(dropped, "the policy isolates the Pod in Open vSwitch")
 
+    async def gated(self) -> None:
+        """The agent's role is enough to decide about a new Pod while no controller is reachable."""
+        async with RestClient(
+            await kubeconfig.load(str(await self.cluster.account("antrea-agent")))
+        ) as client:
+            gate = OfflineGate(client, "kube-system", PolicyReadiness(lambda: False, lambda: True))
+
+            async def waits() -> bool:
+                try:
+                    await gate.check("default", "web", "")
+                except CNIError as error:
+                    return "a network policy selects it" in str(error)
+                return False
+
+            await self.eventually(waits, "the isolated Pod would wait for a controller")
+
     async def admitted(self) -> None:
         """Writes about which webhooks ask the cluster."""
         refused = []
@@ -482,6 +516,27 @@ class Scenario:
             path = f"/apis/{api}/{resource}"
             self.cluster.kubectl("create", "--raw", path, "-f", "-", input=text, kubeconfig=account)
 
+    async def latency(self) -> None:
+        monitor = {"apiVersion": "crd.antrea.io/v1alpha1", "kind": "NodeLatencyMonitor", "spec": {}}
+        self.cluster.kubectl(
+            "create", "-f", "-", input=json.dumps(monitor | {"metadata": {"name": "default"}})
+        )
+
+        async def reported() -> bool:
+            return self.cluster.kubectl("get", "nodelatencystats", NODE, check=False).returncode == 0
+
+        await self.eventually(reported, "the agent has reported latencies")
+
+    async def gateway(self) -> None:
+        gateway = {"apiVersion": "multicluster.crd.antrea.io/v1alpha1", "kind": "Gateway"}
+        fields = {"metadata": {"name": NODE}, "gatewayIP": ADDRESS, "internalIP": ADDRESS}
+        await self.cluster.kube.create(GATEWAYS.path(namespace="kube-system"), gateway | fields)
+
+        async def reported() -> Any:
+            return (await self.cluster.get(GATEWAYS.path(NODE, "kube-system")))["metadata"].get("annotations")
+
+        await self.eventually(reported, "the agent has reported on its Gateway")
+
     async def antctl(self) -> None:
         answer = self.cluster.kubectl("get", "networkpolicies.controlplane.antrea.io", "-o", "json").stdout
         self.result["policies"] = [item["sourceRef"]["name"] for item in json.loads(answer)["items"]]
@@ -517,9 +572,11 @@ class Scenario:
         words = ("traceflow", "-S", "default/web", "-D", "10.88.0.254", "-o", "drawing")
         self.result["antctl traceflow"] = {}
         for component in ("antrea-agent", "antrea-controller"):
+            pods = await self.cluster.get(PODS.path(), labelSelector=f"component={component}")
+            pod = pods["items"][0]["metadata"]["name"]
             variables = {
-                "POD_NAME": f"{component}-x", "PATH": "/usr/bin:/bin",
-                "KUBECONFIG": str(await self.cluster.account(component)),
+                "POD_NAME": pod, "NODE_NAME": NODE, "PATH": "/usr/bin:/bin",
+                "KUBECONFIG": str(await self.cluster.account(component, pod=pod)),
             }  # fmt: skip
             printed = await asyncio.to_thread(sh, sys.executable, "-m", "antctl.main", *words, env=variables)
             self.result["antctl traceflow"][component] = printed.splitlines()[-1]

@@ -29,6 +29,8 @@ async def aggregate(scenario: Scenario) -> None:
     from tests.kubernetes.deployed import fetch
 
     cluster, result = scenario.cluster, scenario.result
+    # Older controllers do not create this ConfigMap. The aggregator then needs the UID of kube-system.
+    await cluster.kube.delete(CONFIG_MAPS.path("antrea-cluster-identity", "kube-system"))
 
     async def kubectl(words: str, *more: str) -> str:
         return (await asyncio.to_thread(cluster.kubectl, *words.split(), *more)).stdout
@@ -101,3 +103,11 @@ async def aggregate(scenario: Scenario) -> None:
     result[f"{NAME} rules"] = [rule for role in roles["items"] for rule in role["rules"]]
     result[f"{NAME} forbidden"] = cluster.forbidden(USER)
     result[f"{NAME} used"] = scenario.used(USER)
+
+    async def unregistered() -> bool:
+        return "flow.antrea.io" not in await kubectl("get apiservices -o name")
+
+    # No namespace controller runs here, so the test deletes the Service in its place.
+    await kubectl(f"delete namespace {NAME} --wait=false")
+    await kubectl(f"delete service {NAME} -n {NAME}")
+    await scenario.eventually(unregistered, "the controller deletes the aggregator's APIService")

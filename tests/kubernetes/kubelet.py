@@ -104,7 +104,8 @@ class Kubelet:
         context = container.get("securityContext", {})
         if context.get("readOnlyRootFilesystem"):
             script.append(f"mount -o remount,ro {root}")
-        drop = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"]
+        added = "".join(f",+{name.lower()}" for name in context.get("capabilities", {}).get("add", ()))
+        drop = ["setpriv", f"--bounding-set=-all{added}", "--inh-caps=-all"]
         dropped = "ALL" in context.get("capabilities", {}).get("drop", ())
         words = [*(drop if dropped else []), *container["command"], *container.get("args", ())]
         environment = [f"{key}={value}" for key, value in (await self._environment(pod, container)).items()]
@@ -199,7 +200,9 @@ class Kubelet:
         folder = self.directory / "tokens" / pod["metadata"]["name"]
         folder.mkdir(parents=True, exist_ok=True)
         namespace, account = pod["metadata"]["namespace"], pod["spec"]["serviceAccountName"]
-        (folder / "token").write_text(await self.cluster.token(namespace, account))
+        (folder / "token").write_text(
+            await self.cluster.token(namespace, account, pod=pod["metadata"]["name"])
+        )
         (folder / "namespace").write_text(namespace)
         (folder / "ca.crt").write_bytes((self.cluster.pki / "ca.crt").read_bytes())
         return folder

@@ -10,7 +10,7 @@ import asyncio
 import base64
 import os
 import shutil
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Any
 
@@ -25,7 +25,7 @@ _ALL = {
     "key": base64.b64encode(b"/registry/").decode(),
     "range_end": base64.b64encode(b"/registry0").decode(),
 }
-_AT_ONCE = 128  # etcd's limit for a transaction
+_Call = Callable[[str, Any], Awaitable[Any]]
 
 
 class ReusedCluster(Cluster):
@@ -42,7 +42,8 @@ class ReusedCluster(Cluster):
         else:
             await self.start()
             definitions.install(self)
-            self._original = await self._stored()
+            async with self._etcd() as call:
+                self._original = await _read_all(call)
         shutil.rmtree(self.directory / ".kube", ignore_errors=True)  # kubectl's cache
         for log in self.directory.glob("*.log"):
             os.truncate(log, 0)
@@ -55,21 +56,29 @@ class ReusedCluster(Cluster):
             await self._rewind()
 
     async def _rewind(self) -> None:
-        """Until it stays so: controllers may be in the middle of a write."""
-        while (stored := await self._stored()) != self._original:
-            changes = [{"request_delete_range": {"key": key}} for key in stored if key not in self._original]
-            changes += [
-                {"request_put": {"key": key, "value": value}}
-                for key, value in self._original.items() - stored.items()
-            ]
-            for first in range(0, len(changes), _AT_ONCE):
-                await self._etcd("txn", {"success": changes[first : first + _AT_ONCE]})
-            await asyncio.sleep(0.1)
+        """Restore etcd until it stays unchanged, because controllers may be in the middle of a write.
 
-    async def _stored(self) -> dict[str, str]:
-        return {entry["key"]: entry["value"] for entry in (await self._etcd("range", _ALL))["kvs"]}
+        Each key gets its own revision. A watch resumes after the revision of its last event, so a watch that
+        breaks within a transaction loses the rest, and the watcher's cache stays wrong.
+        """
+        async with self._etcd() as call:
+            while (stored := await _read_all(call)) != self._original:
+                for key in stored.keys() - self._original.keys():
+                    await call("deleterange", {"key": key})
+                for key, value in self._original.items() - stored.items():
+                    await call("put", {"key": key, "value": value})
+                await asyncio.sleep(0.1)
 
-    async def _etcd(self, call: str, request: Any) -> Any:
-        url = f"http://127.0.0.1:{self._etcd_port}/v3/kv/{call}"
-        async with aiohttp.request("POST", url, json=request, raise_for_status=True) as answer:
-            return await answer.json()
+    @asynccontextmanager
+    async def _etcd(self) -> AsyncIterator[_Call]:
+        async with aiohttp.ClientSession(self.etcd_url, raise_for_status=True) as session:
+
+            async def call(method: str, request: Any) -> Any:
+                async with session.post(f"/v3/kv/{method}", json=request) as response:
+                    return await response.json()
+
+            yield call
+
+
+async def _read_all(call: _Call) -> dict[str, str]:
+    return {entry["key"]: entry["value"] for entry in (await call("range", _ALL))["kvs"]}

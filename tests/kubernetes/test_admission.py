@@ -45,6 +45,10 @@ async def test_a_kind_whose_gate_is_off_says_so(default_gates: ControlPlane, api
     end_to_end.put_switched_off(api)
 
 
+async def test_a_policy_past_a_size_limit_is_rejected(default_gates: ControlPlane) -> None:
+    await end_to_end.check_size_limits(default_gates)
+
+
 async def test_what_is_applied_on_the_server_is_filled_in_each_time(
     default_gates: ControlPlane, api: Api
 ) -> None:

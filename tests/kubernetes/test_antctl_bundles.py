@@ -16,7 +16,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from agent.localapi.server import LocalServer
+from agent.core.api.server import LocalServer
 from apiserver.diagnostics import archive
 from apiserver.diagnostics.bundles import SupportBundles
 from apiserver.diagnostics.endpoint import SupportBundleEndpoint
@@ -197,7 +197,7 @@ async def test_in_the_controllers_pod(plane: ControlPlane, tmp_path: Path) -> No
     assert "controllerinfo" in members(tmp_path / name)
     wrong = antctl("supportbundle", "--since", "yesterday", pod=pod)
     assert wrong.returncode == 1
-    assert 'the duration "yesterday" is not of the form 1h30m' in wrong.stderr
+    assert 'invalid argument "yesterday" for "--since" flag' in wrong.stderr
 
 
 @MODULE

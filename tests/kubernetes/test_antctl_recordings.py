@@ -36,14 +36,12 @@ CONFIG_MAP = {
     "antrea-agent.conf": "featureGates:\n  Multicast: false\n  NodeLatencyMonitor: true\n",
     "antrea-controller.conf": "featureGates:\n" + "".join(f"  {name}: true\n" for name in GATES),
 }
-NOT_YET = re.compile(r'^Error: "antctl [a-z -]+" is not in this version of antrea-py \(\S+\) yet.*\n$')
 
 GROUPS = {
     **dict.fromkeys(("addressgroup", "addressgroups"), "addressgroups"),
     **dict.fromkeys(("appliedtogroup", "appliedtogroups"), "appliedtogroups"),
 }
 LISTS = ("networkpolicy", "netpol", "networkpolicies", *GROUPS)
-LATER = ("mc", "upgrade")
 # Another policy decides between these Pods, and says this: here each direction has to let traffic pass.
 DECIDED = {
     "api-to-front": "Isolate",
@@ -58,6 +56,10 @@ DECIDED = {
 }
 # Different on purpose: status, and what is printed instead.
 DIFFERENT: dict[str, tuple[int, str]] = {
+    **dict.fromkeys(
+        ("mc-clusterset", "mc-clusterset-json", "mc-joinconfig"), (1, "run antctl mc deploy first")
+    ),
+    **recorded.LIKE_KUBECTL,
     # Policies without a priority are sorted before the others; upstream's antctl dies.
     **{f"{mode}-np-sort-tierPriority": (0, r"^NAME +APPLIED-TO ") for mode in "rc"},
     # get featuregates has -o, and honours -s in the Pod.
@@ -246,15 +248,15 @@ async def check_gates(
 
 def kind(case: Case) -> str:
     """How a case is compared: equal to the letter (members of groups in any order); list: the same entries;
-    endpoint: no entry is missing; info: the same fields or columns; later: a command that says that it is not
-    there yet; decided, different: as named above; proxy: in test_antctl_proxy."""
+    endpoint: no entry is missing; info: the same fields or columns;
+    decided, different: as named above; proxy: in test_antctl_proxy."""
     name, words = case["name"], [word for word in case["argv"][1:] if not word.startswith(("-", "https:"))]
     if name in DIFFERENT:
         return "different"
     if name == "proxy-run":
         return "proxy"
-    if words and words[0] in LATER and case.get("stdout") is None:
-        return "later"
+    if words[:1] == ["upgrade"]:  # recorded without output; see also test_api_storage
+        return "storage"
     if name[2:].removeprefix("npe-") in DECIDED:
         return "decided"
     if "controllerinfo" in words or "ci" in words or "controllerinfos" in words:
@@ -289,9 +291,9 @@ async def test_command(
         assert code == wanted_code
         assert re.search(pattern, out + err)
         return
-    if way == "later":
-        assert (code, out) == (1, "")
-        assert NOT_YET.match(err)
+    if way == "storage":
+        assert (code, out) == (0, "")
+        assert re.fullmatch(r'(Skip (upgrading )?CRD "\w+\.crd\.antrea\.io" .*\n)+', err)
         return
     assert code == case["exitCode"], err
     for cut in SAME_UP_TO:
@@ -360,6 +362,6 @@ def test_the_counts_that_the_documentation_gives() -> None:
     for case in recorded.feature_gates():
         counts["different" if case["name"] in DIFFERENT else "equal"] += 1
     assert counts == {
-        "equal": 174, "list": 44, "endpoint": 9, "info": 6, "decided": 18, "later": 11, "different": 17,
-        "proxy": 1,
+        "equal": 163, "list": 44, "endpoint": 9, "info": 6, "decided": 18, "different": 35,
+        "proxy": 1, "storage": 4,
     }  # fmt: skip

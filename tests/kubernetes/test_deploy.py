@@ -188,6 +188,10 @@ def test_flows_are_aggregated_and_listed_through_a_change_of_the_ca(deployed: di
     assert deployed["flow table"].count("default/web") == 2
 
 
+def test_packets_are_captured_downloaded_and_uploaded(deployed: dict[str, Any]) -> None:
+    assert deployed["captured"] == [1, 1]
+
+
 def test_a_support_bundle_comes_to_a_file_server(deployed: dict[str, Any]) -> None:
     assert deployed["collected"] == [1, "node-1_own.tar.gz"]
 

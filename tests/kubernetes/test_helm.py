@@ -41,8 +41,8 @@ def test_a_cluster_moves_to_helm_and_keeps_what_was_edited(cluster: Cluster, tmp
     gates = {"featureGates": {"NodeNetworkPolicy": True}}
     ipsec = {"trafficEncryptionMode": "ipsec", "tunnelType": "gre"}
     cluster.kubectl("apply", "-k", str(helm.CHARTS.parent / "overlays/ipsec"))
-    printed = follow("Move from kustomize to Helm", multicast={"enable": True})
-    assert "no effect in antrea-py:\n  multicast.enable" in printed
+    printed = follow("Move from kustomize to Helm", whereabouts={"enable": True})
+    assert "no effect in antrea-py:\n  whereabouts.enable" in printed
     assert "antrea-agent.conf: trafficEncryptionMode" in printed
     assert "create secret generic antrea-ipsec" in printed
     assert settings() == ipsec | gates

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import deepcopy
 from pathlib import Path
 
 import pytest
@@ -18,10 +19,15 @@ EXPECTED = {
     for version in versions.split()
 }
 SCHEMAS = {
-    (definition.kind, version.name): version.schema
+    (definition.kind, version.name): deepcopy(version.schema)
     for definition in DEFINITIONS
     for version in definition.versions
 }
+# These fields are additions to upstream's.
+_RESULT = SCHEMAS["Traceflow", "v1beta1"]["properties"]["status"]["properties"]["results"]["items"]
+del _RESULT["properties"]["observations"]["items"]["properties"]["details"]
+_CAPTURE = SCHEMAS["PacketCapture", "v1alpha1"]["properties"]["status"]["properties"]
+del _CAPTURE["numberDropped"], _CAPTURE["nodeName"]
 
 
 @pytest.mark.parametrize(("kind", "version"), SCHEMAS)

@@ -1,4 +1,4 @@
-"""An SFTP server, with the library's own server: one user, one directory; and how bundles come to it."""
+"""An asyncssh SFTP server with one user and one directory, and manifests that upload bundles to it."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class _Server(asyncssh.SSHServer):
 
 
 class FileServer:
-    """``key``: one of its two host keys, in SSH's wire format."""
+    """A running SFTP server. ``key`` is one of its two host keys, in SSH wire format."""
 
     def __init__(self, port: int, keys: list[asyncssh.SSHKey]) -> None:
         self.address = f"127.0.0.1:{port}"
@@ -36,7 +36,7 @@ class FileServer:
         self.key = keys[1].public_data
 
     def collection(self, name: str, path: str = "", **spec: Any) -> dict[str, Any]:
-        """The documented SupportBundleCollection, for this server."""
+        """Return the documented SupportBundleCollection, pointed at this server."""
         document: dict[str, Any] = documented()[-1]
         document["metadata"]["name"] = name
         key = base64.b64encode(self.key).decode()
@@ -46,7 +46,7 @@ class FileServer:
 
 
 def documented() -> list[dict[str, Any]]:
-    """Of docs/supportbundles.md: the Secret, the Role, its binding, and the collection."""
+    """Return the Secret, Role, RoleBinding and collection from docs/supportbundles.md."""
     access, collection = code("supportbundles.md", "Collect from many nodes", "yaml")
     secret = {
         "apiVersion": "v1",
@@ -61,7 +61,7 @@ def documented() -> list[dict[str, Any]]:
 async def file_server(
     directory: Path, port: int = 0, keys: list[asyncssh.SSHKey] | None = None
 ) -> AsyncIterator[FileServer]:
-    """``directory`` is the root that clients see."""
+    """Run an SFTP server with ``directory`` as its root."""
     keys = keys or [asyncssh.generate_private_key(kind) for kind in ("ssh-ed25519", "ecdsa-sha2-nistp256")]
     listening = asyncssh.listen(
         "127.0.0.1",

@@ -1,4 +1,4 @@
-"""Starts the stand-ins that tests need by the hundred, from an interpreter that has imported them already."""
+"""Start frequently used test processes quickly, from a fork server that has already imported them."""
 
 from __future__ import annotations
 
@@ -60,11 +60,11 @@ class Forked:
 
 
 def _run(argv: list[str], environment: dict[str, str], output: Connection, log: Path, netns: str) -> None:
-    gc.freeze()  # a collection would copy every page that is shared
+    gc.freeze()  # a collection would copy every shared page
     os.dup2(output.fileno(), 1)
     os.dup2(os.open(log, os.O_WRONLY | os.O_APPEND), 2)
     os.environ.update(environment)
     sys.argv = argv
-    same = os.path.samefile(netns, "/proc/self/ns/net")  # to enter even that would take root
+    same = os.path.samefile(netns, "/proc/self/ns/net")  # entering even the current one needs root
     with inside(None if same else netns):
         sys.exit(importlib.import_module(argv[0]).main())

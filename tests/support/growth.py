@@ -1,4 +1,4 @@
-"""How the cost of something grows with its size, whatever the speed of the machine."""
+"""Check how run time scales with input size, independently of the machine's speed."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ ATTEMPTS = 5
 
 
 def grows_linearly(prepare: Callable[[int], Callable[[], object]], size: int) -> bool:
-    """Whether eight times the size takes about eight times the processor time, and not sixty-four times.
+    """Return whether 8 times the size takes about 8 times the CPU time, rather than 64 times.
 
-    ``prepare`` gives the work of a size. The quickest run counts, and a busy machine gets several attempts.
+    ``prepare(size)`` returns the function to time. The fastest of several runs counts, to tolerate load.
     """
     small = min(_seconds(prepare(size)) for _ in range(3))
     large = math.inf
@@ -28,7 +28,7 @@ def grows_linearly(prepare: Callable[[int], Callable[[], object]], size: int) ->
 
 def _seconds(work: Callable[[], object]) -> float:
     gc.collect()
-    gc.disable()  # a collection takes as long as there is memory in use, and not as the work is
+    gc.disable()  # collection time depends on the heap size, not on the work
     try:
         began = time.thread_time()
         work()

@@ -16,7 +16,7 @@ import shutil
 import sys
 import zlib
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lab.handle import Lab
@@ -38,9 +38,7 @@ def running_lab(
     flows: bool = False,
     load: Path | None = None,
 ) -> Iterator[Lab]:
-    """A lab with a name of its own, up and ready; gone afterwards, whatever the test did to it.
-
-    When the test fails, the ends of the logs are printed."""
+    """Yield a ready, uniquely named lab and always remove it afterwards. Print log tails on failure."""
     lab = Lab(f"{prefix}-{secrets.token_hex(2)}", base)
     failed = True
     try:
@@ -68,8 +66,9 @@ def running_lab(
 
 
 def lab_of_checkout(what: str) -> Lab:
-    """A lab that is not up, named so that tests of another checkout can run meanwhile. What a run that was
-    killed left of it is gone."""
+    """Return an unstarted lab whose name is unique to this checkout, so that checkouts can run tests
+    concurrently. Removes leftovers of a killed run.
+    """
     place = zlib.crc32(str(Path(__file__).resolve()).encode()) & 0xFFFF
     lab = Lab(f"{what}-{place:04x}")
     if lab.directory.exists:
@@ -77,8 +76,17 @@ def lab_of_checkout(what: str) -> Lab:
     return lab
 
 
+def prioritize(lab: Lab) -> None:
+    """Give a lab the CPU share of three sessions, so that a busy machine does not make its Nodes look dead.
+
+    An Egress IP moves when a Node is silent for 0.4 s, and a stalled userspace switch silences its Node.
+    """
+    with suppress(OSError):  # the kernel has no autogroup scheduling
+        Path(f"/proc/{lab.process('api')['pid']}/autogroup").write_text("-5")
+
+
 def print_logs(lab: Lab, lines: int = 15) -> None:
-    """The end of every log of the lab."""
+    """Print the last lines of each of the lab's logs."""
     for path in sorted(lab.directory.path.rglob("*.log")):
         text = path.read_text(errors="replace").splitlines()[-lines:]
         if text:
@@ -86,7 +94,7 @@ def print_logs(lab: Lab, lines: int = 15) -> None:
 
 
 def command(name: str) -> str:
-    """A command of the project, beside the interpreter that runs the tests."""
+    """Return the path of a project command in the current interpreter's directory."""
     found = shutil.which(name, path=os.path.dirname(sys.executable))
     assert found is not None, f"{name} is not installed in this environment"
     return found

@@ -1,18 +1,17 @@
-"""The pod side of an agent as a process of its own: OVS, node, CNI, peers; no Kubernetes and no policies.
+"""A minimal agent process: OVS, node setup, CNI and peer nodes, without Kubernetes or policies.
 
     nsenter --net=… python -m tests.support.mini_agent DIRECTORY OVS_RUN_DIR POD_CIDR[,POD_CIDR]
         [--name NODE] [--ips IP,IP] [--gate SECONDS] [--egress] [--datapath TYPE]
 
-Prints "ready N" when the CNI socket DIRECTORY/cni.sock answers; N is how many mods its start sent to OVS.
-On SIGUSR2 it reads ``before:NAME`` or ``after:NAME`` from DIRECTORY/die, prints "armed", and kills itself at
-that step of the next request, as SIGKILL from outside could at any moment.
+Prints "ready N" once it serves DIRECTORY/cni.sock; N counts the modifications sent to OVS at startup. Tests
+control it through files in DIRECTORY:
 
-Two files stand for the Kubernetes API: DIRECTORY/pods lists the pods that run
-here, one NAMESPACE/NAME a line (without it the API cannot say), DIRECTORY/nodes.json holds a list of Node
-objects and is read again on SIGHUP; each pass over the nodes prints "nodes". With ``--gate`` a pod's policies
-count as realized once the file DIRECTORY/realized exists, and a controller as connected. With ``--egress``
-pods leave the cluster as DIRECTORY/egress.json says (``Leaving``). It is read on SIGUSR1, and "egress" is
-printed when it is in force.
+- die: ``before:NAME`` or ``after:NAME``, read on SIGUSR2. The agent prints "armed", then sends itself SIGKILL
+  at that step of the next request.
+- pods: the local Pods, one NAMESPACE/NAME per line. A missing file means that the API is unavailable.
+- nodes.json: a list of Nodes, reloaded on SIGHUP. The agent prints "nodes" after reconciling it.
+- realized (with ``--gate``, which simulates a connected controller): policies are realized once it exists.
+- egress.json (with ``--egress``): see ``Leaving``. Read on SIGUSR1; "egress" is printed once it is applied.
 """
 
 from __future__ import annotations
@@ -29,30 +28,30 @@ from typing import Any
 import msgspec
 import uvloop
 
-from agent.cni import veth
-from agent.cni.attach import PodAttacher
-from agent.cni.ipam import HostLocalIPAM
-from agent.cni.pods import LocalPod
-from agent.cni.readiness import NoPolicies
-from agent.cni.server import CNIServer
-from agent.egress.crossing import Crossing
-from agent.egress.model import Bandwidth, LocalIP, PodEgress
-from agent.egress.snat import SourceNAT
-from agent.interfaces import InterfaceStore
-from agent.model import NodeConfig
-from agent.nodes.controller import NodeController
-from agent.nodes.netlink import Netlink
-from agent.nodes.objects import NodeFacts
-from agent.nodes.prepare import NodeSettings, prepare_node
-from agent.nodes.underlay import Underlay
-from agent.ovs.bridge import OVSBridge
-from agent.ovs.database import Database
-from agent.pipeline import unixctl
-from agent.pipeline.egress_flows import EgressFlows
-from agent.pipeline.pod_connectivity import PodConnectivity
-from agent.pipeline.programmer import FlowProgrammer
-from agent.pipeline.restoration import Moment
-from agent.policies.readiness import Readiness
+from agent.core.cni.attach import PodAttacher
+from agent.core.cni.ipam import HostLocalIPAM
+from agent.core.cni.pods import LocalPod
+from agent.core.cni.readiness import NoPolicies
+from agent.core.cni.server import CNIServer
+from agent.core.interfaces import InterfaceStore
+from agent.core.nodes.controller import NodeController
+from agent.core.nodes.objects import NodeFacts
+from agent.core.nodes.prepare import NodeSettings, prepare_node
+from agent.core.policies.readiness import Readiness
+from agent.datapath.ovs.bridge import OVSBridge
+from agent.datapath.ovs.database import Database
+from agent.datapath.pipeline import unixctl
+from agent.datapath.pipeline.pod_connectivity import PodConnectivity
+from agent.datapath.pipeline.programmer import FlowProgrammer
+from agent.datapath.pipeline.restoration import Moment
+from agent.datapath.underlay import Underlay
+from agent.features.egress.flows import EgressFlows
+from agent.features.egress.model import Bandwidth, LocalIP, PodEgress
+from agent.features.egress.snat import SourceNAT
+from agent.host import veth
+from agent.host.mac_mark import MACMark
+from agent.host.netlink import Netlink
+from agent.net.model import NodeConfig
 
 IPS = "192.0.2.1,2001:db8::1"
 
@@ -140,16 +139,16 @@ async def run(arguments: argparse.Namespace) -> None:
 
 
 class Leaving(msgspec.Struct):
-    """What DIRECTORY/egress.json says."""
+    """The Egress configuration in DIRECTORY/egress.json."""
 
     ips: dict[str, int] = {}  # the node's Egress IPs and their marks
     limits: dict[str, tuple[int, int]] = {}  # kbit/s and kbit, by address
-    pods: dict[str, str] = {}  # by name, the address with which each leaves
-    excepted: list[str] = []  # where they go with the node's
+    pods: dict[str, str] = {}  # Egress IPs by Pod name
+    excepted: list[str] = []  # destination CIDRs for which the node's IP is used
 
 
 class Egress:
-    """The part of an agent that lets pods leave with an Egress IP. Addresses on links are the test's."""
+    """The agent's Egress SNAT and flows. The test assigns the IPs to interfaces."""
 
     def __init__(
         self,
@@ -163,7 +162,7 @@ class Egress:
         self._path = path
         self._programmer = programmer
         self._interfaces = interfaces
-        self._crossing = Crossing(node)
+        self._crossing = MACMark(node)
         self._nat = SourceNAT(node, self._crossing, netlink)
         self._flows = EgressFlows(programmer, node, *([ends.follow] if ends is not None else []))
         self._ends = ends
@@ -200,7 +199,7 @@ class Egress:
 
 
 class Gate:
-    """Policies that are realized when the test says so."""
+    """Report policies as realized once the test creates a file."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -227,7 +226,7 @@ async def follow_nodes(path: Path, nodes: NodeController) -> None:
     reconcile = nodes.reconcile
 
     async def announce() -> None:
-        """The pass that follows a list says so; those that the controller makes by itself do not."""
+        """Reconcile, and print "nodes" only if a new list triggered this pass."""
         follows_list = not announced.is_set()
         await reconcile()
         if follows_list:
@@ -244,7 +243,7 @@ async def follow_nodes(path: Path, nodes: NodeController) -> None:
                 await nodes.list_page(objects)
                 await nodes.list_finished()
                 announced.clear()
-                nodes.datapath_restarted()  # a pass also after a list that changes nothing
+                nodes.datapath_restarted()  # reconcile even if the list is unchanged
                 await announced.wait()
             await again.wait()
             again.clear()
@@ -259,7 +258,7 @@ def known_pods(path: Path) -> list[LocalPod] | None:
 
 
 def arm(holder: Any, name: str, moment: str) -> None:
-    """Replace a function by one that is the last thing this process does."""
+    """Wrap a function so that the process kills itself before or after the call."""
     original: Callable[..., Any] = getattr(holder, name)
 
     def end() -> None:

@@ -1,6 +1,5 @@
-"""A real Open vSwitch for one test: ovsdb-server and ovs-vswitchd with a run directory and a network
-namespace of their own, on the userspace datapath. Everything it makes carries the prefix it is given and is
-removed.
+"""Run a real ovsdb-server and ovs-vswitchd for one test, on the userspace datapath, with their own run
+directory and network namespace. Resources are named with the given prefix and removed on exit.
 
     with OpenVSwitch(tmp_path, "aocn-1") as ovs:
         ovs.vsctl("add-br", "br-int", "--", "set", "bridge", "br-int", "datapath_type=netdev")
@@ -20,13 +19,13 @@ from pathlib import Path
 from types import TracebackType
 
 SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
-PATIENCE = 60.0  # seconds for a daemon to come up or a command to answer
+PATIENCE = 60.0  # timeout in seconds for daemon startup and commands
 
 _numbers = itertools.count(1)
 
 
 def unique(prefix: str) -> str:
-    """A name for a network namespace that no other test and no other run has."""
+    """Return a network namespace name that is unique across tests and runs."""
     return f"{prefix}-{os.getpid()}-{next(_numbers)}"
 
 
@@ -66,7 +65,7 @@ class Namespace:
 
 
 class OpenVSwitch:
-    """See the module's text. Keep ``directory`` short: paths of the sockets in it have at most 107 bytes."""
+    """A private OVS instance. Keep ``directory`` short: socket paths are limited to 107 bytes."""
 
     def __init__(self, directory: Path, prefix: str) -> None:
         self.run_dir = directory / "ovs"
@@ -122,7 +121,7 @@ class OpenVSwitch:
             "ovs-vswitchd", f"unix:{self.db_socket}", f"--unixctl={self.vswitchd_control}", "--pidfile"
         )
         self._await(lambda: self.appctl("version"))
-        # It answers before it has made its bridges. A change is waited for, and comes after them.
+        # vswitchd responds before its bridges exist. ovs-vsctl waits for this change, applied after them.
         self.vsctl("set", "Open_vSwitch", ".", f"external_ids:started={self._vswitchd.pid}")
 
     @contextmanager
@@ -136,11 +135,11 @@ class OpenVSwitch:
             self._vswitchd.send_signal(signal.SIGCONT)
 
     def kill_vswitchd(self) -> None:
-        """SIGKILL, and wait until it is gone: its pid file lock lives as long as its threads."""
+        """Kill vswitchd and wait for it, because its pid file stays locked until all threads exit."""
         self._vswitchd = self._kill(self._vswitchd)
 
     def clean_up_vswitchd(self) -> None:
-        """End vswitchd in the way that also removes its taps, with their addresses and routes."""
+        """Stop vswitchd and remove its tap devices, with their addresses and routes."""
         self.appctl("exit", "--cleanup")
         if self._vswitchd is not None:
             self._vswitchd.wait(PATIENCE)
@@ -156,7 +155,7 @@ class OpenVSwitch:
         return run("ovs-ofctl", "-O", "OpenFlow15", *arguments)
 
     def bridge(self, name: str) -> str:
-        """How ovs-ofctl names a bridge of this instance."""
+        """Return the ovs-ofctl target for a bridge of this instance."""
         return f"unix:{self.run_dir / name}.mgmt"
 
     def appctl(self, *arguments: str) -> str:

@@ -1,4 +1,4 @@
-"""Time limits that hold on a busy machine as well."""
+"""Timeouts that adapt to the machine's load."""
 
 from __future__ import annotations
 
@@ -8,20 +8,22 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+MAX_STRETCH = 32.0  # CI's load average reaches 20 per processor
+
 
 def stretched(seconds: float) -> float:
-    """A limit that holds where each process has a processor, for as many as share one now."""
-    return seconds * max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
+    """Multiply a time limit by the load average per processor, but by at most MAX_STRETCH."""
+    return seconds * min(MAX_STRETCH, max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1)))
 
 
 def end_within(process: subprocess.Popen[bytes], seconds: float) -> int:
-    """Its exit status. Raises TimeoutExpired if it took longer, what it waited for a processor aside."""
+    """Return the exit status. Raises TimeoutExpired after ``seconds``, not counting run-queue waits."""
     schedule = Path(f"/proc/{process.pid}/schedstat")
 
     def spent() -> float:
         return time.monotonic() - int(schedule.read_text().split()[1]) / 1e9
 
-    with suppress(FileNotFoundError, ProcessLookupError):  # it was another's child
+    with suppress(FileNotFoundError, ProcessLookupError):  # another parent has reaped it
         began = spent()
         while process.poll() is None:
             if (took := spent() - began) >= seconds:

@@ -7,6 +7,7 @@ with PodNet(ovs, "aopf") as net:
 
 from __future__ import annotations
 
+import asyncio
 import ctypes
 import ipaddress
 import itertools
@@ -20,8 +21,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from types import TracebackType
 
-from agent.model import NodeConfig, PodInterface
-from agent.pipeline.registers import VIRTUAL_MAC
+from agent.datapath.pipeline.registers import VIRTUAL_MAC
+from agent.net.model import NodeConfig, PodInterface
 from lab.nodes import sctp
 from tests.support.ovs import Namespace, OpenVSwitch, unique
 from tests.support.patience import stretched
@@ -38,7 +39,7 @@ _source_ports = itertools.count(20000)
 
 @contextmanager
 def inside(path: str | None) -> Iterator[None]:
-    """The calling thread is in a network namespace; sockets made there stay there. None: where it is."""
+    """Move this thread into a network namespace (None: stay). Sockets created there remain in it."""
     if path is None:
         yield
         return
@@ -57,7 +58,7 @@ def _enter(descriptor: int) -> None:
 
 @dataclass(frozen=True)
 class Host:
-    """Who can send and be asked: a pod, or the node through its gateway port."""
+    """A probe source or target: a Pod, or the node through its gateway port."""
 
     name: str
     namespace: str  # path
@@ -80,9 +81,27 @@ class Probe:
         return f"{self.source.name} → {self.target.name} {self.protocol} {self.port} IPv{self.version}"
 
 
+def udp_socket(namespace: str | None, ip: str, port: int = 0) -> socket.socket:
+    """Return a bound UDP socket in a network namespace."""
+    with inside(namespace):
+        made = socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET, socket.SOCK_DGRAM)
+    made.bind((ip, port))
+    return made
+
+
+async def arrives(sender: socket.socket, address: tuple, receiver: socket.socket, seconds: int) -> bool:
+    """Send a datagram every half second, and return whether one arrives in time."""
+    for _ in range(2 * seconds):
+        sender.sendto(b"?", address)
+        if (await asyncio.to_thread(select.select, [receiver], [], [], 0.5))[0]:
+            return True
+    return False
+
+
 class PodNet:
-    """br-int with a gateway port and pods. Everything is gone after ``with``. ``datapath`` is netdev, in
-    userspace, or system, in the kernel; ``features`` are switches of NodeConfig."""
+    """A context manager for br-int with a gateway port and Pods. ``datapath`` is netdev (userspace) or system
+    (kernel); ``features`` are NodeConfig flags.
+    """
 
     def __init__(
         self,
@@ -147,7 +166,7 @@ class PodNet:
         namespace.run("ip", "link", "set", device, "up")
 
     def add_pod(self, name: str, number: int) -> Host:
-        """A pod with the addresses .NUMBER, answering on PORTS with its name."""
+        """Add a Pod whose IPs end in ``number`` and that replies on PORTS with its name."""
         namespace = Namespace(unique(f"{self._prefix}-{name}")).create()
         self._namespaces.append(namespace)
         mac = f"02:00:00:00:01:{number:02x}"
@@ -170,8 +189,9 @@ class PodNet:
         return host
 
     def add_remote(self, name: str, number: int) -> Host:
-        """A pod of another node (REMOTE_CIDRS). A plain cable stands for the tunnel: what OVS sends into it
-        has the tunnel's MAC address, and what comes out of it is taken from whatever MAC address it has."""
+        """Add a Pod of another node (REMOTE_CIDRS). A veth pair simulates the tunnel: OVS sends to the
+        tunnel's MAC address and accepts any source MAC.
+        """
         namespace = Namespace(unique(f"{self._prefix}-{name}")).create()
         self._namespaces.append(namespace)
         self.ovs.namespace.run(
@@ -194,7 +214,7 @@ class PodNet:
         return Host(name, namespace.path, tuple(map(ipaddress.ip_address, ips)))
 
     def respond(self, name: str, namespace: Namespace) -> None:
-        """From now on somebody in the namespace answers on PORTS with a name."""
+        """Start a server in the namespace that replies on PORTS with ``name``."""
         code = (
             "from lab.nodes.responder import Responder; print(flush=True); "
             f"Responder({name!r}, {PORTS!r}).run()"
@@ -214,7 +234,7 @@ class PodNet:
         return self.ovs.ofctl("--names", "--no-stats", "dump-flows", self.ovs.bridge(BRIDGE)).splitlines()
 
     def probe(self, probes: Sequence[Probe], timeout: float | None = None) -> dict[Probe, bool]:
-        """Sends a probe for each, all at once; True where the target answered."""
+        """Send all probes concurrently and return whether each got a reply."""
         timeout = timeout or stretched(0.6)
         attempts = [_Attempt(probe) for probe in probes]
         try:
@@ -243,7 +263,7 @@ class PodNet:
                 attempt.sock.close()
 
     def connect(self, source: Host, target: Host, port: int, timeout: float = 2.0) -> socket.socket:
-        """A TCP connection that stays open."""
+        """Return an open TCP connection from ``source`` to ``target``."""
         with inside(source.namespace):
             sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         sock.settimeout(stretched(timeout))
@@ -252,7 +272,7 @@ class PodNet:
 
 
 class _Attempt:
-    """One probe under way."""
+    """A probe in flight."""
 
     def __init__(self, probe: Probe) -> None:
         self.probe = probe
@@ -269,7 +289,7 @@ class _Attempt:
             self.sock = socket.socket(family, *kind[probe.protocol])
         self.sock.setblocking(False)
         self._target = (probe.target.ip(probe.version), 0 if probe.protocol == "SCTP" else probe.port)
-        if probe.protocol != "SCTP":  # a port of the kernel's choice may be one that conntrack still knows
+        if probe.protocol != "SCTP":  # an ephemeral port could match an old conntrack entry
             self.sock.bind(("", self._port))
         if probe.protocol == "TCP":
             with suppress(BlockingIOError):

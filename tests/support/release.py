@@ -1,8 +1,8 @@
-"""The released version, installed beside the present one.
+"""Install the released version alongside the current one.
 
-Its source comes from the history of this checkout into a cache; the packages that it needs are those that
-this interpreter has. An ``Installation`` is a few small files, so that each lab can have one of its own,
-and its commands can be exchanged while the lab runs, as an upgrade in place does.
+Its source is extracted from git history into a cache, and its dependencies come from this interpreter. An
+``Installation`` is only a few small files, so each lab can have its own and swap commands while running, as
+an in-place upgrade does.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import tomllib
 from pathlib import Path
 
 COMMIT = "caef2daf7c7e6925833d4181d7d1186275724f60"
+LATEST = "b467740bbf28fdd47b8543bc195c65e2e68e8d69"  # the most recent release
 CHECKOUT = Path(__file__).resolve().parents[2]
 FOLDERS = (
     "agent", "antctl", "apis", "apiserver", "client", "computation", "controller", "deploy", "lab", "openapi",
@@ -29,43 +30,43 @@ def _git(*arguments: str) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(["git", "-C", str(CHECKOUT), *arguments], capture_output=True, timeout=60)
 
 
-def why_not() -> str | None:
-    """Why the released version cannot be installed here; None if it can."""
-    if _source_directory().exists() or _git("cat-file", "-e", f"{COMMIT}^{{commit}}").returncode == 0:
+def why_not(commit: str = COMMIT) -> str | None:
+    """Return the reason why the release cannot be installed, or None if it can."""
+    if _source_directory(commit).exists() or _git("cat-file", "-e", f"{commit}^{{commit}}").returncode == 0:
         return None
     return (
-        f"the released version is taken from this checkout's history, which lacks {COMMIT[:7]}: "
+        f"the released version is taken from this checkout's history, which lacks {commit[:7]}: "
         "`git fetch --unshallow` brings it"
     )
 
 
-def _source_directory() -> Path:
+def _source_directory(commit: str = COMMIT) -> Path:
     base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
-    return Path(base, "antrea-py", "releases", COMMIT[:12])
+    return Path(base, "antrea-py", "releases", commit[:12])
 
 
-def source() -> Path:
-    """The released version's folders, from the cache."""
-    target = _source_directory()
+def source(commit: str = COMMIT) -> Path:
+    """Return the cached source directory of the release, extracting it if needed."""
+    target = _source_directory(commit)
     if not target.exists():
         target.parent.mkdir(parents=True, exist_ok=True)
-        packed = _git("archive", COMMIT, "--", *FOLDERS)
+        packed = _git("archive", commit, "--", *FOLDERS, *(() if commit == COMMIT else ("aggregator",)))
         packed.check_returncode()
         made = Path(tempfile.mkdtemp(dir=target.parent))
         subprocess.run(["tar", "-x", "-C", made], input=packed.stdout, check=True)
-        compileall.compile_dir(made, quiet=1)  # the kernel tier's guest could keep no bytecode
+        compileall.compile_dir(made, quiet=1)  # the kernel tier's guest cannot cache bytecode
         try:
             made.rename(target)
-        except OSError:  # somebody else was quicker
+        except OSError:  # another process extracted it first
             if not target.exists():
                 raise
     return target
 
 
 class Installation:
-    """An environment with the project's commands: the released ones, until ``replace`` puts others there.
+    """An environment with the released commands, which ``replace`` swaps for current ones.
 
-    ``tree`` is another source than the released one.
+    ``tree`` selects a source tree other than the release.
     """
 
     def __init__(self, directory: Path, tree: Path | None = None) -> None:
@@ -78,7 +79,7 @@ class Installation:
         version = f"python{sys.version_info.major}.{sys.version_info.minor}"
         packages = directory / "lib" / version / "site-packages"
         packages.mkdir(parents=True)
-        # Names in a .pth file are only looked in: what is installed there as editable is not followed.
+        # A .pth file only extends sys.path, so editable installs in those directories are not loaded.
         (packages / "release.pth").write_text("\n".join([str(release), *site.getsitepackages(), ""]))
         project = tomllib.loads((release / "pyproject.toml").read_text())["project"]
         self._scripts: dict[str, str] = project["scripts"]
@@ -86,8 +87,8 @@ class Installation:
             self.restore(name)
 
     def run(self, name: str, *arguments: str, timeout: float = 180.0) -> str:
-        """What a command says. Raises CalledProcessError."""
-        # Neither finds the present modules first, nor compiles the released ones at every start.
+        """Run a command and return its stdout. Raises CalledProcessError."""
+        # PYTHON* variables could load the current modules or disable bytecode caching.
         kept = {key: value for key, value in os.environ.items() if not key.startswith("PYTHON")}
         done = subprocess.run(
             [str(self.commands / name), *arguments],
@@ -100,7 +101,7 @@ class Installation:
         return done.stdout
 
     def restore(self, name: str) -> None:
-        """The released command."""
+        """Install the released version of a command."""
         module, _, function = self._scripts[name].partition(":")
         self._write(
             name,
@@ -109,12 +110,12 @@ class Installation:
         )
 
     def replace(self, name: str) -> None:
-        """The present command in the place of the released one. The process that runs it is not touched."""
+        """Install the current version of a command. Running processes are not affected."""
         present = Path(sys.executable).with_name(name)
         self._write(name, f'#!/bin/sh\nexec {shlex.quote(str(present))} "$@"\n')
 
     def runs(self, pid: int) -> bool:
-        """Whether a process is one of the released version's."""
+        """Return whether the process runs the released version."""
         return Path(f"/proc/{pid}/cmdline").read_bytes().startswith(bytes(self.commands))
 
     def _write(self, name: str, text: str) -> None:

@@ -1,4 +1,4 @@
-"""Several controllers of a lab: who leads, and to which of them an agent listens."""
+"""Find which of a lab's controllers is the leader, and which an agent is connected to."""
 
 from __future__ import annotations
 
@@ -19,26 +19,26 @@ PROCESSES = dict(
 
 
 async def holder_of_the_lease(client: RestClient) -> str:
-    """Another one for each process, empty where none holds it."""
+    """Return the Lease's holder identity, which is unique per process, or "" if there is none."""
     lease = msgspec.json.decode(await client.get(LEASES.path(CONTROLLER, "kube-system")))
     return str(lease["spec"].get("holderIdentity") or "")
 
 
 async def leader(client: RestClient) -> str:
-    """The process of the lab that holds the Lease."""
+    """Return the name of the lab process that holds the Lease."""
     holder = await holder_of_the_lease(client)
     return holder.partition("_")[0]
 
 
 def listens_to(lab: Lab, node: str) -> set[str]:
-    """The processes to which the node's agent has connections."""
+    """Return the controller processes that the node's agent is connected to."""
     command = ["ss", "-Htn", "state", "established", f"dport = :{CONTROLLER_PORT}"]
     lines = lab.run_on_node(node, command).stdout.splitlines()
     return {PROCESSES[line.split()[-1].rpartition(":")[0]] for line in lines}
 
 
 def wait(condition: Callable[[], object], what: str, patience: float = 30.0) -> float:
-    """Until it holds; returns the seconds that it took."""
+    """Wait until ``condition`` is true and return the elapsed seconds."""
     began = time.monotonic()
     while not condition():
         assert time.monotonic() < began + patience, f"after {patience:g} s it is still not so that {what}"

@@ -1,4 +1,4 @@
-"""A file system that is soon full: a tmpfs of a few pages, in a directory of the test's own."""
+"""A tiny tmpfs in a test's directory, for disk-full tests."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class SmallDisk:
         self._ballast = path / "ballast"
 
     def fill(self) -> None:
-        """Not a byte more can be written; files that have room in their last page still have that."""
+        """Use up all free pages. Existing files can still grow within their last page."""
         with self._ballast.open("ab", buffering=0) as file:
             try:
                 while file.write(b"\0" * PAGE):
@@ -30,7 +30,7 @@ class SmallDisk:
 
 @contextmanager
 def small_disk(path: Path, pages: int = 64) -> Iterator[SmallDisk]:
-    """Mounts it at ``path``, which is made. Needs root."""
+    """Create ``path`` and mount a small tmpfs on it. Needs root."""
     path.mkdir(parents=True, exist_ok=True)
     subprocess.run(
         ["mount", "-t", "tmpfs", "-o", f"size={pages * PAGE},mode=0700", "small", str(path)], check=True

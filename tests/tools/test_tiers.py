@@ -20,10 +20,13 @@ unit:
 	@until [ -p meeting ]; do :; done; echo unit > meeting
 	@echo "=== 2 passed, 1 skipped in 3.21s ==="
 broken:
+	@echo "FAILED tests/test_a.py::test_b - assert 1 == 2"
 	@echo "=== 1 failed, 4 passed in 1.50s ==="; exit 1
 busy:
 	@if [ -e tried ]; then echo "=== 1 passed in 0.10s ==="; else \\
 	touch tried; echo "$(PYTEST_ARGS)"; echo "=== 1 failed, 4 passed in 1.50s ==="; exit 1; fi
+kernel:
+	@$(PYTHON) -m pytest -ra --disable-plugin-autoload test_skipped.py
 endless:
 	@trap 'echo taken down > end; exit 1' INT; echo $$$$ > begun; while :; do sleep 0.05; done
 """
@@ -63,6 +66,7 @@ def test_one_that_fails_keeps_no_other_from_running(checkout: Path) -> None:
     assert code == 1
     assert summary == [
         "FAILED broken 1 failed, 4 passed in 1.50s",
+        " tests/test_a.py::test_b - assert 1 == 2",
         "ok lab ",
         "ok unit 2 passed, 1 skipped in 3.21s",
     ]
@@ -72,6 +76,29 @@ def test_what_fails_once_has_failed_in_ci_too(checkout: Path) -> None:
     code, said, summary = run(checkout, "busy", CI="true", PYTEST_ARGS="-k 'a or b'")
     assert (code, summary) == (1, ["FAILED busy 1 failed, 4 passed in 1.50s"])
     assert "-k 'a or b'\n" in said
+
+
+@pytest.mark.parametrize(
+    ("environment", "status", "outcome"),
+    [
+        ({}, 0, "skipped"),
+        ({"CI": "true", "OPTIONAL_TIERS": "cluster"}, 1, "FAILED"),
+        ({"CI": "true", "OPTIONAL_TIERS": "cluster kernel"}, 0, "skipped"),
+    ],
+)
+def test_a_skipped_tier_shows_its_main_reason_and_fails_ci(
+    checkout: Path, environment: dict[str, str], status: int, outcome: str
+) -> None:
+    (checkout / "test_skipped.py").write_text(
+        "import pytest\n"
+        "def test_a(): pytest.skip('no browser')\n"
+        "def test_b(): pytest.skip('no guest: build it')\n"
+        "@pytest.mark.skip(reason='no guest: build it')\n"
+        "def test_c(): pass\n"
+    )
+    code, _, (line,) = run(checkout, "kernel", PYTHON=sys.executable, **environment)
+    assert code == status
+    assert re.fullmatch(rf"{outcome} kernel 3 skipped in \S+s: no guest: build it", line)
 
 
 @pytest.mark.parametrize("words", [(), ("-n",), ("tools",)])

@@ -30,6 +30,7 @@ type Command struct {
 	Seconds     float64
 	Until       string // watch: "bookmark" or "headers"
 	Watches     []Watch
+	Crowd       Crowd // agents
 }
 
 // Target is a server and who one is to it. Its certificate is not checked: it is on loopback, and known.
@@ -64,7 +65,7 @@ func say(answer Answer) {
 func main() {
 	handlers := map[string]func(Command) (Answer, error){
 		"list": list, "drain": drain, "rate": rate, "watch": watch, "change": change, "fill": fill,
-		"leave": leave,
+		"leave": leave, "agents": startAgents, "agent status": agentStatus,
 	}
 	input := bufio.NewReaderSize(os.Stdin, 1<<20)
 	decoder := json.NewDecoder(input)

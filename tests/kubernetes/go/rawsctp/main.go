@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	probe "k8s.io/kubernetes/test/images/agnhost/connect"
 )
 
 const (
@@ -43,11 +45,20 @@ func main() {
 func run(words []string) error {
 	if _, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, syscall.IPPROTO_SCTP); err != nil {
 		if slices.Contains(words, "--protocol=sctp") {
-			return connect(words[len(words)-1], after("--timeout=", words))
+			address := slices.IndexFunc(words, func(word string) bool { return strings.Contains(word, ":") })
+			if address < 0 {
+				return errors.New("connect needs HOST:PORT")
+			}
+			return connect(words[address], after("--timeout=", words))
 		}
-		if port, _, found := strings.Cut(after("SERVE_SCTP_PORT_", os.Environ()), "="); found {
+		if port, _, found := strings.Cut(after("SERVE_SCTP_PORT_", os.Environ()), "="); found && slices.Contains(words, "porter") {
 			return serve(port)
 		}
+	}
+	// Suites probe thousands of times, and starting all of agnhost costs much more than its command `connect`.
+	if len(words) > 1 && words[1] == "connect" {
+		probe.CmdConnect.SetArgs(words[2:])
+		return probe.CmdConnect.Execute()
 	}
 	return syscall.Exec(agnhost, words, os.Environ())
 }
@@ -82,7 +93,9 @@ func connect(target, timeout string) error {
 		return err
 	}
 	question := packet(uint16(40000+rand.IntN(20000)), server.Port(), 0, chunkInit)
-	if _, err := socket.WriteTo(question, &net.IPAddr{IP: server.Addr().AsSlice()}); err != nil {
+	// A raw socket reports a drop by the local firewall as EPERM. An SCTP socket times out instead.
+	_, err := socket.WriteTo(question, &net.IPAddr{IP: server.Addr().AsSlice()})
+	if err != nil && !errors.Is(err, syscall.EPERM) {
 		return err
 	}
 	socket.SetDeadline(time.Now().Add(patience))

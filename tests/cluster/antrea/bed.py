@@ -1,0 +1,216 @@
+"""Set a cluster up as the suite expects it, and run one top-level test at a time in it."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import yaml
+
+from tests.cluster import controlplane, programs
+from tests.cluster.antrea import flowvisibility, standins
+from tests.cluster.cluster import Cluster, running
+from tests.cluster.machine import Machine
+from tests.cluster.suite import SuiteError
+from tests.kubernetes import binaries
+
+HERE = Path(__file__).parent
+GATES = (
+    "EgressTrafficShaping", "FlowExporter", "L7NetworkPolicy", "LoadBalancerModeDSR", "NodeNetworkPolicy",
+    "SupportBundleCollection",
+)  # fmt: skip
+# The suite's flow tests assume these settings of the agent.
+FLOW_SETTINGS = {
+    "flowExporter": {
+        "enable": True,
+        "flowPollInterval": "1s",
+        "activeFlowExportTimeout": "2s",
+        "idleFlowExportTimeout": "1s",
+    },
+    "nodePortLocal": {"enable": True},
+}
+EXTERNAL_SERVER = "172.30.0.100"
+# The FQDN cases use public names. The cluster's DNS resolves them to addresses of the external server.
+NAMES = (
+    "github.com",
+    "docs.github.com",
+    "api.github.com",
+    "wayfair.com",
+    "stackoverflow.com",
+    "facebook.com",
+)
+HOSTS = {name: f"172.30.0.{101 + number}" for number, name in enumerate(NAMES)}
+FLAGS = (
+    "-provider=kind", "-deploy-antrea=false", "-prometheus", "-flow-visibility", "-networkpolicy-evaluation",
+)  # fmt: skip
+SYSTEM_NAMESPACES = "default,kube-system,kube-public,kube-node-lease"
+CLUSTER_SCOPED = "acnp,clustergroups,egresses,externalippools,traceflows"
+
+
+@contextmanager
+def start(program: Path) -> Iterator[Bed]:
+    """Start the cluster and the external server. Raises as ``cluster.running`` does."""
+    with running(3, dict.fromkeys(GATES, True), standins.archives()) as cluster:
+        external = Machine("external", cluster.directory / "external")
+        try:
+            _replace_shim(cluster)
+            _imitate_kubeadm(cluster)
+            _start_external_server(cluster, external)
+            yield Bed(cluster, program)
+        finally:
+            external.end()
+
+
+def _replace_shim(cluster: Cluster) -> None:
+    """Use a newer containerd shim for new Pods, in the nodes' mount namespaces only.
+
+    The suite runs up to 150 probes at once. Debian's shim then completes about one per second in each Pod.
+    """
+    shim = programs.require(programs.SHIM)
+    for node in cluster.nodes:
+        node.machine.shell('mount --bind "$1" "$(command -v "$2")"', str(shim), programs.SHIM)
+
+
+def _imitate_kubeadm(cluster: Cluster) -> None:
+    """Make the first node look like a control plane node, and publish the cluster's domain."""
+    node, role = cluster.nodes[0], "node-role.kubernetes.io/control-plane"
+    cluster.kubectl("label", "--overwrite", "node", node.name, f"{role}=")
+    cluster.kubectl("taint", "--overwrite", "node", node.name, f"{role}:NoSchedule")
+    node.machine.spawn("port-6443", programs.require("agnhost"), "serve-hostname", "--port=6443")
+    domain = "--from-literal=kubelet=clusterDomain: cluster.local"
+    cluster.kubectl("-n", "kube-system", "create", "configmap", "kubelet-config", domain)
+
+
+def _start_external_server(cluster: Cluster, machine: Machine) -> None:
+    cluster.plane.connect(machine, EXTERNAL_SERVER)
+    for address in HOSTS.values():
+        machine.run("ip", "address", "add", f"{address}/24", "dev", "eth0")
+    machine.spawn("http", programs.require("agnhost"), "netexec", "--http-port=80", "--udp-port=-1")
+    entries = "".join(f"{address} {name}\n" for name, address in HOSTS.items())
+    corefile = (
+        _read_config(cluster, "coredns")["Corefile"] + f"com:53 {{\nhosts /dev/null {{\n{entries}}}\n}}\n"
+    )
+    _write_config(cluster, "coredns", {"Corefile": corefile})
+    _restart(cluster, "k8s-app=kube-dns")
+
+
+def _read_config(cluster: Cluster, name: str) -> dict[str, str]:
+    return dict(
+        json.loads(cluster.kubectl("-n", "kube-system", "get", "configmap", name, "-o", "json"))["data"]
+    )
+
+
+def _write_config(cluster: Cluster, name: str, data: dict[str, str]) -> None:
+    cluster.kubectl("-n", "kube-system", "patch", "configmap", name, "-p", json.dumps({"data": data}))
+
+
+def _restart(cluster: Cluster, selector: str) -> None:
+    cluster.kubectl("-n", "kube-system", "delete", "pods", "-l", selector)
+    cluster.kubectl(
+        "-n", "kube-system", "rollout", "status", "--timeout=500s", "deployments,daemonsets", "-l", selector
+    )
+
+
+class Bed:
+    """A running cluster and the suite's compiled test program."""
+
+    def __init__(self, cluster: Cluster, program: Path) -> None:
+        self._cluster, self._program = cluster, program
+        self._config = _read_config(cluster, "antrea-config")
+        self._home = cluster.directory / "home"
+        self._home.mkdir()
+        for node in cluster.nodes:
+            (self._home / f"{node.name}.pid").write_text(f"{node.machine.pid}\n")
+        flowvisibility.write_manifests(self._home)
+        self._add_agent_tools()
+
+    def _add_agent_tools(self) -> None:
+        """Add wget and a container antrea-ovs to agents, and write the manifest that the suite redeploys.
+
+        The container only has OVS's tools: with the userspace datapath, OVS itself runs in another Pod.
+        """
+        cluster, manifest = self._cluster, self._home / "antrea.yml"
+        agent = json.loads(
+            cluster.kubectl("-n", "kube-system", "get", "daemonset/antrea-agent", "-o", "json")
+        )
+        agent["metadata"] = {key: agent["metadata"][key] for key in ("name", "namespace", "labels")}
+        agent["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"] = "100%"
+        pod = agent["spec"]["template"]["spec"]
+        containers = pod["containers"]
+        pod["volumes"].append({"name": "wget", "hostPath": {"path": str(HERE / "agent-wget")}})
+        containers[0]["volumeMounts"].append({"name": "wget", "mountPath": "/usr/bin/wget", "readOnly": True})
+        tools = {key: containers[0][key] for key in ("image", "imagePullPolicy", "volumeMounts")}
+        idle = ["sh", "-c", "trap exit TERM; sleep infinity & wait"]
+        containers[1:] = [{"name": "antrea-ovs", "command": idle, **tools}]
+        manifest.write_text(json.dumps(agent))
+        cluster.kubectl("apply", "-f", manifest)
+        cluster.kubectl("rollout", "status", "--timeout=500s", "-f", manifest)
+
+    def list_tests(self, pattern: str) -> list[str]:
+        """Return the top-level tests that match. The program needs a cluster even for this."""
+        output = self._home / "tests.txt"
+        self._execute(output, f"-test.list={pattern}")
+        text = output.read_text(errors="replace")
+        tests = [line for line in text.splitlines() if line.startswith("Test") and line.isidentifier()]
+        if not tests:
+            raise SuiteError(f"no test matches {pattern!r}, or {self._program} did not start: {text[-1500:]}")
+        return tests
+
+    def run(self, test: str, subtests: str, skip: str, minutes: int, log: Path) -> None:
+        """Run a top-level test. The suite saves the Pod logs of failures in the directory of ``log``."""
+        self._reset(test)
+        # Go splits a pattern at "|" before it splits at "/".
+        levels = "/".join(f"({level})" for level in subtests.split("/"))
+        self._execute(
+            log, "-test.v=test2json", f"-test.run=^{test}$/{levels}", f"-test.skip={skip}",
+            f"-test.timeout={minutes}m", f"-logs-export-dir={log.parent}",
+        )  # fmt: skip
+
+    def _reset(self, test: str) -> None:
+        """Remove the objects and settings that the previous test left, and add those that ``test`` needs."""
+        cluster, config = self._cluster, dict(self._config)
+        agent = yaml.safe_load(config["antrea-agent.conf"])
+        agent["antreaProxy"]["defaultLoadBalancerMode"] = "nat"  # the default, but the suite reads the key
+        if test.startswith("TestFlow"):
+            agent |= FLOW_SETTINGS
+        config["antrea-agent.conf"] = yaml.safe_dump(agent)
+        cluster.kubectl("-n", "kube-system", "scale", "deployment/antrea-controller", "--replicas=1")
+        if _read_config(cluster, "antrea-config") != config:
+            _write_config(cluster, "antrea-config", config)
+            _restart(cluster, "component in (antrea-agent,antrea-controller)")
+        cluster.kubectl("delete", CLUSTER_SCOPED, "--all")
+        cluster.kubectl(
+            "delete",
+            "namespaces",
+            "--wait=false",
+            "-l",
+            f"kubernetes.io/metadata.name notin ({SYSTEM_NAMESPACES})",
+        )
+        if test == "TestPrometheus":
+            cluster.kubectl("apply", "-f", HERE / "manifests/prometheus.yaml")
+            cluster.kubectl(
+                "-n", "monitoring", "wait", "--for=condition=Ready", "--timeout=300s", "pod/prometheus"
+            )
+
+    def _execute(self, output: Path, *flags: str) -> None:
+        """Run the program in the control plane's network namespace, which has no link to the host."""
+        plane = self._cluster.plane
+        environment = {
+            "PATH": f"{HERE}:{binaries.require('kubectl').parent}:/usr/sbin:/usr/bin:/sbin:/bin",
+            "HOME": str(self._home),
+            "TMPDIR": str(self._home),
+            "KUBECONFIG": str(plane.admin),
+            "CONTROL_PLANE_NODE": self._cluster.nodes[0].name,
+            "CONTROL_PLANE_FLAGS": json.dumps(
+                [f"--cluster-cidr={controlplane.PODS}", f"--service-cluster-ip-range={controlplane.SERVICES}"]
+            ),
+        }
+        enter = ["nsenter", "--target", str(plane.machine.pid), "--net", "--"]
+        with output.open("w") as file:
+            subprocess.run(
+                [*enter, self._program, *FLAGS, f"-kind.kubeconfig={plane.admin}", *flags], cwd=self._home,
+                env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file, check=False,
+            )  # fmt: skip

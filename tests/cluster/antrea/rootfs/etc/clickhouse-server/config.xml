@@ -1,0 +1,29 @@
+<yandex>
+  <logger><level>warning</level><console>1</console></logger>
+  <timezone>UTC</timezone>
+  <path>/tmp/data/</path>
+  <mark_cache_size>5368709120</mark_cache_size>
+  <listen_host>0.0.0.0</listen_host>
+  <tcp_port>9000</tcp_port>
+  <tcp_port_secure>9440</tcp_port_secure>
+  <http_port>8123</http_port>
+  <https_port>8443</https_port>
+  <openSSL>
+    <server>
+      <certificateFile>/secret/tls.crt</certificateFile>
+      <privateKeyFile>/secret/tls.key</privateKeyFile>
+      <dhParamsFile>/tmp/dh.pem</dhParamsFile>
+      <verificationMode>none</verificationMode>
+    </server>
+  </openSSL>
+  <profiles><default/></profiles>
+  <quotas><default/></quotas>
+  <users>
+    <default>
+      <password/>
+      <profile>default</profile>
+      <quota>default</quota>
+      <networks><ip>::/0</ip></networks>
+    </default>
+  </users>
+</yandex>

@@ -1,0 +1,33 @@
+"""The result of `antctl install` from a wheel on two bare nodes."""
+
+from __future__ import annotations
+
+import json
+import sys
+
+import pytest
+
+from tests.cluster.cluster import Cluster
+from tests.cluster.controlplane import ADDRESS
+from tests.cluster.installation import API
+
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
+
+
+def test_install_has_chosen_the_settings_that_these_nodes_need(cluster: Cluster) -> None:
+    files = json.loads(cluster.kubectl("-n", "kube-system", "get", "cm/antrea-config", "-o", "json"))["data"]
+    expected = {"ovsDatapathType: netdev", "  proxyAll: true", f"kubeAPIServerOverride: {API}"}
+    assert expected <= set(files["antrea-agent.conf"].splitlines())
+    assert f"kubeAPIServerOverride: {API}" in files["antrea-controller.conf"]
+    assert "inspect-node" not in cluster.kubectl("get", "pods", "-A")
+
+
+def test_check_installation_passes(cluster: Cluster) -> None:
+    """manifests/dns.yaml resolves the Internet host of the check to the control plane's machine."""
+    (empty := cluster.directory / "internet").mkdir()
+    cluster.plane.machine.spawn(
+        "internet", sys.executable, "-m", "http.server", "-b", ADDRESS, "-d", empty, "80"
+    )
+    done = cluster.antctl("check", "installation", "--network-policy-delay=5s", check=False)
+    assert done.returncode == 0, done
+    assert done.stdout.count("-connectivity passed") == 7, done

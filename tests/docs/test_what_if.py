@@ -1,0 +1,9 @@
+"""The commands of docs/what-if.md, which need no cluster."""
+
+from pathlib import Path
+
+from tests.docs.reader import Reader
+
+
+def test_what_if(tmp_path: Path) -> None:
+    assert "K8sNetworkPolicy:shop/no-egress" in Reader(tmp_path, tmp_path / "none").follow("what-if.md")

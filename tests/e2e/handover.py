@@ -1,0 +1,212 @@
+"""Connections from Pods to the lab's external host, and an Egress that moves while they are open."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+import select
+import socket
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from typing import Any
+
+from client.resources import EGRESSES, EXTERNAL_IP_POOLS, GROUP_EVENTS
+from lab import apply, pods
+from lab.addressing import OUTSIDE
+from lab.handle import Lab
+from lab.inventory import LabPod
+from tests.e2e.flowlab import outside
+from tests.support.podnet import inside
+from tests.support.ports import fresh_port
+
+TIMEOUT = 120.0
+TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
+Pair = tuple[socket.socket, socket.socket]  # the Pod's end and the server's
+
+
+def wait_until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.2)
+
+
+def deliver(sender: socket.socket, receiver: socket.socket) -> None:
+    """Send a message and wait until it arrives. A datagram is repeated, but never prompted by a reply."""
+    message, deadline = time.monotonic_ns().to_bytes(8), time.monotonic() + TIMEOUT
+    receiver.settimeout(TIMEOUT if sender.type == TCP else 0.5)
+    while time.monotonic() < deadline:
+        sender.sendall(message)
+        with suppress(TimeoutError):
+            while (received := receiver.recv(8)) != message:
+                assert received, f"{receiver} was closed"
+            return
+    raise AssertionError(f"nothing arrives from {sender}")
+
+
+class MovingEgress(ExitStack):
+    """One Egress for each address, all from one pool, with a selected Pod on every node."""
+
+    def __init__(self, lab: Lab, name: str, addresses: Sequence[str]) -> None:
+        super().__init__()
+        self.lab, self.name, self.addresses = lab, name, addresses
+        self.egresses = [f"{name}-{index}" for index in range(len(addresses))]
+        self.pods: list[LabPod] = []
+
+    def call(self, request: Callable[[Any], Any]) -> Any:
+        async def run() -> Any:
+            async with self.lab.client() as client:
+                return await request(client)
+
+        return asyncio.run(run())
+
+    def create(self, node: str, subnet: dict[str, Any] | None = None, **spec: Any) -> None:
+        """Create the objects, and wait until all Pods leave through ``node``."""
+        labels, nodes = {"app": self.name}, self.lab.directory.nodes()
+        keys = [f"default/{self.name}-{each}" for each in nodes]
+        pool = {"ipRanges": [{"start": ip, "end": ip} for ip in self.addresses], **_selecting(node)}
+        spec |= {"appliedTo": {"podSelector": {"matchLabels": labels}}, "externalIPPool": self.name}
+        documents = [
+            _document("ExternalIPPool", self.name, pool | ({"subnetInfo": subnet} if subnet else {})),
+            *(pods.pod(key, labels, node=each) for key, each in zip(keys, nodes, strict=True)),
+        ]
+        self._apply(documents)
+        self.pods = self.call(lambda client: self.lab.wait_pods_ready(client, keys, TIMEOUT))
+        for name, ip in zip(self.egresses, self.addresses, strict=True):
+            self._apply([_document("Egress", name, spec | {"egressIP": ip})])
+        self.wait_at(node)
+        wait_until(lambda: all(_leaves_as(pod, ip) for pod in self.pods for ip in self.addresses))
+
+    def _apply(self, documents: Sequence[dict[str, Any]]) -> None:
+        self.call(lambda client: apply.apply_all(client, documents))
+        for document in documents:
+            self.callback(self.call, lambda client, each=document: apply.Applier(client).delete(each))
+
+    def select(self, *nodes: str) -> None:
+        self.call(
+            lambda client: client.patch(EXTERNAL_IP_POOLS.path(self.name), {"spec": _selecting(*nodes)})
+        )
+
+    def move_to(self, node: str) -> None:
+        self.select(node)
+        self.wait_at(node)
+
+    def _get(self, path: str) -> Any:
+        return json.loads(self.call(lambda client: client.get(path)))
+
+    def owners(self) -> set[str]:
+        return {self._get(EGRESSES.path(name)).get("status", {}).get("egressNode") for name in self.egresses}
+
+    def wait_at(self, node: str) -> None:
+        """Wait until only this node has the addresses, and it has finished the handover."""
+
+        def has_released(other: str) -> bool:
+            assigned = self.lab.run_on_node(other, ["ip", "-o", "address"], TIMEOUT).stdout
+            return not any(f" {ip}/" in assigned for ip in self.addresses)
+
+        wait_until(lambda: self.owners() == {node})
+        wait_until(lambda: all(has_released(other) for other in self.lab.directory.nodes() if other != node))
+        wait_until(
+            lambda: "handover" not in self.lab.run_on_node(node, ["nft", "list tables"], TIMEOUT).stdout
+        )
+
+    def warnings(self) -> list[str]:
+        return [
+            event["note"]
+            for event in self._get(GROUP_EVENTS.path())["items"]
+            if event["reason"] == "HandoverIncomplete" and event["regarding"]["name"] in self.egresses
+        ]
+
+    def connect(self, *kinds: int) -> list[Pair]:
+        """Connect from every Pod through every address. The Pods share a port, so NAT has to change it."""
+        pairs = []
+        for address, kind in itertools.product(self.addresses, kinds or (TCP, UDP)):
+            port = fresh_port()
+            pairs += [self._connect(pod, address, kind, port) for pod in self.pods]
+        return pairs
+
+    def _connect(self, pod: LabPod, address: str, kind: int, port: int) -> Pair:
+        family, server_ip = _server(address)
+        with inside(pod.netns):
+            client = self.enter_context(socket.socket(family, kind))
+        with outside(self.lab):
+            server = self.enter_context(socket.socket(family, kind))
+        for end, ip in ((client, ""), (server, server_ip)):
+            end.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            end.settimeout(TIMEOUT)
+            end.bind((ip, port))
+        if kind == TCP:
+            with server as listener:
+                listener.listen()
+                client.connect((server_ip, port))
+                server = self.enter_context(listener.accept()[0])
+        else:
+            client.connect((server_ip, port))
+            wait_until(lambda: client.send(b"hello") and _is_readable(server))
+            server.connect(server.recvfrom(8)[1])
+        assert server.getpeername()[0] == address
+        deliver(server, client)
+        return client, server
+
+    @contextmanager
+    def connections_survive(self) -> Iterator[None]:
+        """Assert that busy and idle connections outlive the context, whichever side sends first."""
+        busy, pod_first, server_first, closing = *(self.connect() for _ in range(3)), self.connect(TCP)
+        done = threading.Event()
+
+        def exchange() -> None:
+            for client, server in busy:
+                deliver(server, client)
+                deliver(client, server)
+
+        def keep_busy() -> None:
+            while not done.wait(0.05):
+                exchange()
+
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(keep_busy)
+            try:
+                yield
+            finally:
+                done.set()
+            running.result()
+        assert self.warnings() == []
+        exchange()
+        for first, second in (*pod_first, *map(reversed, server_first)):
+            deliver(first, second)
+            deliver(second, first)
+        for client, server in closing:
+            server.close()
+            assert client.recv(1) == b""
+
+
+def _document(kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
+    return {"apiVersion": "crd.antrea.io/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def _selecting(*nodes: str) -> dict[str, Any]:
+    requirement = {"key": "kubernetes.io/hostname", "operator": "In", "values": list(nodes)}
+    return {"nodeSelector": {"matchExpressions": [requirement]}}
+
+
+def _is_readable(sock: socket.socket) -> bool:
+    poll = select.poll()
+    poll.register(sock, select.POLLIN)
+    return bool(poll.poll(1000))
+
+
+def _server(address: str) -> tuple[int, str]:
+    return (socket.AF_INET6, OUTSIDE[6]) if ":" in address else (socket.AF_INET, OUTSIDE[4])
+
+
+def _leaves_as(pod: LabPod, address: str) -> bool:
+    family, server_ip = _server(address)
+    with suppress(OSError), inside(pod.netns), socket.socket(family, UDP) as sock:
+        sock.settimeout(2)
+        sock.sendto(b"?\n", (server_ip, 80))
+        return sock.recv(100).decode().strip() == address
+    return False

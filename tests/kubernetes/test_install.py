@@ -1,0 +1,219 @@
+"""antctl install, status and uninstall on a real kube-apiserver. tests/cluster runs the Pods."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from antctl.install import plan
+from antctl.install.kube import (
+    AGENT,
+    AGGREGATOR,
+    AGGREGATOR_CONFIG,
+    CONFIG,
+    CONTROLLER,
+    CORE,
+    OVS,
+    WORKLOADS,
+    Kube,
+    containers,
+    path_of,
+)
+from antctl.install.settings import Settings
+from antctl.main import run
+from antctl.mode import current
+from antctl.session import Session
+from tests.deploy import helm
+from tests.docs.pages import ROOT, code
+from tests.kubernetes import binaries
+from tests.kubernetes.cluster import Cluster
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
+
+Antctl = Callable[..., str]
+INSTALL = "install --no-wait --skip-node-checks"
+KINDS = "crds,ds,deploy,svc,sa,cm,clusterroles,roles,apiservices,validatingwebhookconfigurations"
+
+
+@pytest.fixture
+def antctl(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Antctl:
+    """Run a command, and return its stdout. With ``fails``, append its stderr."""
+
+    def call(line: str, fails: bool = False) -> str:
+        status = run(["antctl", "-k", str(cluster.kubeconfig), *line.removeprefix("antctl ").split()])
+        out, err = capsys.readouterr()
+        assert status == int(fails), out + err
+        return out + err if fails else out
+
+    return call
+
+
+@pytest.fixture
+def kube(cluster: Cluster) -> Kube:
+    return Kube(Session(current(), str(cluster.kubeconfig)))
+
+
+def patch(cluster: Cluster, name: str, change: Any, namespace: str = "kube-system") -> None:
+    cluster.kubectl("-n", namespace, "patch", name, "-p", json.dumps(change))
+
+
+def remaining(cluster: Cluster) -> list[str]:
+    items = json.loads(cluster.kubectl("get", "-A", KINDS, "-l", "app=antrea", "-o", "json").stdout)["items"]
+    return [each["metadata"]["name"] for each in items if "deletionTimestamp" not in each["metadata"]]
+
+
+def test_upgrades_keep_settings_and_uninstall_keeps_policies(
+    cluster: Cluster, antctl: Antctl, kube: Kube, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def generations() -> list[int]:
+        return [kube.get(path)["metadata"]["generation"] for path in (AGENT, CONTROLLER)]
+
+    policies = "/apis/crd.antrea.io/v1beta1/clusternetworkpolicies"
+    policy = {"metadata": {"name": "mine"}, "spec": {"priority": 1, "appliedTo": [{"podSelector": {}}]}}
+    kube.create(policies, {"apiVersion": "crd.antrea.io/v1beta1", "kind": "ClusterNetworkPolicy", **policy})
+    manifest = antctl("install --image one:1 --dry-run --set ovsDatapathType=netdev")
+    assert "not installed" in antctl("status", fails=True)
+    cluster.kubectl("apply", "-f", "-", input=manifest, timeout=300)
+
+    edited = "# Reviewed by the network team.\novsDatapathType: netdev\ntunnelType: vxlan\n"
+    patch(cluster, "cm/antrea-config", {"data": {"antrea-agent.conf": edited}})
+    agent = {"name": "antrea-agent", "resources": {"requests": {"cpu": "1"}}}
+    patch(cluster, "ds/antrea-agent", {"spec": {"template": {"spec": {"containers": [agent]}}}})
+    patch(cluster, "deploy/antrea-controller", {"spec": {"replicas": 2}})
+    patch(cluster, "apiservice/v1beta1.system.antrea.io", {"spec": {"caBundle": "Y2E="}})
+    validators = (
+        "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/crdvalidator.antrea.io"
+    )
+    webhooks = kube.get(validators)["webhooks"]
+    kube.replace(
+        kube.get(validators) | {"webhooks": [*webhooks, webhooks[0] | {"name": "obsolete.antrea.io"}]}
+    )
+    upgrade = code("upgrade.md", "Upgrade with antctl")[0]
+    antctl(f"{upgrade} --no-wait")
+    assert kube.get(validators)["webhooks"] == webhooks
+    images = {each["image"] for path in (AGENT, OVS, CONTROLLER) for each in containers(kube.get(path))}
+    assert images == {upgrade.split()[-1]}
+    assert kube.get(CONFIG)["data"]["antrea-agent.conf"] == edited
+    assert kube.get(CONTROLLER)["spec"]["replicas"] == 2
+    assert kube.get(CONTROLLER)["spec"]["strategy"]["type"] == "RollingUpdate"
+    service = kube.get("/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.system.antrea.io")
+    assert service["spec"]["caBundle"] == "Y2E="
+
+    before = generations()
+    antctl(f"{code('install.md', 'Configuration')[0]} --no-wait --flows --set ovsDatapathType=null")
+    assert generations() == [before[0] + 1, before[1]], "only the agents' file has changed"
+    assert yaml.safe_load(kube.get(CONFIG)["data"]["antrea-agent.conf"]) == {
+        "tunnelType": "vxlan",
+        "trafficEncapMode": "hybrid",
+        "featureGates": {"FlowExporter": True, "NodeNetworkPolicy": True},
+        "flowExporter": {"enable": True, "flowCollectorAddr": "flow-aggregator/flow-aggregator:14739:grpc"},
+    }
+    main, ovs, init = containers(kube.get(AGENT))
+    assert (main["resources"]["requests"]["cpu"], ovs["name"], init.get("args")) == ("1", "antrea-ovs", None)
+    assert not kube.get(OVS)
+
+    before, data = generations(), {"flow-aggregator.conf": "mode: Proxy\n"}
+    patch(cluster, "cm/flow-aggregator-configmap", {"data": data}, "flow-aggregator")
+    report = antctl("install --wait 0", fails=True)
+    assert generations() == before
+    assert kube.get(AGGREGATOR_CONFIG)["data"] == data
+    assert "installed, but not healthy" in report
+    assert "Flow aggregator  Problem  0/1 ready" in report
+    assert "Next: kubectl -n kube-system describe deployment antrea-controller" in report
+    assert "0/5 available" in report
+
+    for answer in ("", "n\n"):
+        monkeypatch.setattr("sys.stdin", io.StringIO(answer))
+        assert "nothing was removed" in antctl("uninstall", fails=True)
+    assert kube.get(AGGREGATOR)
+    kube.create(f"{CORE}/secrets", {"metadata": {"name": "antrea-ipsec"}})
+    down = {"conditions": [{"type": "Ready", "status": "Unknown"}]}
+    kube.create("/api/v1/nodes", {"metadata": {"name": "down"}, "status": down})
+    assert "antrea-agent on down: the Node is unreachable" in antctl("status", fails=True)
+    pods = "/api/v1/namespaces/flow-aggregator/pods"
+    spec = {
+        "nodeName": "down",
+        "serviceAccountName": "flow-aggregator",
+        "containers": [agent | {"image": "a"}],
+    }
+    kube.create(
+        pods, {"metadata": {"name": "stuck", "labels": {"component": "flow-aggregator"}}, "spec": spec}
+    )
+    assert "cleanup failed on down: the Node is unreachable" in antctl("uninstall -y --wait 0", fails=True)
+    assert not kube.items(pods)
+    kube.delete("/api/v1/nodes/down")
+    antctl("uninstall -y --image one:1")
+    assert remaining(cluster) == ["clusternetworkpolicies.crd.antrea.io"]
+    assert kube.get(f"{policies}/mine")
+    assert kube.get(f"{CORE}/secrets/antrea-ipsec")
+
+
+def test_install_stops_before_changing_an_unsuitable_cluster(
+    cluster: Cluster, antctl: Antctl, kube: Kube
+) -> None:
+    def error(flags: str = "") -> str:
+        return antctl(f"install --image one:1 --wait 0 {flags}", fails=True)
+
+    assert "cluster-admin" in error(f"-k {cluster.user('developer')}")
+    assert "IPsec needs a key" in error("--set trafficEncryptionMode=ipsec")
+    kube.create("/api/v1/nodes", {"metadata": {"name": "bare"}})
+    assert "no Pod CIDR: bare" in error()
+    labels = {"app": "other"}
+    pod = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "a", "image": "a"}]}}
+    spec = {"selector": {"matchLabels": labels}, "template": pod}
+    daemon_sets = AGENT.rpartition("/")[0]
+    kube.create(daemon_sets, {"metadata": {"name": "calico-node"}, "spec": spec})
+    assert "another CNI plugin: Calico (DaemonSet kube-system/calico-node)" in error()
+    assert "the check failed on bare" in error("--set trafficEncapMode=networkPolicyOnly")
+    assert not kube.items(f"{CORE}/pods")
+    pod["spec"]["containers"][0]["image"] = "antrea/antrea-agent-ubuntu:v2.7.0"
+    kube.create(daemon_sets, {"metadata": {"name": "antrea-agent"}, "spec": spec})
+    assert "runs upstream Antrea" in error("--take-ownership")
+    assert "runs upstream Antrea" in antctl("uninstall -y", fails=True)
+    assert not kube.get(CONFIG)
+
+
+def test_installations_of_other_tools(cluster: Cluster, antctl: Antctl, kube: Kube, tmp_path: Path) -> None:
+    (overlay := tmp_path / "my-cluster").mkdir()
+    base = os.path.relpath(ROOT / "deploy/overlays/wireguard", overlay)
+    (overlay / "kustomization.yaml").write_text(f"resources: [{base}]")
+    cluster.kubectl("apply", "-k", str(overlay), timeout=300)
+    before = kube.get(CONFIG)["data"], containers(kube.get(AGENT))
+    assert "add --take-ownership" in antctl(INSTALL, fails=True)
+    antctl(f"{INSTALL} --take-ownership")
+    assert (kube.get(CONFIG)["data"], containers(kube.get(AGENT))) == before
+
+    path = f"{binaries.require('kubectl').parent}:{os.environ['PATH']}"
+    environment = {"PATH": path, "KUBECONFIG": str(cluster.kubeconfig), "HOME": str(tmp_path)}
+    [script] = code("uninstall.md", "Remove it from the cluster")
+    subprocess.run(["sh", "-ec", script], cwd=overlay, env=environment, check=True)
+    assert remaining(cluster) == []
+
+    subprocess.run(["sh", "-ec", helm.script("Install", tmp_path, cluster.kubeconfig, {})], check=True)
+    for command in (f"{INSTALL} --take-ownership", "uninstall -y"):
+        assert "belongs to the Helm release antrea" in antctl(command, fails=True)
+
+
+@pytest.mark.parametrize("overlay", sorted(path.name for path in (ROOT / "deploy/overlays").iterdir()))
+def test_the_manifest_matches_kustomize(overlay: str) -> None:
+    directory = ROOT / "deploy/overlays" / overlay
+    expected = helm.objects(
+        subprocess.check_output([binaries.require("kubectl"), "kustomize", directory], text=True)
+    )
+    settings = Settings(expected["ConfigMap/antrea-config"]["data"])
+    objects = plan.build("antrea-py:latest", settings, {}, flows=False)
+    for path in objects.keys() & WORKLOADS:
+        del objects[path]["metadata"]["annotations"]
+        template = objects[path]["spec"]["template"]["metadata"]
+        template.setdefault("annotations", {}).pop(plan.CHECKSUM, None)
+        if not template["annotations"]:
+            del template["annotations"]
+    assert objects == {path_of(each): each for each in expected.values()}
