@@ -271,7 +271,10 @@ NAMES: dict[str, dict[str, str]] = {
     "aggregator.collectors.relay": {"read": "runtime.worker:read", "write": "runtime.worker:write"},
     "aggregator.correlation": {"Correlator.tell_all": "export_pending"},
     "aggregator.store.sql": {"Question": "SQLQuery"},
-    "antctl.checks.check_namespace": {"Playground": "CheckNamespace"},
+    "antctl.checks.check_namespace": {
+        "Playground": "CheckNamespace",
+        "ending_in_order": "antctl.interrupts:ending_in_order",
+    },
     "antctl.commands.traceflow": {"PATH": "antctl.traceflow.api:PATH", "POLL": "antctl.traceflow.api:POLL"},
     "apiserver.connections.errorlog": {"Complaints": "ClientErrorLogger"},
     "apiserver.connections.tls": {"offering": "direct_writer"},

@@ -10,13 +10,14 @@ import secrets
 import signal
 import string
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from types import TracebackType
 from typing import Any
 
 from antctl.errors import CommandError
+from antctl.interrupts import SIGNALS, pause
 from antctl.output import decode
 from antctl.session import Session, status_message
 
@@ -24,26 +25,9 @@ PATIENCE = 60.0  # seconds for a Pod to get ready, or to end, and for the Namesp
 PERIOD = 0.3
 HURRY = 5.0  # seconds for deleting the Namespace after an interrupt
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-_ENDS = (signal.SIGTERM, signal.SIGHUP)
 _LABELS = {"app": "antrea", "component": "installation-checker"}
 
 Object = dict[str, Any]
-
-
-@contextmanager
-def ending_in_order() -> Iterator[None]:
-    """Treat SIGTERM and SIGHUP like Ctrl-C inside this block, so that clean-up code runs."""
-
-    def end(number: int, _frame: object) -> None:
-        raise SystemExit(128 + number)
-
-    handled = [number for number in _ENDS if signal.getsignal(number) != signal.SIG_IGN]  # respect nohup
-    before = {number: signal.signal(number, end) for number in handled}
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +91,7 @@ class CheckNamespace:
 
     def _remove_in_haste(self, path: str) -> None:
         """After an interrupt, request the deletion without waiting for it. Raises CommandError."""
-        before = {number: signal.signal(number, signal.SIG_IGN) for number in (signal.SIGINT, *_ENDS)}
+        before = {number: signal.signal(number, signal.SIG_IGN) for number in SIGNALS}
         try:
             self.session.timeout = HURRY
             self._ask("DELETE", path)
@@ -185,14 +169,14 @@ class CheckNamespace:
                 return pod
             if time.monotonic() > deadline:
                 raise CommandError(f"the Pod {name} {complaint} after {PATIENCE:g} s: {_why(pod)}")
-            time.sleep(PERIOD)
+            pause(PERIOD)
 
     def _until(self, done: Callable[[], bool], what: str) -> None:
         deadline = time.monotonic() + PATIENCE
         while not done():
             if time.monotonic() > deadline:
                 raise CommandError(f"it took more than {PATIENCE:g} s until {what}")
-            time.sleep(PERIOD)
+            pause(PERIOD)
 
     def _there(self, path: str) -> bool:
         return self.session.request(path).status < 400

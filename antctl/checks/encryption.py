@@ -9,6 +9,7 @@ from typing import Any
 
 from antctl.checks.results import Unclear
 from antctl.errors import CommandError
+from antctl.interrupts import pause
 from antctl.lookup import fetch
 from antctl.session import Session
 
@@ -28,7 +29,7 @@ def check(session: Session, mode: str) -> str:
         if time.monotonic() > deadline:
             more = [f"and {len(wrong) - NAMED} more Nodes"] if len(wrong) > NAMED else []
             raise CommandError("\n  ".join(["not all Nodes are encrypted", *wrong[:NAMED], *more]))
-        time.sleep(1.0)
+        pause(1.0)
 
 
 def problems(infos: Sequence[Mapping[str, Any]], mode: str) -> list[str]:

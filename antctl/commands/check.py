@@ -36,8 +36,9 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
 def _cluster(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
     from antctl.checks import cluster
-    from antctl.checks.check_namespace import CheckNamespace, ending_in_order
+    from antctl.checks.check_namespace import CheckNamespace
     from antctl.checks.results import Results
+    from antctl.interrupts import ending_in_order
     from antctl.lookup import in_lab
 
     if in_lab(session):
@@ -51,8 +52,9 @@ def _cluster(session: Session, flags: dict[str, str], names: list[str], form: st
 
 def _installation(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
     from antctl.checks import encryption, gossip, installation
-    from antctl.checks.check_namespace import CheckNamespace, ending_in_order
+    from antctl.checks.check_namespace import CheckNamespace
     from antctl.checks.results import Results
+    from antctl.interrupts import ending_in_order
     from antctl.lookup import in_lab
 
     delay = duration(flags[DELAY.removeprefix("--")], DELAY)

@@ -14,10 +14,10 @@ from pathlib import Path
 import click
 
 from antctl import connection
-from antctl.checks.check_namespace import ending_in_order
 from antctl.cli import leaf
 from antctl.commands import Spec
 from antctl.errors import CommandError
+from antctl.interrupts import ending_in_order
 from antctl.mode import Mode
 from antctl.packetcapture import collect, request
 from antctl.packetcapture.remote import API, RemoteCapture

@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import quote
 
 from antctl.errors import CommandError, Forbidden
+from antctl.interrupts import pause
 from antctl.output import decode
 from antctl.session import Session, status_message
 from apis.kubernetes import webhooks
@@ -78,7 +79,7 @@ def poll(done: Callable[[], bool], timeout: float) -> bool:
     while not done():
         if time.monotonic() >= deadline:
             return False
-        time.sleep(POLL_INTERVAL)
+        pause(POLL_INTERVAL)
     return True
 
 

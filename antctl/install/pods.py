@@ -6,8 +6,8 @@ import secrets
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from antctl.checks.check_namespace import ending_in_order
 from antctl.install.kube import CORE, Kube, Object, condition, name_of, poll
+from antctl.interrupts import ending_in_order
 
 IMAGE_ERRORS = ("ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
 

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from antctl.checks.check_namespace import ending_in_order
 from antctl.errors import CommandError
 from antctl.install.kube import Kube, Object, Progress, annotation, name_of, path_of, poll
+from antctl.interrupts import ending_in_order
 from apis.multicluster import names
 from client.resources import Resource
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import BinaryIO
 
 from antctl.errors import CommandError
+from antctl.interrupts import pause
 from antctl.packetcapture.remote import RemoteCapture
 from apis import pcapng
 from apis.antrea.packetcaptures import COMPLETE, STARTED
@@ -70,4 +71,4 @@ def _poll(captures: Sequence[RemoteCapture], condition: str, seconds: float) -> 
         yield
         if overdue or all(capture.status.is_true(condition) for capture in captures):
             return
-        time.sleep(POLL)
+        pause(POLL)
