@@ -185,10 +185,18 @@ class HttpListener:
         return self._queued.pop(connection)
 
     def _start(self, connection: Connection, tls: ssl.SSLContext | None) -> None:
-        task = asyncio.create_task(self._open_connection(self._dequeue(connection), tls, connection))
+        accepted = self._dequeue(connection)
+
+        def finish(task: asyncio.Task[None]) -> None:
+            self._opening.discard(task)
+            if task.cancelled():  # before its first step, so its own clean-up did not run
+                self.connections.closed(connection)
+                accepted.close()
+
+        task = asyncio.create_task(self._open_connection(accepted, tls, connection))
         connection.drop = _cancel(task)
         self._opening.add(task)
-        task.add_done_callback(self._opening.discard)
+        task.add_done_callback(finish)
 
     def _reject(self, queued: list[Connection]) -> None:
         for connection in queued:

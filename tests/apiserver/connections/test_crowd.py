@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import gc
+import select
 import socket
 from contextlib import ExitStack
 
@@ -71,4 +73,25 @@ async def test_a_connection_that_waits_too_long_is_closed_unless_it_is_urgent() 
         assert await asyncio.wait_for(reader.read(), 60) == b""
         assert len(listener.connections) == 1
     writer.close()
+    await listener.close()
+
+
+async def test_a_connection_that_is_evicted_before_its_handshake_starts_is_closed() -> None:
+    async def handle(request: web.BaseRequest) -> web.Response:
+        raise AssertionError("no client sends a request")
+
+    listener = HttpListener(handle, Limits(handshakes=4, head_seconds=600))
+    address = await listener.listen("127.0.0.1", 0)
+    with ExitStack() as stack:
+        gc.disable()  # a collection would close a leaked socket
+        stack.callback(gc.enable)
+        clients = [  # all are accepted in one step of the event loop
+            stack.enter_context(socket.create_connection(address, source_address=(f"127.0.0.{last}", 0)))
+            for last in (2, 2, 2, 2, 3)
+        ]
+        closed = select.poll()
+        for client in clients:
+            closed.register(client, select.POLLIN)
+        await eventually(lambda: closed.poll(0), "the evicted connection is closed")
+        assert listener.connections.evicted == 1
     await listener.close()
