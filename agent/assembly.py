@@ -23,11 +23,12 @@ from agent.datapath.ovs.bridge import OVSBridge
 from agent.datapath.ovs.database import Database
 from agent.datapath.switch import BaseSwitch
 from agent.datapath.underlay import Underlay
-from agent.features.encryption.guard import Tunnels, guard_new_tunnels
+from agent.features.encryption.guard import guard_new_tunnels
 from agent.features.proxy.service_flows import ServiceFlows
 from agent.host.netlink import Netlink
 from agent.host.nft_protection import protect_tables
 from agent.net.model import NodeConfig
+from agent.net.tunnels import Tunnels
 from client import kubeconfig
 from client.controller import ControllerLocator
 from client.rest import RestClient

@@ -190,6 +190,7 @@ NAMES: dict[str, dict[str, str]] = {
     "agent.datapath.pipeline.templates": {"Form": "ByteTemplate"},
     "agent.datapath.pipeline.verdicts": {"onward": "verdict_actions"},
     "agent.datapath.switch": {"Switch": "agent.assembly:Switch"},
+    "agent.datapath.underlay": {"PORTS": "agent.net.wellknown:TUNNEL_PORTS"},
     "agent.features": {"FEATURES": "agent.registry:FEATURES", "load": "agent.registry:load"},
     "agent.features.egress.connections": {"forget_connections": "flush_snat_connections"},
     "agent.features.egress.controller": {"EgressController.look_at_host": "resync_host"},

@@ -133,6 +133,7 @@ class AgentConfig(DaemonConfig):
     policy_wait_timeout: float = 5.0  # seconds that CNI ADD waits for a pod's policies
     new_pods_without_controller: str = "Wait"  # or Start: without the policies that select them
     packet_capture: PacketCapture = field(default_factory=PacketCapture)
+    allow_tunnel_packets_from_pods: bool = False
 
     @property
     def encryption(self) -> str:

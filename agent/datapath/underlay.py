@@ -40,6 +40,7 @@ from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
 from agent.host.transport import transport_devices
 from agent.net.model import IPAddress, NodeConfig
+from agent.net.tunnels import Tunnels
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.workqueue import ReconcileLoop, Retry
@@ -64,7 +65,6 @@ _REFUSALS = (
     DatabaseError, LookupError, NftError, OpenFlowError, OSError, TimeoutError, unixctl.UnixctlError,
 )  # fmt: skip
 _MAC_LENGTH = len("00:00:00:00:00:00")
-PORTS = {"geneve": 6081, "vxlan": 4789}
 RESYNC = 60.0  # seconds between periodic resyncs
 PACE = 0.1  # minimum seconds between reconciliations
 
@@ -84,7 +84,7 @@ class Underlay:
         self._database = database
         self._bridge = OVSBridge(database, DEVICE, datapath_type="netdev")
         self._netlink = netlink
-        self._kind = tunnel_type, tunnel_port
+        self._tunnels = Tunnels(tunnel_type, tunnel_port)
         self._table = Table(TABLE)
         self._addresses: set[IPAddress] = set()  # tunnel endpoints that need their own route
         self._peers: set[IPAddress] = set()  # the subset that are Node IPs
@@ -217,8 +217,7 @@ class Underlay:
 
     def _rules(self, devices: Iterable[str]) -> str:
         """Return the chains that redirect tunnel packets for any local IP, including Egress IPs, to OVS."""
-        kind, port = self._kind
-        matches = [_tunnel_match(0 if kind == "gre" else port or PORTS[kind])]
+        matches = [self._tunnels.match]
         matches += sorted(
             f"{'ip' if ip.version == 4 else 'ip6'} saddr {ip} {_tunnel_match(udp_port)}"
             for ip, udp_port in self._inbound

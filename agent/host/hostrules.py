@@ -10,6 +10,7 @@ The table (inet antrea) is replaced in one transaction whenever its text changes
 - The userspace datapath only taps the host ends of veth pairs, so packets arriving there are dropped before
   the host stack handles them (see also veth.py). Its tunnel packets are forwarded without connection tracking
   (agent.datapath.underlay).
+- Tunnel packets that Pods send are dropped.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from agent.host.mac_mark import MASK
 from agent.host.nft import NftError, Table
 from agent.host.unmasqueraded import flush_unmasqueraded
 from agent.net.model import IPNetwork, NodeConfig, RemoteNode
+from agent.net.tunnels import source_nat
 from agent.net.wellknown import MASQUERADED_TTL
 from runtime import log
 
@@ -107,6 +109,26 @@ def _label_masqueraded(config: NodeConfig) -> list[str]:
     return [*lines, "  }"]
 
 
+def _guard_tunnels(config: NodeConfig) -> list[str]:
+    """Return chains that drop tunnel packets from Pods, whose inner source address a Node would trust.
+
+    The rules cover every destination, because a Node accepts tunnel packets on addresses that its peers do
+    not know. Replies pass: a client can happen to use the tunnels' port as its own.
+    """
+    if config.tunnels is None or config.tunnel_packets_from_pods:
+        return []
+    gateway = f'"{config.gateway_name}"'
+    lines = []
+    for hook, leaving in (("input", ""), ("forward", f" oifname != {gateway}")):
+        lines += [
+            f"  chain tunnels_{hook} {{",
+            f"    type filter hook {hook} priority filter - 3; policy accept;",
+            f"    iifname {gateway}{leaving} {config.tunnels.match} ct state new,invalid drop",
+            "  }",
+        ]
+    return lines
+
+
 def ruleset(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
     """Return the nft script that replaces the table."""
     return Table(TABLE).text(chains(config, peer_cidrs))
@@ -133,9 +155,12 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
             "  }",
             *_label_masqueraded(config),
         ]
+    lines += _guard_tunnels(config)
+    if not config.no_snat:
+        rules = source_nat(config.tunnels, fully_random=config.random_ports)
+        lines += ["  chain translate {", *(f"    {rule}" for rule in rules), "  }"]
     if config.egress or not config.no_snat:
         lines += ["  chain postrouting {", "    type nat hook postrouting priority srcnat; policy accept;"]
-    masquerade = "masquerade fully-random" if config.random_ports else "masquerade"
     for own in config.pod_cidrs:
         family = "ip" if own.version == 4 else "ip6"
         inside = ", ".join(str(cidr) for cidr in everything if cidr.version == own.version)
@@ -148,7 +173,7 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
         if not config.no_snat:
             lines.append(
                 f'    {family} saddr {own} oifname != "{config.gateway_name}" '
-                f"{family} daddr != {{ {inside} }} {masquerade}"
+                f"{family} daddr != {{ {inside} }} jump translate"
             )
     if config.egress or not config.no_snat:
         lines.append("  }")

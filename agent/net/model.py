@@ -13,6 +13,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from agent.net.tunnels import Tunnels
+
 IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
 IPInterface = ipaddress.IPv4Interface | ipaddress.IPv6Interface
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
@@ -128,6 +130,13 @@ class NodeConfig:
     bgp: bool = False  # routers may send traffic for any Service address here (gate BGPPolicy)
     traffic_control: bool = False  # whether there is a table for the gate TrafficControl
     multicluster: bool = False  # multicluster.enableGateway, and the gate Multicluster
+    tunnel_type: str = ""  # empty: there is no tunnel
+    tunnel_port: int = 0  # 0: the type's default
+    tunnel_packets_from_pods: bool = False  # allowTunnelPacketsFromPods
+
+    @property
+    def tunnels(self) -> Tunnels | None:
+        return Tunnels(self.tunnel_type, self.tunnel_port) if self.tunnel_type else None
 
     @property
     def ipv4(self) -> bool:

@@ -74,14 +74,14 @@ class MovingEgress(ExitStack):
             _document("ExternalIPPool", self.name, pool | ({"subnetInfo": subnet} if subnet else {})),
             *(pods.pod(key, labels, node=each) for key, each in zip(keys, nodes, strict=True)),
         ]
-        self._apply(documents)
+        self.apply(documents)
         self.pods = self.call(lambda client: self.lab.wait_pods_ready(client, keys, TIMEOUT))
         for name, ip in zip(self.egresses, self.addresses, strict=True):
-            self._apply([_document("Egress", name, spec | {"egressIP": ip})])
+            self.apply([_document("Egress", name, spec | {"egressIP": ip})])
         self.wait_at(node)
         wait_until(lambda: all(_leaves_as(pod, ip) for pod in self.pods for ip in self.addresses))
 
-    def _apply(self, documents: Sequence[dict[str, Any]]) -> None:
+    def apply(self, documents: Sequence[dict[str, Any]]) -> None:
         self.call(lambda client: apply.apply_all(client, documents))
         for document in documents:
             self.callback(self.call, lambda client, each=document: apply.Applier(client).delete(each))
@@ -146,7 +146,7 @@ class MovingEgress(ExitStack):
                 server = self.enter_context(listener.accept()[0])
         else:
             client.connect((server_ip, port))
-            wait_until(lambda: client.send(b"hello") and _is_readable(server))
+            wait_until(lambda: client.send(b"hello") and is_readable(server))
             server.connect(server.recvfrom(8)[1])
         assert server.getpeername()[0] == address
         deliver(server, client)
@@ -193,7 +193,7 @@ def _selecting(*nodes: str) -> dict[str, Any]:
     return {"nodeSelector": {"matchExpressions": [requirement]}}
 
 
-def _is_readable(sock: socket.socket) -> bool:
+def is_readable(sock: socket.socket) -> bool:
     poll = select.poll()
     poll.register(sock, select.POLLIN)
     return bool(poll.poll(1000))

@@ -33,6 +33,7 @@ from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.e2e.handover import TCP, UDP, MovingEgress, Pair, deliver, wait_until
+from tests.e2e.tunnelport import assert_tunnel_port_is_reserved
 from tests.support import release
 from tests.support.lab import command, prioritize, running_lab
 from tests.support.patience import stretched
@@ -283,6 +284,11 @@ def test_connections_survive_a_new_selector_a_drain_and_a_return(lab: Lab) -> No
             with egress.connections_survive():
                 egress.call(lambda client: bring_back(lab, client, home))
                 egress.wait_at(home)
+
+
+@pytest.mark.timeout(600)
+def test_pod_traffic_is_never_taken_for_tunnel_traffic(lab: Lab) -> None:
+    assert_tunnel_port_is_reserved(lab, ["172.31.0.159"])
 
 
 @pytest.mark.timeout(600)

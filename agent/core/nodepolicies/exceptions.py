@@ -9,18 +9,18 @@ from __future__ import annotations
 from agent.config import AgentConfig
 from agent.config.multicluster import WIREGUARD_PORT
 from agent.net.model import TrafficMode
+from agent.net.tunnels import Tunnels
 from agent.net.wellknown import GOSSIP_PORT as CLUSTER_PORT
 
 CONTROLLER_PORT = 10349
 HEALTH_PORT = 10256  # AntreaProxy's health check port, the same as kube-proxy's
 IKE_PORTS = (500, 4500)
-_TUNNEL_PORTS = {"geneve": ("udp", 6081), "vxlan": ("udp", 4789), "stt": ("tcp", 7471)}
 
 
 def exceptions(config: AgentConfig, mode: TrafficMode) -> tuple[str, ...]:
     """Return nftables matches for the exempt traffic, valid in both directions."""
     found = ["meta l4proto esp"] if config.encryption == "ipsec" else []
-    if _has_tunnel(config, mode) and config.tunnel_type not in _TUNNEL_PORTS:
+    if _has_tunnel(config, mode) and config.tunnel_type == "gre":
         found.append("meta l4proto gre")
     ports = exempt_ports(config, mode)
     found += [f"{protocol} dport {{ {', '.join(map(str, sorted(ports[protocol])))} }}" for protocol in ports]
@@ -44,9 +44,9 @@ def exempt_ports(config: AgentConfig, mode: TrafficMode) -> dict[str, set[int]]:
         ports["udp"].add(config.multicluster.wire_guard.port or WIREGUARD_PORT)
     if config.encryption == "ipsec":
         ports["udp"].update(IKE_PORTS)
-    if _has_tunnel(config, mode) and config.tunnel_type in _TUNNEL_PORTS:
-        protocol, usual = _TUNNEL_PORTS[config.tunnel_type]
-        ports[protocol].add(config.tunnel_port or usual)
+    tunnels = Tunnels(config.tunnel_type, config.tunnel_port)
+    if _has_tunnel(config, mode) and tunnels.port:
+        ports[tunnels.protocol].add(tunnels.port)
     return ports
 
 

@@ -61,6 +61,7 @@ def node_settings(settings: Settings, bridge: OVSBridge) -> NodeSettings:
         tunnel_type=value.tunnel_type,
         tunnel_port=value.tunnel_port,
         tunnel_csum=value.tunnel_csum,
+        tunnel_packets_from_pods=value.allow_tunnel_packets_from_pods,
         default_mtu=value.default_mtu,
         encryption=settings.encryption,
         esp_in_udp=settings.config.ipsec.udp_encapsulation,

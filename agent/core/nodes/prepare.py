@@ -61,6 +61,7 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
     bridging: bool = False  # enableBridgingMode
     multicluster: bool = False  # multicluster.enableGateway
     multicluster_wireguard: bool = False  # multicluster.trafficEncryptionMode
+    tunnel_packets_from_pods: bool = False  # allowTunnelPacketsFromPods
 
 
 async def prepare_node(
@@ -141,6 +142,9 @@ async def prepare_node(
         gateway_ips=gateway_ips,
         gateway_ofport=gateway.ofport,
         tunnel_ofport=tunnel_ofport,
+        tunnel_type=settings.tunnel_type if tunnel_ofport else "",
+        tunnel_port=settings.tunnel_port,
+        tunnel_packets_from_pods=settings.tunnel_packets_from_pods,
         userspace_datapath=bridge.userspace,
         meters=meters,
         mtu=mtu,

@@ -162,6 +162,8 @@ class ConnectivityFlows:
         if not port:
             return
         yield self.from_tunnel(port)
+        if self._node.userspace_datapath and self._node.tunnels and not self._node.tunnel_packets_from_pods:
+            yield from self._drop_tunnels_to_gateway()
         yield flow(
             t.L2_FORWARDING_CALC,
             NORMAL,
@@ -169,6 +171,18 @@ class ConnectivityFlows:
             do=self._to_port(port),
             goto=self._after_l2(),
         )
+
+    def _drop_tunnels_to_gateway(self) -> Iterator[Flow]:
+        """Yield flows that drop the contents of tunnel packets that Pods send to the gateway's addresses.
+
+        The userspace datapath decapsulates them itself, so the rules of agent.host.hostrules never see them.
+        """
+        node = self._node
+        own = () if node.traffic_mode.chained else node.gateway_ips  # if chained, they are the Node's
+        for network in (*map(ipaddress.ip_network, own), *([LINK_LOCAL] if node.ipv6 else [])):
+            field = f.TUN_DST if network.version == 4 else f.TUN_IPV6_DST
+            destination = m.masked(field, int(network.network_address), int(network.netmask))
+            yield self._build.flow(t.ROOT_CLASSIFIER, HIGH, m.in_port(node.tunnel_ofport), destination)
 
     def _neighbour_discovery(self) -> Iterator[Flow]:
         """Yield the flows that switch IPv6 neighbor discovery and multicast with the NORMAL action."""

@@ -19,7 +19,8 @@ from agent.features.egress.snat import SourceNAT
 from agent.host.hostwatch import HostSubscription
 from agent.host.mac_mark import MACMark
 from agent.net.model import IPAddress
-from agent.net.wellknown import GOSSIP_PORT, STT_PORT, TUNNEL_PORTS
+from agent.net.tunnels import Tunnels
+from agent.net.wellknown import GOSSIP_PORT
 from runtime import log
 from runtime.tasks import Supervisor
 
@@ -56,7 +57,7 @@ class Egress(Feature, EgressProvider):
         if node.egress:
             from agent.features.egress.handover.coordinator import Coordinator
 
-            tunnel_port = value.tunnel_port or {**TUNNEL_PORTS, "stt": STT_PORT}.get(value.tunnel_type, 0)
+            tunnel_port = Tunnels(value.tunnel_type, value.tunnel_port).port
             copies = settings.run_dir / "egress-connections"
             handover = Coordinator(node, agent.nodes, gossip, host, agent.supervisor, tunnel_port, copies)
             datapath = _datapath(agent, host, concern, handover)

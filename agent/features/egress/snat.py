@@ -16,6 +16,7 @@ from agent.host.mac_mark import MASK, MACMark
 from agent.host.netlink import Netlink
 from agent.host.nft import Table
 from agent.net.model import IPAddress, NodeConfig
+from agent.net.tunnels import source_nat
 from runtime import log
 
 logger = log.get(__name__)
@@ -76,7 +77,7 @@ class SourceNAT:
         self._unforgotten = frozenset()
 
     def chains(self, ips: Collection[LocalIP]) -> str:
-        gateway, random = self._node.gateway_name, " fully-random" if self._fully_random else ""
+        gateway = self._node.gateway_name
         families = [
             (local, "ip" if local.ip.version == 4 else "ip6")
             for local in sorted(ips, key=lambda local: local.mark)
@@ -88,8 +89,9 @@ class SourceNAT:
             f'    oifname "{gateway}" accept',
             "    fib saddr type local accept",
         ]
-        for local, family in families:
-            lines.append(f"    {self._crossing.nft_match(local.mark)} snat {family} to {local.ip}{random}")
+        for local, _ in families:
+            rules = source_nat(self._node.tunnels, local.ip, fully_random=self._fully_random)
+            lines += [f"    {self._crossing.nft_match(local.mark)} {rule}" for rule in rules]
         lines += [
             "  }",
             "  chain forward {",

@@ -9,11 +9,12 @@ from typing import ClassVar
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.nodes.objects import NodeFacts, addresses_of
-from agent.features.encryption.guard import TABLE, UNENCRYPTED, Guard, Tunnels, confine_pods
+from agent.features.encryption.guard import TABLE, UNENCRYPTED, Guard, confine_pods
 from agent.features.encryption.ranges import REMEDY, PodRanges, outside
 from agent.features.encryption.status import Problem, Status
 from agent.host.hostwatch import HostSubscription
 from agent.host.nft import NftError, Table
+from agent.net.tunnels import Tunnels
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor

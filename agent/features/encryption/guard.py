@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from agent.host.files import replace_file
 from agent.host.nft import NftError, Table
 from agent.net.model import IPAddress, IPNetwork
+from agent.net.tunnels import Tunnels
 from agent.net.wellknown import FLOWTABLE, TUNNEL_PORTS
 from runtime.errors import ConfigurationError
 
@@ -32,18 +33,6 @@ if TYPE_CHECKING:
 TABLE = "inet antrea-encryption"
 COUNTERS = ("unencrypted_out", "unencrypted_in", "unknown_node")
 REMEMBERED = 3600.0  # seconds for which a deleted Node's Pod CIDR stays guarded
-
-
-class Tunnels:
-    """Identifies tunnel packets. ``kind`` is the tunnelType; ``port`` 0 means its default. GRE has none."""
-
-    def __init__(self, kind: str, port: int) -> None:
-        self.port = TUNNEL_PORTS.get(kind, 0) and (port or TUNNEL_PORTS[kind])
-
-    @property
-    def match(self) -> str:
-        """The nftables match for tunnel packets."""
-        return f"udp dport {self.port}" if self.port else "meta l4proto gre"
 
 
 class Unencrypted(NamedTuple):

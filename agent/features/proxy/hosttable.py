@@ -19,6 +19,7 @@ from pathlib import Path
 
 from agent.host.nft import NftError, Table
 from agent.net.model import NodeConfig
+from agent.net.tunnels import source_nat
 from agent.net.wellknown import VIRTUAL_IP, VIRTUAL_NODE_IP
 
 TABLE = "inet antrea-proxy"
@@ -125,10 +126,9 @@ def contents(node: NodeConfig, elements: Elements) -> str:
         )
         to_host.append(to_node)
         from_host.append(to_node)
-        after += [
-            f"oifname {gateway} fib saddr type local {family} saddr != {own} masquerade fully-random",
-            f"{family} saddr {VIRTUAL_IP[version]} masquerade",
-        ]
+        local = f"oifname {gateway} fib saddr type local {family} saddr != {own}"
+        after += [f"{local} {rule}" for rule in source_nat(node.tunnels, fully_random=True)]
+        after += [f"{family} saddr {VIRTUAL_IP[version]} {rule}" for rule in source_nat(node.tunnels)]
     for name, rules in chains.items():
         lines += [f"chain {name} {{", *(f"  {rule}" for rule in rules), "}"]
     return "".join(f"  {line}\n" for line in lines)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import json
+import re
 import shutil
 import socket
 from dataclasses import replace
@@ -38,12 +39,15 @@ def test_text_on_the_kernel_datapath() -> None:
         "    type filter hook output priority mangle; policy accept;",
         '    oifname "antrea-gw0" fib saddr type local meta mark set meta mark or 0x80000000',
         "  }",
+        "  chain translate {",
+        "    masquerade",
+        "  }",
         "  chain postrouting {",
         "    type nat hook postrouting priority srcnat; policy accept;",
         '    ip saddr 10.77.1.0/24 oifname != "antrea-gw0" '
-        "ip daddr != { 10.77.1.0/24, 10.77.2.0/24 } masquerade",
+        "ip daddr != { 10.77.1.0/24, 10.77.2.0/24 } jump translate",
         '    ip6 saddr fd00:1::/64 oifname != "antrea-gw0" '
-        "ip6 daddr != { fd00:1::/64, fd00:2::/64 } masquerade",
+        "ip6 daddr != { fd00:1::/64, fd00:2::/64 } jump translate",
         "  }",
         "}",
     ]
@@ -53,7 +57,7 @@ def test_the_userspace_datapath_labels_packets_with_a_ttl() -> None:
     text = ruleset(replace(CONFIG, userspace_datapath=True), PEERS)
     assert "ip saddr 10.77.1.1 meta mark and 0x80000000 == 0 ip ttl set 63" in text
     assert "iifgroup 24942 drop" in text
-    assert text.count("masquerade") == 2
+    assert text.count("jump translate") == 2
 
 
 def test_without_snat_pods_keep_their_addresses() -> None:
@@ -94,6 +98,28 @@ def test_nft_takes_the_text_twice_and_leaves_other_tables_alone(userspace: bool,
         tables = json.loads(namespace.run("nft", "-j", "list", "tables"))["nftables"]
         assert [entry["table"]["name"] for entry in tables if "table" in entry] == ["other", "antrea"]
         assert ("hook output" in namespace.run("nft", "list", "table", "inet", "antrea")) == (not userspace)
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize(
+    ("kind", "port", "dropped", "translated"),
+    [
+        ("geneve", 0, "udp dport 6081", ["6082-65535", "1024-6080"]),
+        ("vxlan", 65535, "udp dport 65535", ["1024-65534"]),
+        ("vxlan", 1024, "udp dport 1024", ["1025-65535"]),
+        ("geneve", 500, "udp dport 500", ["501-65535", "1-499"]),
+        ("stt", 0, "tcp dport 7471", ["7472-65535", "1024-7470"]),
+        ("gre", 0, "meta l4proto gre", []),
+    ],
+)
+def test_every_kind_of_tunnel_is_kept_from_pods_and_from_nat(kind, port, dropped, translated) -> None:
+    config = replace(CONFIG, tunnel_type=kind, tunnel_port=port)
+    with Namespace(unique("aocn")) as namespace:
+        namespace.run("nft", ruleset(config, PEERS))
+        listed = namespace.run("nft", "list", "ruleset")
+    assert listed.count(f"{dropped} ct state invalid,new drop") == 2
+    assert re.findall(r"masquerade to :(\S+)", listed) == translated
+    assert "drop" not in ruleset(replace(config, tunnel_packets_from_pods=True), PEERS)
 
 
 async def test_without_nft_the_agent_goes_on(

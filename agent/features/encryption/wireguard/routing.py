@@ -13,10 +13,10 @@ from typing import Any
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from agent.features.encryption.guard import Tunnels
 from agent.features.encryption.wireguard.device import DEVICE
 from agent.host.gateway import FAMILY
 from agent.net.model import IPAddress
+from agent.net.tunnels import Tunnels
 
 ROUTING_TABLE = 140
 PRIORITY = 90
