@@ -33,6 +33,8 @@ def main(argv: list[str] | None = None) -> int:
         modes.add_argument(f"--{mode}", dest="mode", action="store_const", const=mode, help=text)
     parser.set_defaults(mode=schedule.Mode.DEFAULT)
     options = parser.parse_args(argv)
+    if not options.minutes >= 0:  # also refuses nan, with which the run would never end
+        parser.error("--minutes must be 0 or more")
     try:
         replayed = [schedule.Episode.parse(text) for text in options.replay or ()]
     except ValueError as error:
@@ -47,9 +49,12 @@ def main(argv: list[str] | None = None) -> int:
         print(*itertools.islice(episodes, max(0, options.list)), sep="\n")
         return 0
     output = options.output or Path(tempfile.mkdtemp(prefix="antrea-chaos-results-"))
-    output.mkdir(parents=True, exist_ok=True)
     report = Report(output / "events.jsonl")
-    report.log(f"seed {options.seed}, {options.minutes:g} minutes; results and logs go to {output}")
+    try:
+        output.mkdir(parents=True, exist_ok=True)
+        report.log(f"seed {options.seed}, {options.minutes:g} minutes; results and logs go to {output}")
+    except OSError as error:
+        parser.error(f"--output must be a writable directory: {error}")
     signal.signal(signal.SIGINT, signal.default_int_handler)  # shells ignore it for background jobs
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
     try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import random
+import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
@@ -75,6 +76,10 @@ class Fault:
             raise ValueError(f"the fault {kind!r} is unknown; choose from {', '.join(TARGETS)}")
         if target not in TARGETS[kind]:
             raise ValueError(f"{kind} has no target {target!r}; choose from {', '.join(TARGETS[kind])}")
+        if kind == "clock-jump" and not re.fullmatch(r"[+-]?[1-9]\d*", offset):
+            raise ValueError(f"{kind} needs an offset in whole seconds, such as {kind}:{target}:-90")
+        if kind != "clock-jump" and offset:
+            raise ValueError(f"{kind} takes no offset; put a duration after @")
         return cls(kind, target, int(offset or 0))
 
 
@@ -92,6 +97,8 @@ class Episode:
     def parse(cls, text: str) -> Episode:
         """Parse the form that ``str`` returns. Raises ValueError."""
         faults, _, seconds = text.partition("@")
+        if seconds and not seconds.isdecimal():
+            raise ValueError(f"the duration after @ must be 0 or more whole seconds, not {seconds!r}")
         return cls(tuple(map(Fault.parse, faults.split(","))), int(seconds or cls.seconds))
 
 

@@ -56,10 +56,26 @@ def test_overlapping_faults_do_not_end_each_other(text: str, possible: bool) -> 
     assert can_overlap(*Episode.parse(text).faults) == possible
 
 
-def test_an_unknown_target_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize(
+    ("argument", "message"),
+    [
+        ("--replay=full-disk:node-9", "full-disk has no target 'node-9'; choose from node-2"),
+        ("--replay=clock-jump:antrea-controller", "clock-jump needs an offset"),
+        ("--replay=stop:api:30", "stop takes no offset"),
+        ("--replay=stop:api@-5", "whole seconds, not '-5'"),
+        ("--minutes=nan", "--minutes must be 0 or more"),
+    ],
+)
+def test_a_bad_argument_is_rejected(capsys: pytest.CaptureFixture[str], argument: str, message: str) -> None:
     with pytest.raises(SystemExit):
-        main(["--list", "1", "--replay", "full-disk:node-9"])
-    assert "full-disk has no target 'node-9'; choose from node-2" in capsys.readouterr().err
+        main(["--list", "1", argument])
+    assert message in capsys.readouterr().err
+
+
+def test_a_file_is_rejected_as_the_output_directory(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        main(["--output", __file__])
+    assert "--output must be a writable directory" in capsys.readouterr().err
 
 
 def test_the_manual_lists_every_fault_and_its_options_work(capsys: pytest.CaptureFixture[str]) -> None:
