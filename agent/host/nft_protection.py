@@ -33,7 +33,7 @@ logger = log.get(__name__)
 
 
 class OwnerConnection:
-    """Writes tables and their copies through the process of ``nft_owner``."""
+    """A connection to antrea-nftables, which applies each change to a table and to its protected copy."""
 
     def __init__(self, connection: socket.socket) -> None:
         self.port = 0
