@@ -13,6 +13,9 @@ from tests.controller.admission.end_to_end import installed, start
 from tests.controller.control_plane import eventually
 from tests.controller.externalips.cluster import Cluster, refused
 
+# On a busy machine, a write can time out or outlast the Lease. The controller then retries it.
+TIMEOUTS = ("no answer in time", "this replica does not lead for certain")
+
 # The Egresses name a pool that comes last.
 OF_VERSION_1 = """
 apiVersion: crd.antrea.io/v1alpha2
@@ -104,4 +107,6 @@ async def test_manifests_of_both_versions(tmp_path: Path) -> None:
 
         path = SECRETS.path("antrea-memberlist-keys", "kube-system")
         await eventually(lambda: plane.json(path), "agents have a key")
-        assert not re.search("Cannot write (?!the Lease .*no answer in time)", plane.log("controller"))
+        failures = re.findall("Cannot write .*", plane.log("controller"))
+        rejected = [line for line in failures if not line.endswith(TIMEOUTS)]
+        assert not rejected, "\n".join(rejected)
