@@ -31,7 +31,7 @@ _CHECK_INTERVAL = 0.5  # seconds
 _CHECKS_BEFORE_RELEASE = 3  # a killed agent's connection can close just before its CNI socket
 _NO_CHANGE = "table inet antrea-owner-check\ndelete table inet antrea-owner-check\n"
 
-logger = log.get(__name__)
+logger = log.get("agent.host.nft_owner")  # __name__ is "__main__" when this module runs as a program
 
 
 class _Context:
