@@ -82,6 +82,7 @@ class Caller:
             server_hostname=name,
             headers=headers,
             allow_redirects=False,
+            timeout=aiohttp.ClientTimeout(),  # only the webhook's own timeout applies, also to connecting
         ) as response:
             answer = await response.content.read(_MAX_ANSWER + 1)
             while len(answer) <= _MAX_ANSWER and (more := await response.content.read(_MAX_ANSWER)):

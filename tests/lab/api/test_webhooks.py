@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import pathlib
+import socket
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -222,6 +224,15 @@ def test_a_hook_that_is_too_slow(hooks: Hooks) -> None:
     hooks.add(VALIDATING, "slow", timeoutSeconds=1)
     url = f"https://hooks.default.svc:{hooks.server.port}/slow?timeout=1s"
     assert hooks.post().json["message"].endswith(f'Post "{url}": context deadline exceeded')
+
+
+def test_a_hook_has_its_whole_timeout_for_the_tls_handshake(hooks: Hooks) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        config = {"url": f"https://127.0.0.1:{silent.getsockname()[1]}/", "caBundle": hooks.server.bundle}
+        hooks.add(VALIDATING, "silent", clientConfig=config, timeoutSeconds=7)
+        began = time.monotonic()
+        assert hooks.post().json["message"].endswith("context deadline exceeded")
+        assert time.monotonic() - began > 6.9
 
 
 def test_a_hook_that_hangs_holds_up_nobody_else(hooks: Hooks) -> None:
