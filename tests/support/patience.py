@@ -8,12 +8,12 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-MAX_STRETCH = 32.0  # CI's load average reaches 20 per processor
+MAX_SECONDS = 240.0  # below pytest's limit, so that a wait fails with its own message
 
 
 def stretched(seconds: float) -> float:
-    """Multiply a time limit by the load average per processor, but by at most MAX_STRETCH."""
-    return seconds * min(MAX_STRETCH, max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1)))
+    """Multiply a time limit by the load average per processor, up to MAX_SECONDS. Never shorten it."""
+    return max(seconds, min(MAX_SECONDS, seconds * os.getloadavg()[0] / (os.cpu_count() or 1)))
 
 
 def end_within(process: subprocess.Popen[bytes], seconds: float) -> int:
