@@ -1,21 +1,23 @@
-# `make demo` and `make test` install what is missing first.
+# `make demo`, `make test`, `make test-all` and `make release-check` install what is missing first.
+# CONTRIBUTING.md describes the tiers.
 PY := .venv/bin/python
 PYTEST_ARGS ?=
 # If this is set, each tier recompiles all tests, which takes as long as collecting them.
 export PYTHONDONTWRITEBYTECODE :=
-# Tiers run concurrently, so each has its own cache of failed tests.
-PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@
-UNIT = not lab and not kernel and not soak and not image and not kubernetes and not cluster
-# With SOAK=1, as in CI, the soak tests reuse the labs and the guest kernel of the short tests.
-ifdef SOAK
-LAB = (lab and not kubernetes) or (soak and not kernel)
-KERNEL = kernel
-else
-LAB = lab and not soak and not kubernetes
-KERNEL = kernel and not soak
-endif
+# Tiers run concurrently, so each has its own cache of failed tests. tools/tiers sets PYTEST_OUTPUT.
+PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@ $(PYTEST_OUTPUT)
+# With SOAK=1, a tier includes its soak tests.
+TIER = $(PYTEST) --tier $@ $(if $(SOAK),,-m "not soak")
+# Tests that share a file or a lab stay on one worker. They run in name order; otherwise files with a few long tests
+# would be left to a single worker at the end.
+WORKERS = --dist loadgroup --no-loadscope-reorder -n
+# The longest tiers start first, so that no core is idle at the end.
+FIRST_TIERS = unit lint types packets
+OTHER_TIERS = kernel scenarios kubernetes cluster daemons runners failover
 
-.PHONY: demo kind test quick setup test-tools lint types unit coverage lab kernel kubernetes cluster conformance policy-conformance multicluster-conformance watch-check fuzz soak kernel-soak chaos generate lock bench clean
+.PHONY: $(FIRST_TIERS) $(OTHER_TIERS) demo kind test test-rest test-all release-check quick setup test-tools all-tools \
+	coverage lab conformance policy-conformance multicluster-conformance watch-check fuzz soak kernel-soak chaos \
+	generate lock bench clean
 
 demo: setup
 	$(PY) -m lab.demo
@@ -24,19 +26,32 @@ demo: setup
 kind:
 	@tools/kind $(INSTALL_ARGS)
 
-# Labs run last, when cores are free, because a lab uses CPU for as long as it is up.
 test: test-tools
-	@tools/tiers lint types unit kernel cluster kubernetes lab
+	@tools/tiers $(FIRST_TIERS) $(if $(SOAK),$(OTHER_TIERS))
+
+test-rest: all-tools
+	@tools/tiers $(OTHER_TIERS)
+
+test-all: all-tools
+	@tools/tiers $(FIRST_TIERS) $(OTHER_TIERS)
+
+# Soak tests and outside suites, one at a time. This takes hours.
+release-check: all-tools
+	@TIER_JOBS=1 tools/tiers soak kernel-soak fuzz watch-check chaos conformance policy-conformance multicluster-conformance
 
 # Runs the checks that the changed files affect, within three minutes.
 quick: setup
-	$(PY) tools/quick -o cache_dir=.pytest_cache/$@ -n auto -m "$(UNIT)" $(PYTEST_ARGS)
+	$(PY) tools/quick -o cache_dir=.pytest_cache/$@ -n auto --tier unit --tier daemons $(PYTEST_ARGS)
 
 setup:
 	@tools/setup
 
 test-tools:
 	@tools/setup --tests
+
+# Builds finish before any test starts, so that they do not slow the tests down.
+all-tools:
+	@tools/setup --all
 
 lint: setup
 	.venv/bin/ruff check .
@@ -46,30 +61,41 @@ lint: setup
 types: setup
 	.venv/bin/mypy compat apis computation apiserver runtime client controller agent aggregator antctl lab multicluster openapi
 
-# Uses all cores. A file's tests stay on one worker because they share fixtures. Files run in name order; otherwise
-# those with a few long tests would be left to a single worker at the end.
 unit: setup
-	$(PYTEST) -n auto --dist loadfile --no-loadscope-reorder -m "$(UNIT)" $(PYTEST_ARGS)
+	$(TIER) $(WORKERS) auto $(PYTEST_ARGS)
 
-# Lists the lines that the unit tier does not execute. Programs that the tests start are not measured.
+daemons: setup
+	$(TIER) $(WORKERS) auto $(PYTEST_ARGS)
+
+# Lists the lines that these two tiers do not execute. Programs that the tests start are not measured.
 coverage: setup
-	$(PYTEST) -n auto --dist loadfile -m "$(UNIT)" --cov $(PYTEST_ARGS)
+	$(PYTEST) --tier unit --tier daemons $(WORKERS) auto --cov $(PYTEST_ARGS)
 
-# Real Open vSwitch and real packets between network namespaces. Labs mostly wait, so several run concurrently.
+# Labs mostly wait, so several run concurrently.
+packets: test-tools
+	$(TIER) $(WORKERS) 2 $(PYTEST_ARGS)
+
+scenarios: test-tools
+	$(TIER) $(WORKERS) 3 $(PYTEST_ARGS)
+
+failover: test-tools
+	$(TIER) $(PYTEST_ARGS)
+
+# The lab tests of the last three tiers in one run.
 lab: test-tools
-	$(PYTEST) -n 4 --dist loadfile --no-loadscope-reorder -m "$(LAB)" $(PYTEST_ARGS)
+	$(PYTEST) --tier packets --tier scenarios --tier failover -m "lab $(if $(SOAK),or,and not) soak" $(WORKERS) 3 $(PYTEST_ARGS)
 
-# Real packets through Open vSwitch's kernel datapath, in a guest kernel; `tools/setup --kernel` builds that.
+runners: test-tools
+	$(TIER) $(PYTEST_ARGS)
+
 kernel: setup
-	$(PYTEST) tests/kernel -m "$(KERNEL)" $(PYTEST_ARGS)
+	$(TIER) $(PYTEST_ARGS)
 
-# A real kube-apiserver and etcd, and the container image; `tools/setup --kubernetes` gets what they need.
 kubernetes: setup
-	$(PYTEST) -m "(kubernetes or image) and not soak" $(PYTEST_ARGS)
+	$(TIER) $(PYTEST_ARGS)
 
-# Two nodes with real kubelets, and a few cases of Kubernetes' own suite; `tools/setup --cluster` gets what they need.
 cluster: setup
-	$(PYTEST) tests/cluster -m cluster $(PYTEST_ARGS)
+	$(TIER) $(PYTEST_ARGS)
 
 # All networking cases of Kubernetes' e2e suite, or those whose names match: make conformance FOCUS='Netpol'
 conformance: setup
@@ -93,7 +119,7 @@ multicluster-conformance: setup
 
 # Only the long-running versions of the lab tests.
 soak: test-tools
-	$(PYTEST) -n 2 --dist loadfile -m "soak and not kernel" $(PYTEST_ARGS)
+	$(PYTEST) $(WORKERS) 2 -m "soak and not kernel" $(PYTEST_ARGS)
 
 kernel-soak: setup
 	$(PYTEST) tests/kernel -m soak $(PYTEST_ARGS)
@@ -129,4 +155,4 @@ bench: setup
 	$(PY) -m benchmarks.realization
 
 clean:
-	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .coverage build dist *.egg-info
+	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .test-logs .hypothesis .coverage build dist *.egg-info

@@ -1,10 +1,4 @@
-"""Shared test setup, and detection of the test tiers that this machine can run.
-
-Tier 2 (marker ``lab``) needs root and Open vSwitch, and tier 3 (``kubernetes``) a real kube-apiserver.
-``kernel`` needs user-mode Linux for the OVS kernel datapath, and ``cluster`` needs containerd for real nodes.
-If a tier cannot run, its tests are skipped with the reason. In CI that is an error, so that a tier cannot
-stop running unnoticed. For the kernel tier, which CI may be unable to set up, tools/tiers decides.
-"""
+"""Shared test setup: skip the tests whose prerequisites are missing, and build the others' prerequisites."""
 
 from __future__ import annotations
 
@@ -22,6 +16,8 @@ from tests.kernel import guest
 from tests.kubernetes import binaries
 from tests.support.steadyclock import steady_clock  # noqa: F401
 
+pytest_plugins = ["tests.support.tiers"]
+
 # CI uses fixed examples, so that its result depends only on the change. Other runs try new ones.
 settings.register_profile(
     "any machine",
@@ -37,21 +33,21 @@ os.environ.setdefault("GOGC", "400")  # short-lived Kubernetes processes: trade 
 
 
 def why_no_lab() -> str | None:
-    """Return the reason to skip the lab tier, or None if it can run."""
+    """Return the reason to skip lab tests, or None if they can run."""
     if os.geteuid() != 0:
-        return "the lab tier makes network namespaces and needs root: run `make test` as root"
+        return "a lab creates network namespaces and needs root: run `make test` as root"
     for command, package in (
         ("ovs-vswitchd", "openvswitch-switch"),
         ("ovsdb-server", "openvswitch-switch"),
         ("ip", "iproute2"),
     ):
         if shutil.which(command) is None:
-            return f"the lab tier needs {command}: install Debian's {package} (`tools/setup` does)"
+            return f"a lab needs {command}: install Debian's {package} (`tools/setup` does)"
     return None
 
 
-# For each tier: the markers of its tests, and why it cannot run here (None: it can).
-TIERS: tuple[tuple[tuple[str, ...], Callable[[], str | None]], ...] = (
+# Markers, and a function that returns why their tests cannot run here, or None if they can.
+PREREQUISITES: tuple[tuple[tuple[str, ...], Callable[[], str | None]], ...] = (
     (("lab", "soak"), why_no_lab),
     (("kubernetes",), binaries.why_not),
     (("image",), image.why_not),
@@ -60,14 +56,13 @@ TIERS: tuple[tuple[tuple[str, ...], Callable[[], str | None]], ...] = (
 )
 
 
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    for markers, why_not in TIERS:
+@pytest.hookimpl(trylast=True)  # after deselection
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    for markers, why_not in PREREQUISITES:
         concerned = [item for item in items if any(map(item.get_closest_marker, markers))]
         reason = why_not() if concerned else None
         if reason is None:
             continue
-        if os.environ.get("CI") and markers != ("kernel",):
-            raise pytest.UsageError(f"{len(concerned)} tests cannot run here: {reason}")
         for item in concerned:
             item.add_marker(pytest.mark.skip(reason=reason))
 

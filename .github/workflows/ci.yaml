@@ -12,8 +12,13 @@ concurrency:
 
 jobs:
   test:
+    name: ${{ matrix.tier }}
+    strategy:
+      fail-fast: false
+      matrix:
+        tier: [lint, types, unit, packets, daemons, scenarios, failover, runners, kernel, kubernetes, cluster]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 90
     # The tests need root on Debian 12, and create network namespaces, cgroups and overlay mounts.
     container:
       image: debian:12
@@ -26,4 +31,12 @@ jobs:
           fetch-depth: 0 # the upgrade tests run earlier releases
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      # Docker mounts /dev/shm with noexec. User-mode Linux would have to keep its memory on disk, which is slower.
+      - run: mount -o remount,exec /dev/shm
+      - run: .ci/run ${{ matrix.tier }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.tier }}
+          path: .test-logs
+          include-hidden-files: true

@@ -1,0 +1,97 @@
+"""Every test runs in exactly one tier, every tier runs in CI, and CI rejects skips that are not listed."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.support.tiers import ALLOWED_SKIPS, TIERS
+
+ROOT = Path(__file__).parents[2]
+
+
+@pytest.fixture
+def run_pytest(tmp_path):
+    """Return a function that writes test files and runs pytest with the plugin on them."""
+    (tmp_path / "tests").mkdir()
+    (tmp_path / "pytest.ini").touch()
+    (tmp_path / ALLOWED_SKIPS).write_text("# comment\n\nlisted reason\n")
+
+    def run(files, *arguments, **environment):
+        for name, text in files.items():
+            (tmp_path / "tests" / f"{name}.py").write_text(f"import pytest\n{text}\n")
+        plugins = ["--disable-plugin-autoload", "-p", "tests.support.tiers"]
+        return subprocess.run(
+            [sys.executable, "-m", "pytest", "-v", *plugins, *arguments],
+            cwd=tmp_path, env={"PYTHONPATH": str(ROOT), **environment}, capture_output=True, text=True,
+        )  # fmt: skip
+
+    return run
+
+
+def passed(done):
+    return re.findall(r"::test_(\w+) PASSED", done.stdout)
+
+
+@pytest.mark.parametrize("tier", ["unit", "scenarios", "packets", "failover"])
+def test_test_with_several_markers_runs_in_one_tier(run_pytest, tier):
+    text = """
+def test_unit(): pass
+@pytest.mark.lab
+class TestInLab:
+    def test_scenarios(self): pass
+    @pytest.mark.packets
+    def test_packets(self): pass
+    @pytest.mark.daemons
+    @pytest.mark.failover
+    def test_failover(self): pass
+"""
+    assert passed(run_pytest({"test_a": text}, "--tier", tier)) == [tier]
+
+
+def test_test_that_its_own_tier_would_miss_fails_the_unit_tier(run_pytest):
+    files = {"shared": "@pytest.mark.lab\ndef test_b(): pass", "test_a": "from shared import test_b"}
+    done = run_pytest(files, "--tier", "unit")
+    assert done.returncode == pytest.ExitCode.TESTS_FAILED
+    assert "write pytest.mark.lab in test_a.py itself" in done.stdout
+
+
+def test_files_of_one_group_run_consecutively(run_pytest):
+    group = "pytestmark = pytest.mark.xdist_group('lab')\n"
+    files = {f"test_{name}": f"{'' if name == 'b' else group}def test_{name}(): pass" for name in "abc"}
+    assert passed(run_pytest(files)) == ["a", "c", "b"]
+
+
+@pytest.mark.parametrize(
+    ("text", "environment", "fails"),
+    [
+        ("def test_a(): pytest.skip('other')", {}, False),
+        ("def test_a(): pytest.skip('other')", {"CI": "true"}, True),
+        ("def test_a(): pytest.skip()", {"CI": "true"}, True),
+        ("@pytest.mark.skipif(True, reason='other')\ndef test_a(): pass", {"CI": "true"}, True),
+        ("pytest.importorskip('missing')", {"CI": "true"}, True),
+        ("def test_a(): pytest.skip('listed reason')", {"CI": "true"}, False),
+        ("def test_a(): pytest.skip('other')", {"CI": "true", "OPTIONAL_TIERS": "kernel unit"}, False),
+        ("def test_a(): pytest.skip('other')", {"CI": "true", "OPTIONAL_TIERS": "kernel"}, True),
+    ],
+)
+def test_unlisted_skip_fails_only_in_ci(run_pytest, text, environment, fails):
+    done = run_pytest({"test_a": text}, **environment)
+    assert (done.returncode != 0, "skipped in CI" in done.stdout) == (fails, fails), done.stdout
+
+
+def tiers_of(*targets):
+    command = ["make", "--dry-run", *targets]
+    output = subprocess.check_output(command, cwd=ROOT, env={"PATH": os.environ["PATH"]}, text=True)
+    return sorted(" ".join(re.findall(r"tools/tiers (.*)", output)).split())
+
+
+def test_makefile_and_workflow_run_every_tier_once():
+    workflow = yaml.safe_load((ROOT / ".github/workflows/ci.yaml").read_text())
+    expected = sorted([*TIERS, "lint", "types"])
+    assert sorted(workflow["jobs"]["test"]["strategy"]["matrix"]["tier"]) == expected
+    assert tiers_of("test", "test-rest") == tiers_of("test-all") == tiers_of("test", "SOAK=1") == expected
