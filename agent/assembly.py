@@ -187,6 +187,7 @@ def _policies(
         avoid=controller.failed,
         several=lambda: controller.several,
         cluster_size=nodes.cluster_size,
+        heartbeat_timeout=value.heartbeat_seconds,
         flows=rules,
         commit=rules.commit,
         interfaces=interfaces,

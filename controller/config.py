@@ -15,6 +15,7 @@ from controller.egress.config import EgressAWS
 from controller.ipsec.config import IPsecCSRSigner
 from controller.limits import NamespaceLimits
 from controller.nodeipam.config import NodeIPAM
+from controller.replicas.config import LeaderElection
 from runtime import config, tls
 from runtime.config import Inert, Section
 from runtime.features import GATES, FeatureGates
@@ -61,6 +62,7 @@ class ControllerConfig(DaemonConfig):
     max_connections: int = Limits().connections
     max_connections_per_address: int = Limits().connections_per_peer  # kubectl shares kube-apiserver's IP
     egress_aws: EgressAWS = msgspec.field(name="egressAWS", default_factory=EgressAWS)
+    leader_election: LeaderElection = msgspec.field(default_factory=LeaderElection)
 
     @property
     def self_signed(self) -> bool:
@@ -114,15 +116,18 @@ class Settings:
         tls.apply(context, self.minimum_tls, self.cipher_suites)
 
 
-def load(path: str, features: Iterable[type[Feature]]) -> Settings:
-    """Read and check the file; an empty path means the defaults. Raises ConfigurationError."""
+def load(path: str, features: Iterable[type[Feature]], *, strict: bool = False) -> Settings:
+    """Read and check the file; an empty path means the defaults. Raises ConfigurationError.
+
+    ``strict``: unknown keys and feature gates are errors instead of warnings.
+    """
     if not path:
         return Settings(ControllerConfig(), FeatureGates("C"), (), "the defaults")
-    return _checked(config.load(path, ControllerConfig, strict=False), path, features)
+    return _checked(config.load(path, ControllerConfig, strict=strict), path, features, strict)
 
 
 def _checked(
-    loaded: config.Loaded[ControllerConfig], source: str, features: Iterable[type[Feature]]
+    loaded: config.Loaded[ControllerConfig], source: str, features: Iterable[type[Feature]], strict: bool
 ) -> Settings:
     value = loaded.value
     config.check(1 <= value.api_port <= 65535, "apiPort", source, value.api_port, "a port is 1 to 65535")
@@ -134,10 +139,11 @@ def _checked(
     check_limits(value.namespace_limits, source)
     if value.api_address:
         check_address(value.api_address, "apiAddress", source)
-    gates = FeatureGates("C", value.feature_gates, source, strict=False)
+    gates = FeatureGates("C", value.feature_gates, source, strict=strict)
     if gates.enabled("NodeIPAM"):
         value.node_ipam.check(source)
     value.egress_aws.check(gates, source)
+    value.leader_election.check(source)
     implemented, admitting = effective(features)
     return Settings(
         value,

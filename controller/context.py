@@ -55,7 +55,12 @@ class Controller:
         # The Lease has its own connections, so that a renewal needs no handshake when reviews use all others.
         lease_client = RestClient(endpoint, self.kube.user_agent)
         supervisor.on_close("the Lease's API connections", lease_client.close)
-        self.leadership = Leadership(lease_client, environment.namespace, environment.pod)
+        self.leadership = Leadership(
+            lease_client,
+            environment.namespace,
+            environment.pod,
+            lease_seconds=value.leader_election.lease_seconds,
+        )
         # Another client, for leader-only writes.
         self.leader = LeadersClient(endpoint, self.kube.user_agent, self.leadership)
         supervisor.on_close("the leader's API connections", self.leader.close)

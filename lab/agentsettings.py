@@ -1,8 +1,8 @@
-"""Merge a user's antrea-agent.conf (`antrea-lab up --agent-config`) with the lab's own settings."""
+"""Merge a user's `--agent-config` and `--controller-config` files with the lab's own settings."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -16,8 +16,19 @@ Settings = Mapping[str, Any]
 
 def read(path: Path) -> dict[str, Any]:
     """Read and validate an agent configuration file. Raises LabError."""
+    return _read(path, config.load)
+
+
+def read_controller(path: Path) -> dict[str, Any]:
+    """Read and validate a controller configuration file. Raises LabError."""
+    from controller.config import load  # imported lazily, since it loads the API server
+
+    return _read(path, lambda name: load(name, (), strict=True))
+
+
+def _read(path: Path, validate: Callable[[str], object]) -> dict[str, Any]:
     try:
-        config.load(str(path))  # validate before creating anything
+        validate(str(path))  # before creating anything
         return userfiles.document(userfiles.read(path), str(path)) or {}
     except (ConfigurationError, userfiles.UserFileError) as error:
         raise LabError(str(error)) from None

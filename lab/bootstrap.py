@@ -133,7 +133,8 @@ async def apply_all(client: RestClient, facts: LabFacts) -> None:
     """Apply all bootstrap objects and wait until the CRDs are established."""
     documents = apply.read(MANIFESTS) + controller_service(facts)
     documents += gates.config_maps(facts)
-    if facts.feature_gates.get("IPsecCertAuth", facts.feature_gates.get("AllAlpha")):
+    controller_gates = {**(facts.controller_settings.get("featureGates") or {}), **facts.feature_gates}
+    if controller_gates.get("IPsecCertAuth", controller_gates.get("AllAlpha")):
         documents += apply.read([IPSEC_ACCESS])
     if facts.node_ipam:
         documents += apply.read([NODE_IPAM_ACCESS])

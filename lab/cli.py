@@ -115,6 +115,12 @@ def feature_gates(text: str) -> dict[str, bool]:
     help="Give every agent the settings of this antrea-agent.conf.",
 )
 @click.option(
+    "--controller-config",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Give every controller the settings of this antrea-controller.conf.",
+)
+@click.option(
     "-f",
     "--filename",
     "files",
@@ -138,6 +144,7 @@ def up(
     agent_config: Path | None,
     files: tuple[Path, ...],
     clusters: int = 1,
+    controller_config: Path | None = None,
 ) -> None:
     """Bring a lab up and leave it running."""
     lab = Lab(name)
@@ -162,6 +169,7 @@ def up(
             proxy_all=proxy_all,
             feature_gates=chosen,
             agent_config=agent_config,
+            controller_config=controller_config,
             external_nodes=external_nodes,
             flows=flows,
         )

@@ -62,6 +62,7 @@ class LabFacts:
     cluster: int = 1  # this cluster's number in its ClusterSet
     clusterset: list[str] = field(default_factory=list)  # the labs of the ClusterSet; empty without one
     clusterset_token: str = ""  # shared by these labs; distinguishes them from others with such a name
+    controller_settings: dict[str, Any] = field(default_factory=dict)  # from a user's antrea-controller.conf
 
     @property
     def cluster_id(self) -> str:

@@ -41,7 +41,10 @@ def _of(component: str, facts: LabFacts) -> dict[str, bool]:
 def config_maps(facts: LabFacts) -> list[dict[str, Any]]:
     """Build the ConfigMap for ``antctl get featuregates``, if agent and controller gates differ."""
     chosen = {**(facts.agent_settings.get("featureGates") or {}), **of_agents(facts)}
-    if chosen.items() <= of_controller(facts).items() and not facts.clusterset:  # `mc join` reads it too
+    same = chosen.items() <= of_controller(facts).items() and not facts.controller_settings.get(
+        "featureGates"
+    )
+    if same and not facts.clusterset:  # `mc join` reads it too
         return []
     text = "# A lab's agents do not read this: use antrea-lab up --feature-gates or --agent-config.\n"
     text += yamlwriting.dump({**facts.agent_settings, "featureGates": chosen})

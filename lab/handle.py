@@ -66,6 +66,7 @@ class Lab:
         cluster: int = 1,
         clusterset: Sequence[str] = (),
         clusterset_token: str = "",
+        controller_config: Path | None = None,
     ) -> None:
         """Start the lab and wait until it is ready. Raises LabError.
 
@@ -77,6 +78,8 @@ class Lab:
         - ``proxy_all``: also make Services reachable from nodes and from outside.
         - ``feature_gates``: overrides of Antrea's defaults.
         - ``agent_config``: an antrea-agent.conf for all agents; the lab's own settings take precedence.
+        - ``controller_config``: likewise, an antrea-controller.conf for all controllers. In a ClusterSet,
+          antrea-mc-controller uses its ``leaderElection`` too.
         - ``external_nodes``: the number of machines outside the cluster that run an agent.
         - ``flows``: export flows to a flow-aggregator at short intervals.
         - ``cluster``, ``clusterset``, ``clusterset_token``: set by ``lab.clusterset.ClusterSet.up``.
@@ -124,6 +127,7 @@ class Lab:
             if encryption == "ipsec":
                 ipsec.require()
         settings = agentsettings.read(agent_config) if agent_config else {}
+        controller_settings = agentsettings.read_controller(controller_config) if controller_config else {}
         if flows:
             settings, feature_gates = exporting(settings), {**feature_gates, "FlowExporter": True}
         if self.directory.exists:
@@ -142,13 +146,17 @@ class Lab:
             external_nodes=external_nodes,
             load=str(load.resolve()) if load else "",
             agent_settings=settings,
+            controller_settings=controller_settings,
             cluster=cluster,
             clusterset=list(clusterset),
             clusterset_token=clusterset_token,
         )
-        own = plan.own_settings(self.directory, facts, self.directory.node("node-1"))
-        if mine := agentsettings.overridden_keys(own, settings):
-            say(f"the lab overrides these settings of {agent_config}: {', '.join(mine)}")
+        for path, given, own in (
+            (agent_config, settings, plan.own_settings(self.directory, facts, self.directory.node("node-1"))),
+            (controller_config, controller_settings, plan.own_controller_settings(self.directory, facts)),
+        ):
+            if overridden := agentsettings.overridden_keys(own, given):
+                say(f"the lab overrides these settings of {path}: {', '.join(overridden)}")
         self.directory.create(facts)
         with open(self.directory.supervisor_log, "ab") as log:
             supervisor = subprocess.Popen(

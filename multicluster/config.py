@@ -11,8 +11,10 @@ import msgspec
 
 from apis.multicluster import names
 from apis.multicluster.details import MAX_POD_CIDRS
+from controller.replicas.config import LeaderElection
 from runtime import config
 from runtime.config import Inert, Section
+from runtime.errors import ConfigurationError
 
 
 class Health(Section):
@@ -35,7 +37,7 @@ class MultiClusterConfig(Section):
     health: Health = msgspec.field(default_factory=Health)
     metrics: Metrics = msgspec.field(default_factory=Metrics)
     webhook: Webhook = msgspec.field(default_factory=Webhook)
-    leader_election: Inert[dict[str, Any]] = {}
+    leader_election: dict[str, Any] = {}  # only leaseDuration has an effect
     service_cidr: str = msgspec.field(name="serviceCIDR", default="")
     pod_cidrs: list[str] = msgspec.field(name="podCIDRs", default_factory=list)
     gateway_ip_precedence: str = msgspec.field(name="gatewayIPPrecedence", default="private")
@@ -57,6 +59,7 @@ class Settings:
     kubeconfig: str = ""
     source: str = "the defaults"
     notes: tuple[str, ...] = ()
+    election: LeaderElection = field(default_factory=LeaderElection)
 
     @property
     def namespace(self) -> str:
@@ -77,8 +80,23 @@ def load(path: str, role: str, kubeconfig: str = "", leader_namespace: str = "")
         member = own or names.MEMBER_NAMESPACE
     remedy = "the leader and the member each need their own Namespace"
     config.check(leader != member, "--leader-namespace", "the command line", leader, remedy)
-    notes = tuple(filter(None, (*loaded.warnings, loaded.inert_sentence(source))))
-    return Settings(loaded.value, leader, member, kubeconfig, source, notes)
+    election, warning = _leader_election(loaded.value, source)
+    loaded.inert += [
+        f"leaderElection.{key}" for key in loaded.value.leader_election if key != "leaseDuration"
+    ]
+    notes = tuple(filter(None, (*loaded.warnings, warning, loaded.inert_sentence(source))))
+    return Settings(loaded.value, leader, member, kubeconfig, source, notes, election)
+
+
+def _leader_election(value: MultiClusterConfig, source: str) -> tuple[LeaderElection, str]:
+    """Return the election settings, or the defaults and a warning. Version 0.2.0 starts with any value."""
+    given = value.leader_election.get("leaseDuration")
+    election = LeaderElection(lease_duration="" if given is None else str(given))
+    try:
+        election.check(source)
+    except ConfigurationError as error:
+        return LeaderElection(), f"{error} The default is used instead."
+    return election, ""
 
 
 def _check(value: MultiClusterConfig, source: str) -> None:

@@ -28,7 +28,8 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
     await serving.serve_webhooks(supervisor, settings, kube)
     await serving.serve_health_and_metrics(supervisor, settings)
 
-    leadership = Leadership(kube, settings.namespace, os.environ.get("POD_NAME", ""), names.CONTROLLER)
+    pod = os.environ.get("POD_NAME", "")
+    leadership = Leadership(kube, settings.namespace, pod, names.CONTROLLER, settings.election.lease_seconds)
 
     def connect(target: Endpoint) -> LeadersClient:
         return LeadersClient(target, names.CONTROLLER, leadership)

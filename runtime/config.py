@@ -19,6 +19,7 @@ from typing import Annotated, Any, TypeVar
 import msgspec
 
 from runtime import userfiles
+from runtime.durations import duration
 from runtime.errors import ConfigurationError
 from runtime.userfiles import UserFileError
 
@@ -187,3 +188,12 @@ def check(condition: bool, key: str, source: str, value: object, remedy: str) ->
     """Unless ``condition`` holds, raise ConfigurationError naming the key, file, value and remedy."""
     if not condition:
         raise ConfigurationError(f"The value of {key} in {source} is {value!r}: {remedy}.")
+
+
+def check_duration(text: str, key: str, source: str, shortest: str, longest: str) -> None:
+    """Raise ConfigurationError unless ``text`` is empty, for the default, or a duration within the range."""
+    try:
+        valid = not text or duration(shortest) <= duration(text) <= duration(longest)
+    except ValueError:
+        valid = False
+    check(valid, key, source, text, f"write a duration from {shortest} to {longest}")

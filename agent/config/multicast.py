@@ -6,7 +6,7 @@ import re
 
 from agent.config.section import FeatureSection
 from agent.net.model import TrafficMode
-from runtime.config import check
+from runtime.config import check, check_duration
 from runtime.durations import duration
 from runtime.features import FeatureGates
 
@@ -39,12 +39,7 @@ class Multicast(FeatureSection):
         check(not mode.chained, "multicast.enable", source, "true", remedy)
         for version in self.igmp_query_versions:
             check(version in (1, 2, 3), "multicast.igmpQueryVersions", source, version, "write 1, 2 or 3")
-        try:
-            valid = 1 <= self.query_interval <= 8 * 3600
-        except ValueError:
-            valid = False
-        remedy = "write a duration from 1s to 8h"
-        check(valid, "multicast.igmpQueryInterval", source, self.igmp_query_interval, remedy)
+        check_duration(self.igmp_query_interval, "multicast.igmpQueryInterval", source, "1s", "8h")
         key, names = "multicast.multicastInterfaces", self.multicast_interfaces
         check(len(names) <= MAX_INTERFACES, key, source, names, f"list at most {MAX_INTERFACES} interfaces")
         for name in names:

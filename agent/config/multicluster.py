@@ -8,10 +8,12 @@ from agent.config.section import FeatureSection
 from agent.config.wireguard import WireGuard
 from agent.net.model import TrafficMode
 from apis.multicluster.names import is_dns_label
-from runtime.config import check
+from runtime.config import check, check_duration
+from runtime.durations import duration
 from runtime.features import FeatureGates
 
 WIREGUARD_PORT = 51821
+FAILURE_TIMEOUT = "450ms"
 
 
 class GatewayWireGuard(WireGuard):
@@ -26,6 +28,12 @@ class Multicluster(FeatureSection):
     enable_pod_to_pod_connectivity: bool = False
     traffic_encryption_mode: str = ""
     wire_guard: GatewayWireGuard = field(default_factory=GatewayWireGuard)
+    gateway_failure_timeout: str = FAILURE_TIMEOUT
+
+    @property
+    def failure_seconds(self) -> float:
+        """How long a gateway may be silent before this Node sends traffic through the other gateways."""
+        return duration(self.gateway_failure_timeout or FAILURE_TIMEOUT)
 
     @property
     def has_gateway(self) -> bool:
@@ -44,6 +52,8 @@ class Multicluster(FeatureSection):
         return self.traffic_encryption_mode.lower() == "wireguard"
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
+        key = "multicluster.gatewayFailureTimeout"
+        check_duration(self.gateway_failure_timeout, key, source, FAILURE_TIMEOUT, "60s")
         if not gates.enabled("Multicluster"):
             return
         if not self.is_enabled(gates):

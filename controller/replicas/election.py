@@ -9,6 +9,7 @@ the resourceVersion, so only one claim succeeds.
 The holder counts from before its write and candidates from after they observe it, so terms never overlap.
 Clocks need only run at similar rates. The duration grows while the Kubernetes API is slow, so that renewals
 still succeed. It is also longer in a large cluster, whose agents can keep the leader busy for seconds.
+Candidates wait for the duration that the holder wrote, so replicas may be configured differently.
 """
 
 from __future__ import annotations
@@ -21,9 +22,9 @@ import msgspec
 
 from runtime.clustersize import period_factor
 
-SECONDS: Final = 3  # lease duration, after which a dead holder is replaced
+SECONDS: Final = 3  # default lease duration, after which a dead holder is replaced
 LARGE_CLUSTER_SECONDS: Final = 15  # the most that the number of Nodes extends it to
-LONGEST: Final = 60
+LONGEST: Final = 60  # released versions wait no longer for a holder, so a longer term could overlap theirs
 RENEWALS: Final = 3  # per lease duration: one write a second
 MARGIN: Final = 0.1  # final fraction of a lease in which the holder stops writing
 SPREAD: Final = 0.2  # maximum jitter between candidates, in seconds
@@ -46,14 +47,16 @@ class Election:
     """One candidate's election state. ``now`` and ``began`` are seconds on its monotonic clock.
 
     ``name`` is POD_SUFFIX, with a suffix unique to the process. If the Lease names the same Pod at startup,
-    that holder is dead and the Lease is claimed immediately.
+    that holder is dead and the Lease is claimed immediately. ``lease_seconds`` is the minimum duration of
+    this candidate's own terms.
     """
 
-    def __init__(self, name: str, spread: float | None = None) -> None:
+    def __init__(self, name: str, spread: float | None = None, lease_seconds: int = SECONDS) -> None:
         self.name = name
         self.holder = ""  # as last observed
         self.cluster_size = 0  # Nodes
         self._spread = random.uniform(0, SPREAD) if spread is None else spread
+        self._lease_seconds = lease_seconds
         self._version = 0
         self._seconds = SECONDS  # of the other holder's lease
         self._transitions = 0
@@ -153,4 +156,4 @@ class Election:
 
     def _lease(self) -> int:
         shortest = min(SECONDS * period_factor(self.cluster_size), LARGE_CLUSTER_SECONDS)
-        return min(max(shortest, math.ceil(RENEWALS * self._slowest)), LONGEST)
+        return min(max(self._lease_seconds, shortest, math.ceil(RENEWALS * self._slowest)), LONGEST)

@@ -20,7 +20,7 @@ from client.reflector import Reflector
 from client.resources import LEASES
 from client.rest import JSON, MERGE_PATCH, RestClient
 from client.watch import WatchFrame
-from controller.replicas.election import Claim, Election
+from controller.replicas.election import SECONDS, Claim, Election
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.timeouts import wait_for
@@ -56,9 +56,12 @@ def clock() -> float:
 class Leadership:
     """Runs leader election for this replica."""
 
-    def __init__(self, client: RestClient, namespace: str, pod: str, lease: str = LEASE) -> None:
+    def __init__(
+        self, client: RestClient, namespace: str, pod: str, lease: str = LEASE, lease_seconds: int = SECONDS
+    ) -> None:
         self._lease = lease
-        self.election = Election(f"{pod or socket.gethostname()}_{secrets.token_hex(4)}")
+        name = f"{pod or socket.gethostname()}_{secrets.token_hex(4)}"
+        self.election = Election(name, lease_seconds=lease_seconds)
         self._client = client
         self._namespace = namespace
         self._listed = False

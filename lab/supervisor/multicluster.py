@@ -42,6 +42,7 @@ async def _prepare_role(
             "webhook": {"host": CONTROL_ADDRESS, "port": webhook_port},
             "podCIDRs": list(cluster_cidrs("ipv4", facts.cluster)),
             "enableStretchedNetworkPolicy": plan.has_stretched_policies(facts),
+            "leaderElection": facts.controller_settings.get("leaderElection"),
         }
     )
     path, kubeconfig = directory.path / f"{name}.conf", bootstrap.component_kubeconfig(directory, name)

@@ -110,7 +110,8 @@ def api(directory: LabDirectory, facts: LabFacts, listen_fd: int) -> ProcessSpec
     )
 
 
-def controller(directory: LabDirectory, facts: LabFacts, replica: int = 0) -> ProcessSpec:
+def own_controller_settings(directory: LabDirectory, facts: LabFacts, replica: int = 0) -> dict[str, Any]:
+    """Return the keys of antrea-controller.conf that the lab sets itself."""
     configuration = {
         "clientConnection": {"kubeconfig": str(component_kubeconfig(directory, "antrea-controller"))},
         "apiPort": facts.controller_port,
@@ -125,6 +126,12 @@ def controller(directory: LabDirectory, facts: LabFacts, replica: int = 0) -> Pr
             "enableNodeIPAM": True,
             "clusterCIDRs": list(cluster_cidrs(facts.family, facts.cluster)),
         }
+    return configuration
+
+
+def controller(directory: LabDirectory, facts: LabFacts, replica: int = 0) -> ProcessSpec:
+    own = own_controller_settings(directory, facts, replica)
+    configuration = agentsettings.merged(own, facts.controller_settings)
     directory.controller_of(replica).mkdir(exist_ok=True)
     path = directory.controller_of(replica) / "antrea-controller.conf"
     write_atomically(path, yamlwriting.dump(configuration))

@@ -63,6 +63,7 @@ class PolicyController:
         avoid: Callable[[], None] = lambda: None,
         several: Callable[[], bool] = lambda: False,
         cluster_size: Callable[[], int] = lambda: 0,
+        heartbeat_timeout: float = 0.0,
         flows: PolicyFlows,
         commit: Callable[[], Awaitable[object]],
         interfaces: InterfaceStore,
@@ -90,6 +91,7 @@ class PolicyController:
             avoid=avoid,
             several=several,
             cluster_size=cluster_size,
+            heartbeat_timeout=heartbeat_timeout,
             known=self.cache.policies,
         )
         self.readiness = PolicyReadiness(

@@ -9,11 +9,11 @@ for fewer heartbeats and extends its timeouts by the same factor (`runtime.clust
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterable, AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
 from client.errors import Silent
+from runtime.loopclock import loop_time
 
 SILENCE = 0.5  # maximum seconds between heartbeats
 OPENING = 3.0  # seconds to wait for the response to start, and between chunks of a snapshot
@@ -23,9 +23,13 @@ GRACE = 0.02  # extra seconds to read data that arrived while this process was s
 
 
 class HeartbeatMonitor:
-    """Applies heartbeat timeouts, and keeps their backoff across successive streams."""
+    """Applies heartbeat timeouts, and keeps their backoff across successive streams.
 
-    def __init__(self) -> None:
+    ``min_timeout`` raises any shorter timeout to that many seconds.
+    """
+
+    def __init__(self, min_timeout: float = 0.0) -> None:
+        self._min_timeout = min_timeout
         self._patience = 1  # timeout multiplier
         self._alarm = float("-inf")
 
@@ -40,23 +44,22 @@ class HeartbeatMonitor:
 
         ``lively`` returns whether the agent can expect heartbeats yet. ``factor`` multiplies the timeouts.
         """
-        if time.monotonic() - self._alarm > CALM:
+        if loop_time() - self._alarm > CALM:
             self._patience = 1
-        patience = self._patience * factor
-        limit = OPENING * patience
+        limit = self._timeout(OPENING * factor)
         try:
             async with asyncio.timeout(limit) as opened, opening as chunks:
                 opened.reschedule(None)
-                yield self._listen(chunks, lively, patience)
+                yield self._listen(chunks, lively, factor)
         except TimeoutError:
             raise self._silent(limit) from None
 
     async def _listen(
-        self, chunks: AsyncIterable[bytes], lively: Callable[[], bool], patience: int
+        self, chunks: AsyncIterable[bytes], lively: Callable[[], bool], factor: int
     ) -> AsyncIterator[bytes]:
         source = aiter(chunks)
         while True:
-            limit = (SILENCE if lively() else OPENING) * patience
+            limit = self._timeout((SILENCE if lively() else OPENING) * factor)
             coming = asyncio.ensure_future(anext(source, None))
             try:
                 done, _ = await asyncio.wait({coming}, timeout=limit)
@@ -71,7 +74,10 @@ class HeartbeatMonitor:
                 return
             yield chunk
 
+    def _timeout(self, seconds: float) -> float:
+        return max(seconds, self._min_timeout) * self._patience
+
     def _silent(self, limit: float) -> Silent:
-        self._alarm = time.monotonic()
+        self._alarm = loop_time()
         self._patience = min(self._patience * 2, LONGEST)
         return Silent(f"the controller has been silent for {limit:g} s")

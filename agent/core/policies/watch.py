@@ -60,7 +60,8 @@ Apply = Callable[[list[Item]], Awaitable[None]]
 class Watcher:
     """Watches the controller until cancelled. ``apply`` receives event batches and may raise UnknownGroup.
     ``avoid`` is called when a controller fails; ``several`` returns whether others may exist.
-    ``cluster_size`` returns the number of Nodes, or 0 if it is not known.
+    ``cluster_size`` returns the number of Nodes, or 0 if it is not known. ``heartbeat_timeout`` is the
+    minimum silence, in seconds, after which one of several controllers is considered hung.
     """
 
     def __init__(
@@ -74,6 +75,7 @@ class Watcher:
         several: Callable[[], bool] = lambda: False,
         known: Mapping[str, Policy] | None = None,
         cluster_size: Callable[[], int] = lambda: 0,
+        heartbeat_timeout: float = 0.0,
     ) -> None:
         self._cluster_size = cluster_size
         self._node = node
@@ -83,7 +85,7 @@ class Watcher:
         self._avoid = avoid
         self._several = several
         self._known = known
-        self._attention = HeartbeatMonitor()
+        self._attention = HeartbeatMonitor(heartbeat_timeout)
         self._source: Source | None = None
         self._version: str | None = None
         self._open: set[Kind] = set()

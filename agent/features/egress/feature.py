@@ -49,6 +49,7 @@ class Egress(Feature, EgressProvider):
             value.memberlist.gossip_verify_incoming is not False,
             value.memberlist.gossip_verify_outgoing is not False,
             settings.run_dir / "memberlist",
+            value.memberlist.failure_seconds,
         )
         unique_macs = value.egress.unique_mac_for_sub_interfaces is not False
         host = HostAddresses(netlink, node, unique_macs=unique_macs)

@@ -55,7 +55,8 @@ class GatewayController:
         self.gateways = Table("Gateway", read_gateway)
         self.peers = Table("ClusterInfoImport", functools.partial(read_peer, config.multicluster))
         self.reporter = Reporter(agent, namespace)
-        self.failover = Failover(programmer, flows, self._report)
+        timeout = agent.settings.config.multicluster.failure_seconds
+        self.failover = Failover(programmer, flows, self._report, timeout)
         self.pods = PodLocations(agent.kube, self.loop.trigger)
         self._encryption = None
         if config.multicluster.encrypted:

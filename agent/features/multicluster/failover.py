@@ -15,7 +15,7 @@ from agent.datapath.pipeline.client import FlowProgrammer, ProgrammerError
 from agent.features.multicluster.flows import GatewayFlows
 from agent.features.multicluster.model import Peer, Topology
 from agent.features.multicluster.owners import KeyedFlows
-from agent.features.multicluster.probes import Prober, Target
+from agent.features.multicluster.probes import FAILURE_TIMEOUT, Prober, Target
 from runtime import log
 from runtime.workqueue import ReconcileLoop
 
@@ -24,13 +24,17 @@ logger = log.get(__name__)
 
 class Failover:
     def __init__(
-        self, programmer: FlowProgrammer, flows: GatewayFlows, on_change: Callable[[], None]
+        self,
+        programmer: FlowProgrammer,
+        flows: GatewayFlows,
+        on_change: Callable[[], None],
+        failure_timeout: float = FAILURE_TIMEOUT,
     ) -> None:
         self.topology = Topology(programmer.node.name)
         self.loop = ReconcileLoop(
             "multicluster-failover", self._sync, expected=(ProgrammerError,), at_start=False
         )
-        self.prober = Prober(programmer, self.loop.trigger_now)
+        self.prober = Prober(programmer, self.loop.trigger_now, failure_timeout)
         self.settled = asyncio.Event()  # until then, the previous agent's choice stays in effect
         self._programmer = programmer
         self._on_change = on_change

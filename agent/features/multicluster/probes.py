@@ -29,6 +29,7 @@ from agent.net.frame import frame
 INTERVAL = 0.15  # seconds
 FAILOVER_AFTER = 3  # unanswered probes before traffic moves to other gateways, which is harmless if wrong
 UNREACHABLE_AFTER = 20  # unanswered probes before a gateway is reported, which removes endpoints
+FAILURE_TIMEOUT = FAILOVER_AFTER * INTERVAL  # the default; a longer one adds to both counts
 
 _PROTOCOL = 253  # reserved for experiments (RFC 3692); the packet never leaves the tunnel
 _PAYLOAD = struct.Struct("!4s4s16sQ")  # the target, its token, and the time of sending in nanoseconds
@@ -48,31 +49,46 @@ class Health:
     token: bytes = field(default_factory=lambda: secrets.token_bytes(16))  # no other gateway knows it
     unanswered: int = 0
     round_trip: float | None = None  # seconds; None until the first reply
+    extra_probes: int = 0  # that may go unanswered; they do not delay `known`, and so the agent's start
 
     @property
     def usable(self) -> bool:
-        return self.round_trip is not None and self.unanswered <= FAILOVER_AFTER
+        return self.round_trip is not None and self.unanswered <= FAILOVER_AFTER + self.extra_probes
 
     @property
     def reachable(self) -> bool:
-        return self.round_trip is not None and self.unanswered <= UNREACHABLE_AFTER
+        return self.round_trip is not None and self.unanswered <= UNREACHABLE_AFTER + self.extra_probes
 
     @property
     def known(self) -> bool:
         return self.round_trip is not None or self.unanswered > UNREACHABLE_AFTER
 
+    def count_probe(self) -> bool:
+        """Count a probe as unanswered until a reply arrives. Return whether that changes a verdict."""
+        before = self.usable, self.reachable, self.known
+        self.unanswered += 1
+        return before != (self.usable, self.reachable, self.known)
+
 
 class Prober:
     """Tracks the health of targets, and calls ``on_change`` when one's verdict changes."""
 
-    def __init__(self, programmer: FlowProgrammer, on_change: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        programmer: FlowProgrammer,
+        on_change: Callable[[], None],
+        failure_timeout: float = FAILURE_TIMEOUT,
+    ) -> None:
         self.health: dict[Target, Health] = {}
         self._programmer = programmer
         self._on_change = on_change
+        self._extra_probes = round(failure_timeout / INTERVAL) - FAILOVER_AFTER
         self._has_targets = asyncio.Event()
 
     def set_targets(self, targets: Collection[Target]) -> None:
-        self.health = {target: self.health.get(target) or Health() for target in targets}
+        self.health = {
+            target: self.health.get(target) or Health(extra_probes=self._extra_probes) for target in targets
+        }
         if targets:
             self._has_targets.set()
         else:
@@ -85,10 +101,9 @@ class Prober:
         while await self._has_targets.wait():
             for target, health in self.health.items():
                 # A backlogged OpenFlow connection is no evidence, but a stopped OVS reaches no gateway.
-                if self._send(target, health.token) or not self._programmer.connected:
-                    if health.unanswered in (FAILOVER_AFTER, UNREACHABLE_AFTER):
-                        self._on_change()
-                    health.unanswered += 1
+                counts = self._send(target, health.token) or not self._programmer.connected
+                if counts and health.count_probe():
+                    self._on_change()
             await asyncio.sleep(INTERVAL)
 
     def _send(self, target: Target, token: bytes) -> bool:
@@ -105,7 +120,8 @@ class Prober:
         address, subject, token, sent = _PAYLOAD.unpack_from(event.packet, _HEADERS)
         health = self.health.get(Target(IPv4Address(address), IPv4Address(subject)))
         round_trip = (time.monotonic_ns() - sent) / 1e9
-        if health is None or token != health.token or not 0 <= round_trip <= INTERVAL * UNREACHABLE_AFTER:
+        longest = INTERVAL * (UNREACHABLE_AFTER + self._extra_probes)
+        if health is None or token != health.token or not 0 <= round_trip <= longest:
             return
         if not health.usable:
             self._on_change()

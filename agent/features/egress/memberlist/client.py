@@ -15,6 +15,7 @@ from agent.features.egress.memberlist.messages import Endpoint, Malformed
 from agent.features.egress.memberlist.sealing import Keyring
 from agent.features.egress.memberlist.session import Session
 from agent.features.egress.memberlist.streams import RequestHandler
+from agent.features.egress.memberlist.timing import DEAD, Periods
 from agent.net.model import IPAddress
 from agent.net.wellknown import GOSSIP_PORT
 from runtime import log
@@ -44,13 +45,18 @@ class Memberlist:
         verify_incoming: bool = True,
         verify_outgoing: bool = True,
         memory: Path | None = None,
+        failure_timeout: float = DEAD,
     ) -> None:
-        """Create the gossip client. ``memory`` is the file that persists the live members."""
+        """Create the gossip client. ``memory`` is the file that persists the live members.
+
+        Another Node is declared dead after ``failure_timeout`` seconds of silence.
+        """
         self.alive: frozenset[str] = frozenset()
         """The live Nodes, including this one. Empty without a key, and while joining."""
         self._name = name
         self._address = address
         self._port = port
+        self._periods = Periods.for_timeout(failure_timeout)
         self._seal = Keyring(verify_incoming, verify_outgoing)
         self._losses = Losses()
         self._known = KnownMembers(memory)
@@ -147,6 +153,7 @@ class Memberlist:
             self._losses,
             self._changed,
             self._known.load(),
+            self._periods,
         )
         session.set_urgent(self._urgent)
         if self._handler is not None:

@@ -34,7 +34,7 @@ class _Watched(msgspec.Struct):
 
     def answered(self, now: float) -> None:
         silence = now - self.heard
-        if silence > timing.SUSPECT:
+        if silence > self.member.periods.suspect:
             self.member.extend_timeout(silence, now)
         self.answer = max(self.answer, now)
         self.reached(now)
@@ -45,13 +45,14 @@ class _Watched(msgspec.Struct):
         self.denied = False
 
     def got_no_answer(self, now: float) -> None:
-        self.denied = now - self.heard >= timing.SUSPECT
+        self.denied = now - self.heard >= self.member.periods.suspect
 
 
 class FailureDetector:
     def __init__(self, members: Members, questions: PendingProbes, send: Send, call: Send) -> None:
         """Create a detector that probes members over UDP with ``send``, and over TCP with ``call``."""
         self._members = members
+        self._periods = members.me.periods
         self._questions = questions
         self._send = send
         self._call = call
@@ -97,7 +98,7 @@ class FailureDetector:
         for watched in all_nodes.values():
             watched.heard = min(now, watched.heard + held_up)
             watched.answer = min(now, watched.answer + held_up)
-        silent = {name for name, watched in all_nodes.items() if now - watched.heard >= timing.SUSPECT}
+        silent = {name for name, watched in all_nodes.items() if now - watched.heard >= self._periods.suspect}
         # Ping all targets together, so that the agent can sleep between rounds.
         due = any(now >= watched.ping_at - timing.TICK / 2 for watched in all_nodes.values())
         self._answering = all(
@@ -113,11 +114,11 @@ class FailureDetector:
                     dead.append((watched.member, watched.denied))
                     continue
                 if now >= watched.call_at:
-                    watched.call_at = now + timing.CALL
+                    watched.call_at = now + self._periods.call
                     number = self._questions.ask(now, watched.answered)
                     self._call(watched.member.endpoint, Ping(number, name, self._members.me.name))
                 if now >= watched.help_at:
-                    watched.help_at = now + timing.ASK
+                    watched.help_at = now + self._periods.ask
                     self._ask_others(watched, now, silent)
             if due or name in silent:
                 watched.ping_at = now + timing.PING
@@ -130,7 +131,7 @@ class FailureDetector:
         if silence < patience:
             return False
         others = self._members.living - 2  # without this node and that one
-        return watched.denied or others <= 0 or silence >= max(timing.ALONE, patience)
+        return watched.denied or others <= 0 or silence >= max(self._periods.alone, patience)
 
     def _ask_others(self, watched: _Watched, now: float, silent: Collection[str]) -> None:
         member, me = watched.member, self._members.me.name

@@ -52,6 +52,7 @@ class Gossip:
         now: float,
         choice: random.Random | None = None,
         before: Collection[str] = (),
+        periods: timing.Periods = timing.DEFAULT_PERIODS,
     ) -> None:
         """Initialize this Node's gossip state. ``incarnation`` must exceed its earlier ones; Unix time does.
 
@@ -59,7 +60,7 @@ class Gossip:
         once.
         """
         self._random = choice or random.Random()
-        self._me = Member(name, endpoint, incarnation, since=now)
+        self._me = Member(name, endpoint, incarnation, since=now, periods=periods)
         self.members = Members(self._me, self._random)
         self.packets: list[tuple[Endpoint, bytes]] = []
         self.syncs: list[Endpoint] = []  # peers for a full state exchange

@@ -52,13 +52,14 @@ class Member(msgspec.Struct):
     accused: int = -1  # the incarnation for which suspicion was passed on
     allowed: float = timing.DEAD  # seconds of silence before it is declared dead
     allowed_until: float = 0.0
+    periods: timing.Periods = timing.DEFAULT_PERIODS  # from the local configuration, not the member's
 
     def patience(self, now: float) -> float:
-        return self.allowed if now < self.allowed_until else timing.DEAD
+        return self.allowed if now < self.allowed_until else self.periods.dead
 
     def extend_timeout(self, silence: float, now: float) -> None:
         """Temporarily extend the timeout of a member that replied after ``silence`` seconds."""
-        self.allowed = min(timing.LENIENT, max(self.patience(now), 2 * silence))
+        self.allowed = min(self.periods.lenient, max(self.patience(now), 2 * silence))
         self.allowed_until = now + timing.LENIENCE
 
 
@@ -84,7 +85,7 @@ class Members:
     def presume(self, name: str, endpoint: Endpoint, now: float) -> None:
         """Add a member that was alive before the restart, and treat it as alive until shown otherwise."""
         if name not in self._all and len(self._all) < MOST_MEMBERS:
-            member = self._all[name] = Member(name, endpoint, _PRESUMED, State.DEAD, -math.inf)
+            member = self._add(name, endpoint, _PRESUMED)
             self._turn(member, State.ALIVE, now)
 
     def is_confirmed_alive(self, name: str) -> bool:
@@ -109,9 +110,7 @@ class Members:
             return Verdict.OLD
         endpoint, meta, versions = said.endpoint, blob(said.meta)[:512], blob(said.vsn)[:6] or VERSIONS
         if member is None:
-            member = self._all[said.node] = Member(
-                said.node, endpoint, said.incarnation, State.DEAD, -math.inf
-            )
+            member = self._add(said.node, endpoint, said.incarnation)
         elif member is self.me:
             return Verdict.FALSE if endpoint == member.endpoint else Verdict.OLD
         elif self.is_confirmed_alive(said.node) and endpoint != member.endpoint:
@@ -153,6 +152,10 @@ class Members:
 
     def leave(self, now: float) -> None:
         self._turn(self.me, State.LEFT, now)
+
+    def _add(self, name: str, endpoint: Endpoint, incarnation: int) -> Member:
+        self._all[name] = Member(name, endpoint, incarnation, State.DEAD, -math.inf, periods=self.me.periods)
+        return self._all[name]
 
     def _turn(self, member: Member, state: State, now: float) -> None:
         if (state is State.ALIVE) != (member.state is State.ALIVE):

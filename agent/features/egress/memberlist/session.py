@@ -31,9 +31,10 @@ class Session:
         losses: Losses,
         changed: Callable[[frozenset[str]], None],
         before: Collection[str] = (),
+        periods: timing.Periods = timing.DEFAULT_PERIODS,
     ) -> None:
         """Create a gossip session. ``before`` has the members that were alive when the previous one ended."""
-        self._gossip = Gossip(name, local, incarnation, time.monotonic(), before=before)
+        self._gossip = Gossip(name, local, incarnation, time.monotonic(), before=before, periods=periods)
         self._local = local
         self._seal = seal
         self._losses = losses

@@ -111,9 +111,10 @@ class Streams:
         """Send a request and return the reply, or None on failure. Calls ``connected`` periodically while the
         connection is open. Raises ConnectionRefusedError.
         """
+        connect_timeout = PATIENCE if source else min(PATIENCE, self._gossip.members.me.periods.dead)
         try:
             async with asyncio.timeout(patience):
-                reader, writer = await (_connect(peer, PATIENCE, source) if source else _connect(peer))
+                reader, writer = await _connect(peer, connect_timeout, source)
                 telling = asyncio.create_task(_repeat(connected)) if connected is not None else None
                 try:
                     await self._write(writer, peer[0], message)
@@ -232,7 +233,7 @@ class Streams:
 
 
 async def _connect(
-    peer: Endpoint, timeout: float = timing.DEAD, source: str = ""
+    peer: Endpoint, timeout: float, source: str
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Open a TCP connection whose keepalive detects a dead host within 3 s."""
     sock = socket.socket(socket.AF_INET6 if ":" in peer[0] else socket.AF_INET, socket.SOCK_STREAM)

@@ -17,7 +17,13 @@ upstream's in the same way as each other.
 The cost is independent of the cluster's size: WATCHERS / PING = 30 pings per second each way, plus replies,
 are 120 packets of about 90 bytes, 11 kB/s. Upstream's random probing gives no bound at that cost: 1% of
 failures would wait more than 0.15 s for the first ping.
+
+The constants are for the default ``memberlist.gossipFailureTimeout``; ``Periods`` has those that follow it.
 """
+
+from __future__ import annotations
+
+from typing import NamedTuple
 
 TICK = 0.025
 PING = 0.1
@@ -49,3 +55,27 @@ SETTLE = 1.0  # a joining Node without replies then assumes that it is alone
 SYNC = 15.0  # between full state exchanges; longer with more than 32 members
 FORGET = 60.0  # until a dead member without a Node object is deleted
 OBJECTION = 10.0  # a refutation within this time shows that a failure was a false positive
+
+
+class Periods(NamedTuple):
+    """The periods that depend on the failure timeout. Each replaces the constant of the same name.
+
+    They govern only how this Node judges others. It replies, relays probes and spreads updates at the same
+    speed with any timeout, so Nodes with different timeouts work together.
+    """
+
+    dead: float = DEAD
+    suspect: float = SUSPECT
+    call: float = CALL
+    ask: float = ASK
+    alone: float = ALONE
+    lenient: float = LENIENT
+
+    @classmethod
+    def for_timeout(cls, dead: float) -> Periods:
+        """Spread the same number of probes over the timeout. Extensions stay fixed, to end before AWAY."""
+        factor, extra = dead / DEAD, dead - DEAD
+        return cls(dead, SUSPECT * factor, CALL * factor, ASK * factor, ALONE + extra, LENIENT + extra)
+
+
+DEFAULT_PERIODS = Periods()
