@@ -26,6 +26,9 @@ ESSENTIAL = (
     "base-files", "coreutils", "dash", "findutils", "grep", "hostname", "libc-bin", "sed", "usr-is-merged",
     "util-linux",
 )  # fmt: skip
+# Deprecated: use LOCK and GLIBC_TAGS.
+CONSTRAINTS = PROJECT / "tools/constraints.txt"
+PLATFORMS = ("manylinux_2_28_x86_64", "manylinux_2_17_x86_64", "manylinux2014_x86_64")
 
 
 def packages() -> list[str]:
