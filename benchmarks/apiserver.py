@@ -34,8 +34,9 @@ from benchmarks.common import Progress
 from client.endpoint import Endpoint, bearer, tls_context
 from client.rest import RestClient
 from lab import apply
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 JSON_FORM = "application/json"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
@@ -185,10 +186,15 @@ async def running(groups: int, scratch: Path, progress: Progress) -> AsyncIterat
         async with load.running() as generator:
             servers = Servers(cluster, generator, token, plane.controller_port)
             async with servers.client:
-                await eventually(servers.answers, "our server answers")
+                await eventually(servers.answers, "our server answers", interval=0.05, ignoring=API_ERRORS)
                 progress("filling kube-apiserver with the same")
                 await servers.fill_custom(progress)
-                await eventually(lambda: cluster.kube.get(PATH, {"limit": 1}), "aggregation works")
+                await eventually(
+                    lambda: cluster.kube.get(PATH, {"limit": 1}),
+                    "aggregation works",
+                    interval=0.05,
+                    ignoring=API_ERRORS,
+                )
                 yield servers
     finally:
         if process is not None:

@@ -46,9 +46,10 @@ from benchmarks import common, filling, load, upstream
 from benchmarks.common import Progress
 from client.resources import NAMESPACES as NAMESPACE_RESOURCE
 from client.resources import NETWORK_POLICIES, NODES, PODS
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.kubernetes import binaries
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 START, CONNECT, POLICY = "start", "connect", "policy"
 COMMANDS = (
@@ -149,7 +150,13 @@ class Bench:
         await self.plane.start_api()
         await self.plane.bootstrap()
         # kube-apiserver compiles the new CRDs and admission policies in the background.
-        await eventually(partial(self.api.idle, 0.05), "kube-apiserver is idle", PATIENCE)
+        await eventually(
+            partial(self.api.idle, 0.05),
+            "kube-apiserver is idle",
+            timeout=PATIENCE,
+            interval=0.05,
+            ignoring=API_ERRORS,
+        )
 
     async def change_to(self, theirs: Path | None) -> None:
         """Start a new controller from ``theirs`` (ours if None) and wait until it is idle."""
@@ -162,7 +169,13 @@ class Bench:
             self.plane.start_upstream(theirs / "antrea-controller")
         await self._running()
         # Upstream does not report when its initial computation is done.
-        await eventually(partial(self.controller.idle, 0.03), "the controller is idle", PATIENCE)
+        await eventually(
+            partial(self.controller.idle, 0.03),
+            "the controller is idle",
+            timeout=PATIENCE,
+            interval=0.05,
+            ignoring=API_ERRORS,
+        )
 
     async def measure(self, row: str, arguments: Namespace) -> common.Row:
         match row:
@@ -177,7 +190,12 @@ class Bench:
     # --- start ---
 
     async def _until_computed(self) -> None:
-        await eventually(lambda: COMPUTED in self.plane.log("controller"), "the state is computed", PATIENCE)
+        await eventually(
+            lambda: COMPUTED in self.plane.log("controller"),
+            "the state is computed",
+            timeout=PATIENCE,
+            interval=0.05,
+        )
 
     async def _start(self) -> common.Row:
         log = self.plane.directory / "controller.log"
@@ -224,7 +242,9 @@ class Bench:
         if "controller" not in self.plane.processes:
             self._progress("  starting the controller (not measured)")
             await self._start()
-        await eventually(self._ready, "the controller is ready", PATIENCE)
+        await eventually(
+            self._ready, "the controller is ready", timeout=PATIENCE, interval=0.05, ignoring=API_ERRORS
+        )
 
     async def _ready(self) -> bool:
         if self.plane.processes["controller"].poll() is not None:
@@ -361,7 +381,13 @@ class Bench:
     async def command(self, line: str) -> common.Row:
         await self._running()
         for path in (AGGREGATED, "/apis/system.antrea.io/v1beta1/controllerinfos"):  # an APIService each
-            await eventually(partial(self.plane.json, path), "kube-apiserver passes requests on", PATIENCE)
+            await eventually(
+                partial(self.plane.json, path),
+                "kube-apiserver passes requests on",
+                timeout=PATIENCE,
+                interval=0.05,
+                ignoring=API_ERRORS,
+            )
         runs = [await asyncio.to_thread(self._command, *line.split()) for _ in range(3)]
         return medians(runs)
 

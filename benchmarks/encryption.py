@@ -22,9 +22,10 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks import common, guest
-from tests.kernel.encrypted import Cluster, Underlay, reaches, talking, until
+from tests.kernel.encrypted import Cluster, Underlay, reaches, talking
 from tests.support.lab import running_lab
 from tests.support.podnet import inside
+from tests.support.waiting import wait_until
 
 MODES = {"IPsec": ("ipsec", "ESP"), "WireGuard": ("wireGuard", "WireGuard")}  # (setting, packet type)
 COLUMNS = ("between nodes", "Mbit/s", "% of by hand", "round trip µs", "start → packet s", "ready → packet s")
@@ -76,7 +77,7 @@ def verify(place: Cluster, kind: str) -> None:
     """Exit unless the packets between the nodes are of the expected kind."""
     underlay = Underlay(place.lab)
     with underlay.socket:
-        until(lambda: reaches(place.a, place.b.ips[0]))
+        wait_until(lambda: reaches(place.a, place.b.ips[0]), timeout=180)
         if (seen := underlay.seen()) != {kind}:
             sys.exit(f"the packets between the nodes are {seen}, not {kind}")
 
@@ -125,7 +126,7 @@ def joining(place: Cluster) -> dict[str, float]:
         target=place.lab.add_node, args=("node-3", lambda step: steps.setdefault(step, time.time()))
     )
     adding.start()
-    until(lambda: started in steps)
+    wait_until(lambda: started in steps, timeout=180)
     with inside(str(place.lab.node_netns("node-3"))):
         receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     with receiver, talking((place.a, gateway)):

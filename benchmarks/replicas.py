@@ -23,7 +23,8 @@ from benchmarks.common import Progress
 from client.rest import RestClient
 from lab.handle import Lab
 from tests.support.lab import running_lab
-from tests.support.replicas import holder_of_the_lease, leader, listens_to, wait
+from tests.support.replicas import holder_of_the_lease, leader, listens_to
+from tests.support.waiting import eventually
 
 SIGNALS = {"killed": "SIGKILL", "hangs": "SIGSTOP", "stopped": "SIGTERM"}
 ROWS = [f"{whose}: {what}" for whose in ("agent", "leader") for what in SIGNALS]
@@ -49,9 +50,15 @@ class Bench:
         [heard] = await asyncio.to_thread(listens_to, self._lab, NODE)
         before = self._connections()
         self._lab.kill(heard, signal)
-        return heard, await asyncio.to_thread(
-            wait, lambda: self._connections() > before, "the agent listens to another one"
+        began = time.monotonic()
+        await eventually(
+            lambda: self._connections() > before,
+            "the agent listens to another one",
+            timeout=30,
+            interval=0.005,
+            in_thread=True,
         )
+        return heard, time.monotonic() - began
 
     async def leader(self, signal: str) -> tuple[str, float]:
         first, lost = await holder_of_the_lease(self._client), await leader(self._client)

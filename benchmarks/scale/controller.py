@@ -23,8 +23,8 @@ from client.endpoint import Endpoint
 from client.resources import CLUSTER_POLICIES, LEASES, SERVICE_ACCOUNTS
 from client.rest import RestClient
 from runtime.clustersize import period_factor
-from tests.controller.control_plane import eventually
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 
 class Replica(InstalledPlane):
@@ -65,9 +65,17 @@ class Bench:
             replica = Replica(Path(mkdtemp(prefix="replica-", dir=self._cluster.directory)), self._cluster)
             self._replicas.append(replica)
             await replica.start_controller(wait=False)
-            await eventually(replica.has_computed, "the state is computed", PATIENCE)
+            await eventually(
+                replica.has_computed,
+                "the state is computed",
+                timeout=PATIENCE,
+                interval=0.05,
+                ignoring=API_ERRORS,
+            )
             await self.dataset.publish_replica(replica.controller_port)
-            await eventually(lambda: "is now the leader" in self._replicas[0].log("controller"), "one leads")
+            await eventually(
+                lambda: "is now the leader" in self._replicas[0].log("controller"), "one leads", interval=0.05
+            )
             process = replica.process
             self._progress(
                 f"  a replica started: {process.cpu():.1f} CPU s, {process.megabytes('VmHWM'):.0f} MB"
@@ -176,7 +184,9 @@ class Bench:
         async def reached() -> bool:
             return bool((await self._generator("agent status"))[state] == self._agents)
 
-        await eventually(reached, f"all agents have {state}", PATIENCE)
+        await eventually(
+            reached, f"all agents have {state}", timeout=PATIENCE, interval=0.05, ignoring=API_ERRORS
+        )
 
     async def _policies(self, samples: int) -> common.Row:
         """Create policies that apply to a Pod on every Node, each after the previous one is reported."""
@@ -216,7 +226,13 @@ async def running(nodes: int, progress: common.Progress) -> AsyncIterator[Bench]
         progress("filling the Kubernetes API")
         await dataset.fill()
         api = Process(cluster.processes["apiserver"].pid)
-        await eventually(partial(api.idle, 0.1), "kube-apiserver is idle", PATIENCE)
+        await eventually(
+            partial(api.idle, 0.1),
+            "kube-apiserver is idle",
+            timeout=PATIENCE,
+            interval=0.05,
+            ignoring=API_ERRORS,
+        )
         bench = Bench(cluster, dataset, generator, progress)
         stack.push_async_callback(bench.stop_replicas)
         yield bench

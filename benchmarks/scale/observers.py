@@ -14,7 +14,8 @@ from client.errors import ApiError, ConnectionFailed
 from client.resources import LEASES
 from client.rest import RestClient
 from controller.replicas.lease import LEASE
-from tests.controller.control_plane import eventually, watching
+from tests.controller.control_plane import watching
+from tests.support.waiting import eventually
 
 PROBE_TIMEOUT = 2.0  # the shortest in the manifests: deploy/components/high-availability
 PROBE_PERIOD = 0.5
@@ -31,7 +32,9 @@ class Health:
     async def take(self) -> Row:
         """Wait for one more probe and renewal, and summarize all since the last call."""
         probed, renewed = len(self._probes), len(self._renewals)
-        await eventually(lambda: self._probes[probed:] and self._renewals[renewed:], "the Lease is renewed")
+        await eventually(
+            lambda: self._probes[probed:] and self._renewals[renewed:], "the Lease is renewed", interval=0.05
+        )
         probes, renewals, self._probes, self._renewals = self._probes, self._renewals, [], []
         return {
             "slowest probe s": max(probes)[0],

@@ -35,11 +35,12 @@ from controller.antreaipam.reconciler import PoolReconciler
 from controller.informers.watches import Watches
 from runtime import metrics
 from runtime.errors import ConfigurationError
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.deploy.monitoring import missing_metrics
 from tests.docs.pages import DOCS
 from tests.support.ippools import ip_pool, pod, stateful_set
 from tests.support.patience import stretched
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]
 
@@ -61,7 +62,7 @@ class Cluster:
         async def matches() -> bool:
             return await self.holders(pool) == expected
 
-        await eventually(matches, f"{pool} has {expected}")
+        await eventually(matches, f"{pool} has {expected}", ignoring=API_ERRORS)
 
     async def run_controller(self, grace: float = 0.2) -> None:
         """Run a leader whose Pod cache stays empty, the worst case of a stale cache."""

@@ -26,6 +26,7 @@ from agent.core.policies.stream import Put, decode
 from tests.agent.policies.support import group_message, policy_message
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.patience import end_within
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.lab
 
@@ -132,12 +133,13 @@ class Node:
         return path
 
     def wait_until_ready(self, path: Path) -> None:
-        deadline = time.monotonic() + PATIENCE
-        while "is ready" not in path.read_text():
-            assert self.process is not None
-            assert self.process.poll() is None, path.read_text()
-            assert time.monotonic() < deadline, path.read_text()
-            time.sleep(0.05)
+        assert self.process is not None
+        wait_until(
+            lambda: "is ready" in path.read_text() or self.process.poll() is not None,
+            path.read_text,
+            timeout=PATIENCE,
+        )
+        assert "is ready" in path.read_text()
 
     def stop(self, number: int = signal.SIGTERM) -> int:
         assert self.process is not None

@@ -5,18 +5,9 @@ from __future__ import annotations
 import asyncio
 import json
 import ssl
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
-
-from tests.support.patience import stretched
-
-
-async def until(condition: Callable[[], Any]) -> Any:
-    async with asyncio.timeout(stretched(20)):
-        while not (found := condition()):
-            await asyncio.sleep(0.02)
-    return found
 
 
 class Collector:

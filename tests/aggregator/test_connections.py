@@ -32,10 +32,11 @@ from apiserver.issuing import create_authority, issue
 from client.flowsenders import ClientTLS, CollectorError, Format, connect
 from lab.ports import reserve
 from runtime.errors import ConfigurationError
-from tests.aggregator.collector import collecting, until
+from tests.aggregator.collector import collecting
 from tests.aggregator.processes import children
 from tests.aggregator.records import START, record, whole
 from tests.aggregator.test_wire import decoded, template
+from tests.support.waiting import eventually
 
 HOST = "127.0.0.1"
 CA = create_authority("ca")
@@ -76,9 +77,9 @@ async def test_records_arrive(protocol: str, port: int) -> None:
         sender = await connect(HOST, port, protocol, observation_domain=1, tls=TLS)
         await sender.send([whole(source_transport_port=number) for number in range(300)])
         await sender.send([whole(app_protocol_name="http", http_vals="x" * (5 << 20))])
-        await until(lambda: len(pipeline.correlator.connections) == 301)
+        await eventually(lambda: len(pipeline.correlator.connections) == 301)
         await sender.close()
-        await until(lambda: pipeline.exporters == 0)
+        await eventually(lambda: pipeline.exporters == 0)
         assert (sender.shortened, pipeline.incidents.dropped) == (1, 0)
         with pytest.raises(ConfigurationError, match=f"Cannot listen on port {port}"):
             await aggregating(protocol, port).__aenter__()
@@ -89,7 +90,7 @@ async def test_a_collector_that_is_away_or_goes_away(protocol: str, port: int) -
     await failure(protocol, port)
     async with aggregating(protocol, port) as pipeline:
         sending = asyncio.create_task(failure(protocol, port))
-        await until(lambda: pipeline.received)
+        await eventually(lambda: pipeline.received)
     assert "takes no records" in await sending
 
 
@@ -128,7 +129,7 @@ async def test_what_has_arrived_is_read_before_the_end_even_by_a_collector_that_
         sender = await connect(HOST, port, protocol, observation_domain=1)
         await sender.send([whole(source_transport_port=number) for number in range(count)])
         await sender.close()
-        await until(collectors)
+        await eventually(collectors)
     assert pipeline.received == count
 
 
@@ -170,11 +171,11 @@ async def test_lost_datagrams_are_counted_and_templates_come_again(port: int) ->
                 sock.sendto(each, (HOST, port))
         sender = await connect(HOST, port, "udp", observation_domain=1, form=Format(template_refresh=0))
         await sender.send([whole()])
-        await until(lambda: pipeline.received == 3)
+        await eventually(lambda: pipeline.received == 3)
         assert (pipeline.incidents.counts["lost"], pipeline.incidents.counts["malformed"]) == (2, 1)
     async with aggregating("udp", port) as restarted:
         await sender.send([whole()])
-        await until(lambda: restarted.received)
+        await eventually(lambda: restarted.received)
     await sender.close()
 
 
@@ -187,7 +188,7 @@ async def test_a_collector_runs_from_the_first_exporter_until_the_end(port: int)
         await asyncio.sleep(0.1)
         assert not collectors()
         sender = await connect(HOST, port, "tls", observation_domain=1, tls=TLS)
-        await until(lambda: pipeline.exporters)
+        await eventually(lambda: pipeline.exporters)
         assert len(collectors()) == 1
     await sender.close()
     assert (collectors(), pipeline.exporters, pipeline.incidents.counts["collector"]) == (set(), 0, 0)
@@ -202,9 +203,9 @@ async def test_a_collector_that_is_killed_is_told_of_and_replaced(
         for kills in (1, 2):
             sender = await connect(HOST, port, protocol, observation_domain=1, tls=TLS)
             await sender.send([whole()])
-            await until(lambda: pipeline.received == kills)  # noqa: B023
+            await eventually(lambda: pipeline.received == kills)  # noqa: B023
             os.kill(*collectors(), signal.SIGKILL)
-            await until(lambda: pipeline.incidents.counts["collector"] == kills)  # noqa: B023
+            await eventually(lambda: pipeline.incidents.counts["collector"] == kills)  # noqa: B023
             assert pipeline.exporters == 0
             await sender.close()
     assert f"The process that reads {protocol} has ended with status -9" in caplog.text
@@ -214,7 +215,7 @@ async def test_a_collector_that_hangs_does_not_hold_up_the_end(
     port: int, caplog: pytest.LogCaptureFixture
 ) -> None:
     async with aggregating("udp", port):
-        os.kill(*await until(collectors), signal.SIGSTOP)
+        os.kill(*await eventually(collectors), signal.SIGSTOP)
         await asyncio.sleep(0.1)
     assert not collectors()
     assert "its buffered records are lost" in caplog.text
@@ -225,7 +226,7 @@ async def test_a_collector_that_cannot_start_is_told_of(
 ) -> None:
     monkeypatch.setattr(process, "COMMAND", ("/nonexistent",))
     async with aggregating("udp", port) as pipeline:
-        await until(lambda: pipeline.incidents.counts["collector"])
+        await eventually(lambda: pipeline.incidents.counts["collector"])
     assert "cannot be started" in caplog.text
 
 
@@ -233,12 +234,12 @@ async def test_datagrams_wait_while_a_sink_is_replaced(port: int) -> None:
     async with aggregating("udp", port) as pipeline:
         sender = await connect(HOST, port, "udp", observation_domain=1)
         await sender.send([whole()])
-        await until(lambda: pipeline.received)
+        await eventually(lambda: pipeline.received)
         async with pipeline.paused():
             for first in range(0, 3000, 100):  # more than the socket holds
                 await sender.send([whole(source_transport_port=first + number) for number in range(100)])
-                await until(lambda: not waiting_datagrams(port))
-        await until(lambda: pipeline.received == 3001)
+                await eventually(lambda: not waiting_datagrams(port))
+        await eventually(lambda: pipeline.received == 3001)
         await sender.close()
 
 
@@ -268,9 +269,9 @@ async def forwarding_to(
 async def test_the_newest_records_wait_for_a_collector(port: int, caplog: pytest.LogCaptureFixture) -> None:
     async with forwarding_to(port, record_format="JSON", include_k8s_names=False) as sink:
         sink.take([whole(source_transport_port=number) for number in range(400)])
-        assert "cannot be reached" in await until(lambda: sink.problem)
+        assert "cannot be reached" in await eventually(lambda: sink.problem)
         async with collecting(port) as collector:
-            await until(lambda: len(collector.records()) == sink.sent == 300)
+            await eventually(lambda: len(collector.records()) == sink.sent == 300)
     first = collector.records()[0]
     assert (first["sourceTransportPort"], first["proxySnatIPv4"], "sourcePodName" in first) == (
         100,
@@ -289,11 +290,11 @@ async def test_after_a_failure_a_new_connection_begins_with_its_template(
     async with collecting() as collector, forwarding_to(collector.port) as sink:
         collector.reading = False
         sink.take([*[whole(source_pod_labels="x" * 60_000)] * 256, whole()])
-        await until(lambda: collector.streams)
+        await eventually(lambda: collector.streams)
         collector.reading = True
         if closes:
             collector.hang_up()
-        data = bytes(await until(lambda: sink.sent and collector.streams[-1]))
+        data = bytes(await eventually(lambda: sink.sent and collector.streams[-1]))
     first = int.from_bytes(data[2:4])
     assert (decoded([data[:first], data[first:]]), sink.dropped) == ([whole()], 256)
 
@@ -305,13 +306,13 @@ async def test_the_sink_takes_its_certificates_from_mounted_secrets(tmp_path: Pa
         forwarding_to(collector.port, tmp_path, tls=tls, record_format="JSON") as sink,
     ):
         sink.take([whole()])
-        await until(lambda: "mount ca.crt of the Secret ca" in sink.problem)
+        await eventually(lambda: "mount ca.crt of the Secret ca" in sink.problem)
         (tmp_path / "flow-collector").mkdir()
         for name, data in (("ca.crt", TLS.ca), ("tls.crt", TLS.certificate), ("tls.key", TLS.key)):
             (tmp_path / "flow-collector" / name).write_bytes(data)
-        await until(lambda: "not valid for 'wrong'" in sink.problem)
+        await eventually(lambda: "not valid for 'wrong'" in sink.problem)
         tls.server_name = "server"
-        await until(collector.records)
+        await eventually(collector.records)
 
 
 async def test_readers_filter_and_follow_the_stream(port: int) -> None:

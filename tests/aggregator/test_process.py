@@ -29,13 +29,14 @@ from client.rest import RestClient
 from lab.directory import LabFacts, write_atomically
 from lab.handle import Lab
 from lab.supervisor import flows
-from tests.aggregator.collector import collecting, until
+from tests.aggregator.collector import collecting
 from tests.aggregator.processes import children, command_line
 from tests.aggregator.records import from_destination, from_source, whole
 from tests.aggregator.streamreader import reader
 from tests.deploy import monitoring
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 
 @pytest.fixture(scope="module")
@@ -72,7 +73,7 @@ async def agents_tls(kube: RestClient) -> ClientTLS:
 
 
 async def send(lab: Lab, protocol: str, *records: Flow) -> None:
-    await until(lambda: "Collecting in mode" in log(lab).rpartition(" starts with ")[2])
+    await eventually(lambda: "Collecting in mode" in log(lab).rpartition(" starts with ")[2])
     port = settings(lab)["listen"]["grpcPort" if protocol == "grpc" else "ipfixPort"]
     async with lab.client() as kube:
         sender = await connect("127.0.0.1", port, protocol, observation_domain=7, tls=await agents_tls(kube))
@@ -128,7 +129,7 @@ async def test_an_open_stream_port_warns_until_authentication_is_required(lab: L
         authority = (await agents_tls(kube)).ca
     token = yaml.safe_load(lab.directory.kubeconfig.read_text())["users"][0]["user"]["token"]
     settings(lab, flowStreamService={"enable": True})
-    await until(lambda: "Any client can read all flows" in log(lab))
+    await eventually(lambda: "Any client can read all flows" in log(lab))
     async with (
         reader(settings(lab)["listen"]["streamPort"], authority) as get_flows,
         asyncio.timeout(stretched(60)),
@@ -139,7 +140,7 @@ async def test_an_open_stream_port_warns_until_authentication_is_required(lab: L
             await asyncio.sleep(0.1)
         assert (await get_flows(token).code()).name == "OK"
     settings(lab, flowStreamService={})
-    await until(
+    await eventually(
         lambda: "flowStreamService" not in log(lab).rpartition("Collecting in mode")[2].splitlines()[0]
     )
 
@@ -150,11 +151,11 @@ async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_re
     async with collecting() as collector, lab.client() as kube:
         section = {"enable": True, "address": f"127.0.0.1:{collector.port}", "recordFormat": "JSON"}
         settings(lab, flowCollector=section, clusterID="east", activeFlowRecordTimeout="1h")
-        await until(lambda: collector.streams)
+        await eventually(lambda: collector.streams)
         settings(lab, mode="Proxy")
-        await until(lambda: "mode cannot change while it runs" in log(lab))
+        await eventually(lambda: "mode cannot change while it runs" in log(lab))
         await send(lab, "grpc", whole(10, source_transport_port=1), whole(15, 5, 9, source_transport_port=1))
-        [first] = await until(collector.records)
+        [first] = await eventually(collector.records)
         assert (first["packetDeltaCount"], first["clusterId"]) == (10, "east")
         assert json.loads(in_pod.get("/recordmetrics"))["withIPFIXExporter"]
         assert re.search(rb'sink_up{sink="[^"]*ollector"} 1.0', in_pod.get("/metrics"))
@@ -162,13 +163,15 @@ async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_re
 
         authority = await kube.get(SECRETS.path(CA_SECRET, NAME))
         await asyncio.to_thread(lab.stop_process, NAME)
-        assert (await until(lambda: collector.records()[1:]))[0]["packetDeltaCount"] == 5, "told at the end"
+        assert (await eventually(lambda: collector.records()[1:]))[0]["packetDeltaCount"] == 5, (
+            "told at the end"
+        )
         lab.start_process(NAME)
-        await until(lambda: collector.streams[1:])
+        await eventually(lambda: collector.streams[1:])
         assert await kube.get(SECRETS.path(CA_SECRET, NAME)) == authority
 
         await send(lab, "grpc", from_source(), from_destination())
-        await until(lambda: collector.records()[3:])
+        await eventually(lambda: collector.records()[3:])
         told = ("flowDirection", "originalObservationDomainId", "originalExporterIPv4Address")
         assert [[each[name] for name in told] for each in collector.records()[2:]] == [
             [1, 7, "127.0.0.1"],
@@ -184,7 +187,7 @@ async def test_no_collector_outlives_an_aggregator_that_is_killed(lab: Lab) -> N
     os.kill(pid, signal.SIGSTOP)  # so it cannot notice by itself
     starts = log(lab).count(" starts with ")
     lab.kill(NAME)
-    await until(lambda: not command_line(pid) and log(lab).count(" starts with ") > starts)
+    await eventually(lambda: not command_line(pid) and log(lab).count(" starts with ") > starts)
 
 
 @pytest.mark.parametrize(

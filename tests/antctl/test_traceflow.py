@@ -19,7 +19,8 @@ from antctl.traceflow import request
 from antctl.traceflow.drawing import drawn
 from client.resources import TRACEFLOWS
 from lab import pods
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 MODULE = pytest.mark.asyncio(loop_scope="module")
 Case = dict[str, Any]
@@ -93,7 +94,7 @@ async def test_what_it_prints_at_the_end(
         error = f"Error: the Traceflow failed: {case['statusWritten']['reason']}\n"
         case = case | {"exitCode": 1, "stderr": error}
     running = asyncio.create_task(run(plane, case["argv"], monkeypatch))
-    (made,) = await eventually(lambda: there(plane), "it is made")
+    (made,) = await eventually(lambda: there(plane), "it is made", ignoring=API_ERRORS)
     path = TRACEFLOWS.path(made["metadata"]["name"], subresource="status")
     await plane.kube.patch(path, {"status": case.get("statusWritten", {"phase": "Running"})})
     assert await running == case["exitCode"]

@@ -66,7 +66,7 @@ def running(
             members[-1].start(extra_images)
         say("the nodes run")
         for node in members:
-            plane.machine.until(*plane.command("get", "node", node.name))
+            plane.machine.wait_for_success(*plane.command("get", "node", node.name))
         installation.install(plane, members, antctl, gates, settings)
         say("antrea-py is ready")
         yield Cluster(directory, plane, members, antctl)

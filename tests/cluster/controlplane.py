@@ -42,7 +42,7 @@ class ControlPlane:
         )
         self._start_storage()
         self._start_apiserver()
-        self.machine.until(*self.command("get", "--raw", "/readyz"))
+        self.machine.wait_for_success(*self.command("get", "--raw", "/readyz"))
         self._start_controllers()
 
     def _start_storage(self) -> None:

@@ -49,7 +49,7 @@ def _import(archives: list[Path], directory: Path) -> None:
     machine = Machine("images", directory)
     try:
         machine.spawn("containerd", "containerd")
-        machine.until("ctr", "version")
+        machine.wait_for_success("ctr", "version")
         for archive in archives:
             machine.run("ctr", "-n", "k8s.io", "images", "import", archive)
         for name, others in images.ALSO.items():

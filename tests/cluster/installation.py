@@ -45,7 +45,7 @@ def install(
     )
     for node in nodes:
         plane.kubectl("wait", "--for=jsonpath={.spec.podCIDR}", "--timeout=300s", f"node/{node.name}")
-    plane.machine.until(*plane.command("-n", "kube-system", "get", "serviceaccount/default"))
+    plane.machine.wait_for_success(*plane.command("-n", "kube-system", "get", "serviceaccount/default"))
     arguments = code("install.md", "Install with antctl")[0].split()[1:]
     arguments += [f"--set=featureGates.{name}={str(on).lower()}" for name, on in gates.items()]
     arguments += [f"--set={setting}" for setting in settings]

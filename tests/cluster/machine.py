@@ -7,9 +7,10 @@ ends this process ends the machine: the kernel ends all that runs in it, and tak
 from __future__ import annotations
 
 import subprocess
-import time
 from pathlib import Path
 from typing import IO, Any
+
+from tests.support.waiting import wait_until
 
 ALONE = (
     "unshare", "--mount", "--propagation", "private", "--net", "--uts", "--ipc", "--pid", "--fork",
@@ -124,14 +125,20 @@ class Machine:
         """The end of what a program has said."""
         return (self.logs / f"{program}.log").read_text(errors="replace")[-3000:]
 
-    def until(self, *command: str | Path, seconds: float = 180) -> None:
+    def wait_for_success(self, *command: str | Path, seconds: float = 180) -> None:
         """Tries a command until it succeeds. Raises MachineError when a program has ended or time is over."""
-        deadline = time.monotonic() + seconds
-        while (done := self.run(*command, check=False)).returncode:
+
+        def error() -> str | None:
+            done = self.run(*command, check=False)
+            if done.returncode == 0:
+                return None
             self.still_runs()
-            if time.monotonic() > deadline:
-                raise MachineError(f"`{' '.join(map(str, command))}` on {self.name}: {done.stderr.strip()}")
-            time.sleep(0.2)
+            return done.stderr.strip()
+
+        try:
+            wait_until(error, equals=None, timeout=seconds, interval=0.2)
+        except AssertionError as timeout:
+            raise MachineError(f"`{' '.join(map(str, command))}` on {self.name}: {timeout}") from None
 
     def end(self) -> None:
         """All of it, at once."""

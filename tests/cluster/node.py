@@ -33,7 +33,7 @@ class Node:
         imagestore.fill(self.machine, extra_images)
         (directory / "containerd.toml").write_text(CONTAINERD)
         self.machine.spawn("containerd", "containerd", "--config", directory / "containerd.toml")
-        self.machine.until("ctr", "version")
+        self.machine.wait_for_success("ctr", "version")
         configuration = directory / "kubelet.json"
         configuration.write_text(json.dumps(self._configuration()))
         keys = self._plane.keys

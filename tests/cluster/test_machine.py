@@ -20,7 +20,7 @@ from tests.cluster.machine import Machine
 machine = Machine("brief", pathlib.Path(sys.argv[1]))
 machine.spawn("program", "sleep", sys.argv[2])
 machine.run("sh", "-c", 'setsid sleep "$0" >/dev/null 2>&1 &', sys.argv[2])
-machine.until("sh", "-c", 'test $(pgrep -cfx "sleep $0") = 2', sys.argv[2])
+machine.wait_for_success("sh", "-c", 'test $(pgrep -cfx "sleep $0") = 2', sys.argv[2])
 os.kill(os.getpid(), 9)
 """
 

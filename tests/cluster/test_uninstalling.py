@@ -6,7 +6,6 @@ import functools
 import json
 import re
 import shutil
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
@@ -18,6 +17,7 @@ from tests.cluster.installation import MANIFESTS
 from tests.deploy import kind
 from tests.deploy.image import NAME, ROOT
 from tests.docs.pages import code
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
 
@@ -66,12 +66,8 @@ ip route show table all | grep -E 'proto 9[78]|^10\\.' || true
 """
 
 
-def wait_for(pattern: str, read: Callable[[], str]) -> str:
-    deadline = time.monotonic() + 300
-    while not re.search(pattern, text := read()):
-        assert time.monotonic() < deadline, text
-        time.sleep(2)
-    return text
+def wait_for_output(pattern: str, read: Callable[[], str]) -> str:
+    return wait_until(lambda: re.search(pattern, read()), read, timeout=300, interval=2).string
 
 
 def test_make_kind_upgrades_to_a_new_image_with_flows(cluster: Cluster) -> None:
@@ -107,7 +103,7 @@ def test_make_kind_upgrades_to_a_new_image_with_flows(cluster: Cluster) -> None:
         cluster.kubectl("-n", "kube-system", "exec", "deployment/coredns", "--", *request, check=False)
         return cluster.antctl("flows", check=False).stdout
 
-    wait_for("coredns.* flow-aggregator/", flows)
+    wait_for_output("coredns.* flow-aggregator/", flows)
 
 
 @contextmanager
@@ -122,7 +118,7 @@ def agent_deleted(cluster: Cluster, node: str) -> Iterator[None]:
         yield
     finally:
         kubectl("delete", "quota/no-pods")
-        wait_for("1/1 +Running", lambda: kubectl("get", *agent))
+        wait_for_output("1/1 +Running", lambda: kubectl("get", *agent))
 
 
 def test_node_policies_and_layer_7_rules_outlive_the_agents_pod(cluster: Cluster) -> None:
@@ -162,7 +158,7 @@ def test_node_policies_and_layer_7_rules_outlive_the_agents_pod(cluster: Cluster
                 assert "antrea-policies\n" not in node.machine.shell("nft list tables")
                 assert kubelet_refuses_peer()
                 assert get("/hostname") == ["200", "200"]
-            wait_for("antrea-policies\n", lambda: node.machine.shell("nft list tables"))
+            wait_for_output("antrea-policies\n", lambda: node.machine.shell("nft list tables"))
             assert get("/hostname") == ["200", "200"]
             assert get("/passwd") == ["reset", "reset"]
             assert_agents_recognize_their_own_writes()
@@ -174,17 +170,21 @@ def test_a_stateful_set_with_a_pool_and_pods_with_two_interfaces(cluster: Cluste
     """The upgrade above has set POOL_SETTINGS. The secondary bridge stays for uninstall to remove."""
     kubectl = functools.partial(cluster.kubectl, "-n", "pools")
     kubectl("apply", "-f", ROOT / "deploy/network-attachment-crd.yaml")
-    wait_for("net-attach-def", lambda: kubectl("api-resources", "--api-group=k8s.cni.cncf.io", check=False))
+    wait_for_output(
+        "net-attach-def", lambda: kubectl("api-resources", "--api-group=k8s.cni.cncf.io", check=False)
+    )
     kubectl(
         "apply", "-f", "-", input=(MANIFESTS / "pools.yaml").read_text().replace("AGNHOST", images.AGNHOST)
     )
 
     def field(pod: str, path: str) -> str:
-        return wait_for(r"\d", lambda: kubectl("get", "pod", pod, "-o", f"jsonpath={{{path}}}", check=False))
+        return wait_for_output(
+            r"\d", lambda: kubectl("get", "pod", pod, "-o", f"jsonpath={{{path}}}", check=False)
+        )
 
     def reaches(client: str, server: str, ip: str) -> None:
         request = ("exec", client, "-c", "web", "--", "curl", "-sm5", f"http://{ip}:8080/hostname")
-        wait_for(server, lambda: kubectl(*request, check=False))
+        wait_for_output(server, lambda: kubectl(*request, check=False))
 
     try:
         kubectl("rollout", "status", "--timeout=300s", "statefulset/db", "daemonset/storage")
@@ -206,7 +206,7 @@ def test_a_stateful_set_with_a_pool_and_pods_with_two_interfaces(cluster: Cluste
     finally:
         print(kubectl("get", "events"))
         kubectl("delete", "--cascade=foreground", "statefulset/db", "daemonset/storage")
-    wait_for(r"\A\Z", lambda: kubectl("get", "ippools", "-o", "jsonpath={..ipAddress}"))
+    wait_for_output(r"\A\Z", lambda: kubectl("get", "ippools", "-o", "jsonpath={..ipAddress}"))
 
 
 def test_status_reports_a_stopped_agent(cluster: Cluster) -> None:
@@ -226,7 +226,7 @@ def test_status_reports_a_stopped_agent(cluster: Cluster) -> None:
         f"--field-selector=spec.nodeName={node}",
     )
     expected = rf"antrea-agent on {node}: the container antrea-agent has stopped\n  Next: kubectl (.*)"
-    report = wait_for(expected, lambda: cluster.antctl("status", check=False).stdout)
+    report = wait_for_output(expected, lambda: cluster.antctl("status", check=False).stdout)
     print(report)
     assert re.search("Agents +Problem +1/2 ready", report)
     assert re.fullmatch(
@@ -245,10 +245,10 @@ def test_uninstall_leaves_only_the_policies(cluster: Cluster) -> None:
     cluster.kubectl("get", "clusternetworkpolicies.crd.antrea.io/mine")
 
     cluster.antctl("uninstall", "--yes", "--delete-policies")
-    wait_for(r"\A\Z", lambda: cluster.kubectl("get", "crds", "-l", "app=antrea", "-o", "name"))
+    wait_for_output(r"\A\Z", lambda: cluster.kubectl("get", "crds", "-l", "app=antrea", "-o", "name"))
     kinds = set(cluster.kubectl("api-resources", "--verbs=list", "-o", "name", check=False).split())
     listed = ",".join(each for each in kinds if not re.search("^events|antrea", each))
-    wait_for(r"(?s)\A(?!.*antrea)", lambda: cluster.kubectl("get", "-A", "-o", "name", listed))
+    wait_for_output(r"(?s)\A(?!.*antrea)", lambda: cluster.kubectl("get", "-A", "-o", "name", listed))
 
 
 def test_another_cni_plugin_works_without_a_reboot(cluster: Cluster) -> None:
@@ -269,7 +269,7 @@ def test_another_cni_plugin_works_without_a_reboot(cluster: Cluster) -> None:
     cluster.kubectl("wait", "--for=condition=Ready", "--timeout=300s", "pod/node-1", "pod/node-2")
     address = cluster.kubectl("get", "pod/node-2", "-o", "jsonpath={.status.podIP}")
     request = ("exec", "node-1", "--", "curl", "-sm5", f"http://{address}:8080/hostname")
-    wait_for("node-2", lambda: cluster.kubectl(*request, check=False))
+    wait_for_output("node-2", lambda: cluster.kubectl(*request, check=False))
 
     done = cluster.antctl("install", "--image", NAME, check=False)
     assert done.returncode == 1

@@ -12,7 +12,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
@@ -23,7 +22,6 @@ import yaml
 
 from client import kubeconfig
 from client.endpoint import Endpoint, bearer, tls_context
-from client.errors import ApiError, ConnectionFailed
 from client.resources import SERVICE_ACCOUNTS
 from client.rest import RestClient
 from client.watch import WatchFrame, watch
@@ -34,6 +32,7 @@ from tests.kubernetes.cluster import TOKEN_SECONDS, Cluster
 from tests.support.forked import LAB_API, Forked
 from tests.support.lab import command
 from tests.support.patience import stretched
+from tests.support.waiting import API_ERRORS, eventually
 
 PROJECT = Path(__file__).parents[2]
 DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
@@ -84,7 +83,7 @@ class ControlPlane:
             await self.kube.get("/readyz", accept="*/*")
             return True
 
-        await eventually(answers, "the API answers")
+        await eventually(answers, "the API answers", ignoring=API_ERRORS)
 
     async def bootstrap(self) -> None:
         """CRDs, accounts and roles, and the controller behind its APIServices."""
@@ -146,7 +145,7 @@ class ControlPlane:
             POD_NAME="antrea-controller-0", POD_NAMESPACE="kube-system", NODE_NAME="n0",
         )  # fmt: skip
         if wait:
-            await eventually(self.ready, "the controller is ready")
+            await eventually(self.ready, "the controller is ready", ignoring=API_ERRORS)
 
     async def ready(self) -> bool:
         client = RestClient(Endpoint(f"https://127.0.0.1:{self.controller_port}", tls_context(insecure=True)))
@@ -199,24 +198,6 @@ class ControlPlane:
         await apply.apply_all(self.kube, list(documents))
 
 
-async def eventually(check: Callable[[], Any], what: str, patience: float = PATIENCE) -> Any:
-    """The first true answer of ``check``; failures to connect and 404, 503 count as not yet."""
-    began = time.monotonic()
-    last: object = None
-    while time.monotonic() - began < stretched(patience):
-        try:
-            answer = check()
-            if asyncio.iscoroutine(answer):
-                answer = await answer
-            if answer:
-                return answer
-            last = answer
-        except (ApiError, ConnectionFailed) as error:
-            last = error
-        await asyncio.sleep(0.05)
-    raise AssertionError(f"after {patience:g} s it is still not so that {what}: {last}")
-
-
 class Events:
     """The events of a watch, as they come."""
 
@@ -256,7 +237,9 @@ async def running(directory: Path, cluster: Cluster | None = None) -> AsyncItera
         await plane.bootstrap()
         await plane.start_controller()
         if cluster is not None:
-            await eventually(plane.discovered, "kube-apiserver lists the controller's resources")
+            await eventually(
+                plane.discovered, "kube-apiserver lists the controller's resources", ignoring=API_ERRORS
+            )
         yield plane
     finally:
         await plane.end()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -16,6 +15,7 @@ from client.endpoint import Endpoint
 from client.rest import RestClient
 from client.watch import WatchFrame
 from runtime.errors import ConfigurationError
+from tests.support.waiting import eventually
 
 OLD, NEW = create_authority("old").certificate, create_authority("new").certificate
 
@@ -28,12 +28,6 @@ def access(directory: Path, client_ca_file: Path | None = None) -> Access:
 def config_map(**data: str) -> msgspec.Raw:
     renamed = {key.replace("_", "-"): value for key, value in data.items()}
     return msgspec.Raw(msgspec.json.encode({"data": renamed}))
-
-
-async def until(check: Callable[[], bool]) -> None:
-    async with asyncio.timeout(60):
-        while not check():
-            await asyncio.sleep(0.01)
 
 
 async def test_a_client_ca_file_is_followed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -53,7 +47,7 @@ async def test_a_client_ca_file_is_followed(tmp_path: Path, monkeypatch: pytest.
             await asyncio.sleep(0.05)
             assert made._clients.pem == OLD
         path.write_bytes(NEW)
-        await until(lambda: made._clients.pem == NEW)
+        await eventually(lambda: made._clients.pem == NEW)
     finally:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)

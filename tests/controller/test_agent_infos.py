@@ -3,7 +3,7 @@
 import asyncio
 
 from controller.infos.agents import AgentInfos
-from tests.controller.control_plane import eventually
+from tests.support.waiting import eventually
 
 
 async def test_a_node_that_is_deleted_while_its_info_is_created_leaves_no_info():

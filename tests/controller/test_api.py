@@ -19,8 +19,8 @@ from controller.api import resources
 from controller.api.resources import StatsCodec, go_duration
 from runtime import log
 from tests.controller import recorded
-from tests.controller.control_plane import eventually
 from tests.controller.recorded import Recorded
+from tests.support.waiting import API_ERRORS, eventually
 
 
 @pytest_asyncio.fixture
@@ -253,7 +253,7 @@ async def test_a_support_bundle_is_collected_downloaded_and_deleted() -> None:
             _, found, _ = await ask(controller, {"method": "GET", "path": f"{path}/controller"})
             return found if found["status"] == "Collected" else None
 
-        found = await eventually(collected, "the bundle is collected")
+        found = await eventually(collected, "the bundle is collected", ignoring=API_ERRORS)
         assert found["metadata"]["deletionTimestamp"] > found["metadata"]["creationTimestamp"]
         async with controller.session.get(f"{controller.url}{path}/controller/download") as response:
             assert response.headers["Content-Type"] == "application/tar+gz"

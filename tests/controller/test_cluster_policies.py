@@ -18,8 +18,9 @@ from client.resources import (
 )
 from lab import apply
 from tests.computation.manifests import cluster_policy, deny
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.controller.test_native_policies import applied, native, node, pod, report, status
+from tests.support.waiting import API_ERRORS, eventually
 
 DEFINITIONS = Path(__file__).parents[1] / "data" / "network-policy-api"
 GATES = {"ClusterNetworkPolicy": True, "AdminNetworkPolicy": True}
@@ -41,7 +42,7 @@ async def realized(plane: ControlPlane, resource: Resource, reason: str) -> dict
         conditions = ((await plane.json(resource.path("default"))).get("status") or {}).get("conditions")
         return conditions and conditions[0]["reason"] == reason and conditions[0]
 
-    found: dict[str, Any] = await eventually(there, f"{resource.plural} says {reason}")
+    found: dict[str, Any] = await eventually(there, f"{resource.plural} says {reason}", ignoring=API_ERRORS)
     return found
 
 
@@ -59,7 +60,7 @@ async def test_each_kind_is_computed_and_says_where_it_is_in_force(tmp_path: Pat
                 await plane.create(written(kind, ingress=[deny(name="nobody")]))
                 return True
 
-            await eventually(made, f"{kind} is served")
+            await eventually(made, f"{kind} is served", ignoring=API_ERRORS)
             first = await realized(plane, resource, "Realizing")
             assert (first["type"], first["status"]) == ("Realized", "False")
             assert first["message"] == "In force on 0 of 1 Nodes"
@@ -91,7 +92,7 @@ async def test_each_kind_is_computed_and_says_where_it_is_in_force(tmp_path: Pat
             found = (await plane.json(CP_NETWORK_POLICIES.path(), plane.direct))["items"]
             return {each["sourceRef"]["type"] for each in found} == set(PLACES) - {"ClusterNetworkPolicy"}
 
-        await eventually(left, "the others are left")
+        await eventually(left, "the others are left", ignoring=API_ERRORS)
     finally:
         await plane.end()
 
@@ -119,4 +120,4 @@ async def test_a_policy_about_other_clusters_says_that_it_waits(tmp_path: Path) 
             found = (await plane.json(CLUSTER_POLICIES.path("far")))["status"]["conditions"]
             return [each["type"] for each in found] == ["Realizable"]
 
-        await eventually(over, "it waits for nothing")
+        await eventually(over, "it waits for nothing", ignoring=API_ERRORS)

@@ -24,8 +24,9 @@ from controller.egress.config import EgressAWS
 from lab import apply
 from runtime.config import ConfigurationError
 from runtime.features import FeatureGates
-from tests.controller.control_plane import PROJECT, ControlPlane, eventually
+from tests.controller.control_plane import PROJECT, ControlPlane
 from tests.support.ec2 import REGION, FakeEC2, use_endpoint, xml
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -102,7 +103,7 @@ async def reported(plane, ip, reason):
         last = (await plane.json(EGRESSES.path(name_of(ip))))["status"]["conditions"][-1]
         return (last["type"], last.get("reason")) == ("CloudIPAssigned", reason) and last["message"]
 
-    return await eventually(message, f"{ip} has the reason {reason}", 60)
+    return await eventually(message, f"{ip} has the reason {reason}", ignoring=API_ERRORS)
 
 
 async def resynced(ec2):
@@ -203,7 +204,7 @@ async def test_no_address_leaks_despite_throttling_lost_replies_and_new_leaders(
         async with leader(plane, lambda lease=lease: bool(lease and lease.pop())):
             await resynced(ec2)
     async with leader(plane):
-        await eventually(lambda: {ip: ec2.holder(ip) for ip in owners} == owners, "EC2 matches", 60)
+        await eventually(lambda: {ip: ec2.holder(ip) for ip in owners} == owners, "EC2 matches")
 
 
 async def test_a_malformed_response_is_an_ec2_error(ec2):

@@ -6,8 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from client.resources import CP_EGRESS_GROUPS, EGRESSES
-from tests.controller.control_plane import ControlPlane, eventually, running, watching
+from tests.controller.control_plane import ControlPlane, running, watching
 from tests.controller.test_native_policies import node, pod
+from tests.support.waiting import API_ERRORS, eventually
 
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io, application/json"
 
@@ -30,7 +31,7 @@ async def test_each_node_has_its_pods_of_an_egress(tmp_path: Path) -> None:
         async def both() -> bool:
             return await members() == ["a", "b"]
 
-        await eventually(both, "the group has both Pods")
+        await eventually(both, "the group has both Pods", ignoring=API_ERRORS)
         table = await plane.kube.get(CP_EGRESS_GROUPS.path(), accept=TABLE)
         assert b'"cells":["out","0001-01-01T00:00:00Z"]' in table
         await check_streams(plane)

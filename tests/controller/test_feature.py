@@ -12,7 +12,8 @@ from controller.config import effective
 from controller.feature import Feature
 from controller.features import FEATURES
 from tests.controller.admission.replay import review, settings
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 
 async def test_a_feature_brings_what_it_follows_serves_admits_and_does_while_it_leads(tmp_path: Path) -> None:
@@ -29,7 +30,7 @@ async def test_a_feature_brings_what_it_follows_serves_admits_and_does_while_it_
         async def greeted() -> bool:
             return bool(await plane.json("/greeting", plane.direct) == {"hello": ["n1", "n2"], "led": True})
 
-        await eventually(greeted, "the feature follows the Nodes, and has led")
+        await eventually(greeted, "the feature follows the Nodes, and has led", ignoring=API_ERRORS)
         assert await refusal(plane) == "2 Nodes have been greeted already"
 
         await plane.kill("controller")

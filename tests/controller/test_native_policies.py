@@ -17,7 +17,8 @@ from client.resources import (
     POLICIES,
     TIERS,
 )
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
+from tests.support.waiting import API_ERRORS, eventually
 
 API = "crd.antrea.io/v1beta1"
 
@@ -56,7 +57,7 @@ async def status(plane: ControlPlane, path: str, phase: str, current: int) -> di
             document if (found.get("phase"), found.get("currentNodesRealized")) == (phase, current) else None
         )
 
-    document: dict[str, Any] = await eventually(there, f"{path} is {phase} on {current}")
+    document: dict[str, Any] = await eventually(there, f"{path} is {phase} on {current}", ignoring=API_ERRORS)
     return document
 
 
@@ -72,7 +73,11 @@ async def report(plane: ControlPlane, uid: str, where: str, **more: Any) -> None
 
 async def test_a_policy_is_computed_and_says_where_it_is_in_force(tmp_path: Path) -> None:
     async with running(tmp_path) as plane:
-        await eventually(lambda: plane.kube.get(TIERS.path("emergency")), "the built-in Tiers are there")
+        await eventually(
+            lambda: plane.kube.get(TIERS.path("emergency")),
+            "the built-in Tiers are there",
+            ignoring=API_ERRORS,
+        )
         await plane.create(
             node("n1"),
             node("n2"),
@@ -99,7 +104,7 @@ async def test_a_policy_is_computed_and_says_where_it_is_in_force(tmp_path: Path
         async def events() -> Any:
             return (await plane.json(GROUP_EVENTS.path(namespace="default")))["items"]
 
-        [event] = await eventually(events, "the failure has an Event")
+        [event] = await eventually(events, "the failure has an Event", ignoring=API_ERRORS)
         assert (event["reason"], event["note"]) == ("RealizationFailed", "Node n2: no bridge")
         assert (event["regarding"]["kind"], event["regarding"]["uid"]) == ("ClusterNetworkPolicy", uid)
         await report(plane, uid, "n2")
@@ -124,11 +129,13 @@ async def test_a_policy_is_computed_and_says_where_it_is_in_force(tmp_path: Path
             found = (await plane.json(CLUSTER_GROUPS.path("parent"))).get("status") or {}
             return found.get("conditions") and found["conditions"][0]["status"] == value
 
-        await eventually(lambda: computed_is("True"), "the members of the parent are computed")
+        await eventually(
+            lambda: computed_is("True"), "the members of the parent are computed", ignoring=API_ERRORS
+        )
         await plane.kube.patch(
             CLUSTER_GROUPS.path("child"), {"spec": {"podSelector": None, "childGroups": ["x"]}}
         )
-        await eventually(lambda: computed_is("False"), "the parent is nested too deep")
+        await eventually(lambda: computed_is("False"), "the parent is nested too deep", ignoring=API_ERRORS)
         group = await plane.json(GROUPS.path("g", "default"))
         assert condition(group) == {"type": "GroupMembersComputed", "status": "True"}
 
@@ -149,7 +156,7 @@ async def test_a_kind_that_is_installed_later_is_followed_from_then_on(tmp_path:
                 return error.status == 404
             return False
 
-        await eventually(gone, "the kind is gone")
+        await eventually(gone, "the kind is gone", ignoring=API_ERRORS)
         await plane.start_controller()
         installed["metadata"] = {"name": CLUSTER_POLICIES.full_name}
         installed.pop("status", None)
@@ -160,7 +167,7 @@ async def test_a_kind_that_is_installed_later_is_followed_from_then_on(tmp_path:
             await plane.create(policy)
             return True
 
-        await eventually(made, "the kind is served")
+        await eventually(made, "the kind is served", ignoring=API_ERRORS)
         await status(plane, CLUSTER_POLICIES.path("late"), "Realizing", 0)
         words = f"does not have {CLUSTER_POLICIES.path()}; waiting for it to be installed"
         assert plane.log("controller").count(words) == 1

@@ -20,7 +20,8 @@ from controller.nodeipam.allocator import CIDRAllocator
 from controller.nodeipam.config import NodeIPAM
 from runtime.config import ConfigurationError
 from runtime.metrics import REGISTRY
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 shared_loop = pytest.mark.asyncio(loop_scope="module")
 
@@ -91,7 +92,7 @@ async def allocated(plane: ControlPlane, name: str) -> Any:
     async def check() -> list[str]:
         return (await cidrs(plane))[name]
 
-    return await eventually(check, f"{name} has CIDRs")
+    return await eventually(check, f"{name} has CIDRs", ignoring=API_ERRORS)
 
 
 @shared_loop
@@ -126,7 +127,7 @@ async def test_exhaustion_is_reported_until_a_node_is_deleted(plane: ControlPlan
     await add(plane, "early", podCIDR="10.0.0.0/24")
     await add(plane, "late")
     async with leader(plane.kube, "10.0.0.0/24"):
-        assert "10.0.0.0/24" in (await eventually(notes, "the Event"))[0]
+        assert "10.0.0.0/24" in (await eventually(notes, "the Event", ignoring=API_ERRORS))[0]
         await plane.kube.delete(NODES.path("early"))
         assert await allocated(plane, "late") == ["10.0.0.0/24"]
 

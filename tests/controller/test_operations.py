@@ -15,9 +15,10 @@ import yaml
 from client.resources import API_SERVICES, CONFIG_MAPS, CP_NETWORK_POLICIES, NAMESPACES
 from controller.certificates.rotation import split
 from controller.installation import apiservice
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.controller.objects import namespace
 from tests.deploy import monitoring
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -53,7 +54,7 @@ async def test_upstreams_metrics_count_a_new_policy(plane: ControlPlane) -> None
 
     before = await scrape()
     await plane.create(yaml.safe_load(POLICY))
-    await eventually(status_written, "the policy's status is counted")
+    await eventually(status_written, "the policy's status is counted", ignoring=API_ERRORS)
     after = await scrape()
     assert after["annp_status_updates"] == 0
     for kind in ("address_group", "applied_to_group", "network_policy"):
@@ -68,7 +69,7 @@ async def test_the_metrics_of_the_alerts_and_the_dashboard_are_exported(plane: C
         return text if 'external_ip_pool_capacity{pool="measured"} 4.0' in text else ""
 
     await plane.create(yaml.safe_load(POOL))
-    text = await eventually(scrape, "the pool's size is exported")
+    text = await eventually(scrape, "the pool's size is exported", ignoring=API_ERRORS)
     assert monitoring.missing_metrics("controller", text) == set()
     assert 'external_ip_pool_used{pool="measured"} 0.0' in text
     expiry = float(text.partition("\nantrea_controller_certificate_expiration_seconds ")[2].split()[0])
@@ -76,7 +77,7 @@ async def test_the_metrics_of_the_alerts_and_the_dashboard_are_exported(plane: C
 
 
 async def test_the_cluster_identity_is_the_uid_of_kube_system(plane: ControlPlane) -> None:
-    identity = await eventually(lambda: plane.json(IDENTITY), "the ConfigMap exists")
+    identity = await eventually(lambda: plane.json(IDENTITY), "the ConfigMap exists", ignoring=API_ERRORS)
     assert identity["data"] == {"uuid": (await plane.json(NAMESPACES.path("kube-system")))["metadata"]["uid"]}
 
 
@@ -90,13 +91,15 @@ async def test_the_aggregators_apiservice_is_deleted_only_with_its_namespace(pla
     await asyncio.sleep(1)  # the controller checks an unavailable APIService at once
     assert not await unregistered()
     await plane.kube.delete(NAMESPACES.path("flow-aggregator"))
-    await eventually(unregistered, "the APIService is deleted")
+    await eventually(unregistered, "the APIService is deleted", ignoring=API_ERRORS)
 
 
 async def test_rsa_cipher_suites_replace_a_stored_ecdsa_certificate(plane: ControlPlane) -> None:
     await plane.kill("controller")
     await plane.start_controller(tlsCipherSuites="TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256")
-    await eventually(lambda: "Serving a new certificate" in plane.log("controller"), "it is replaced", 90)
+    await eventually(
+        lambda: "Serving a new certificate" in plane.log("controller"), "it is replaced", timeout=90
+    )
     _, new_ca = split((plane.run_dir / "antrea-controller-self-signed/antrea-controller.crt").read_bytes())
     for version, cipher in (
         (ssl.TLSVersion.TLSv1_2, "ECDHE-RSA-AES128-GCM-SHA256"),
@@ -107,4 +110,8 @@ async def test_rsa_cipher_suites_replace_a_stored_ecdsa_certificate(plane: Contr
         _, writer = await asyncio.open_connection("127.0.0.1", plane.controller_port, ssl=context)
         assert writer.get_extra_info("cipher")[0] == cipher
         writer.close()
-    await eventually(lambda: plane.kube.get(CP_NETWORK_POLICIES.path()), "client certificates still work")
+    await eventually(
+        lambda: plane.kube.get(CP_NETWORK_POLICIES.path()),
+        "client certificates still work",
+        ignoring=API_ERRORS,
+    )

@@ -10,9 +10,10 @@ from antctl.install.kube import Kube
 from antctl.session import Session
 from client.errors import ApiError
 from client.resources import NETWORK_POLICIES
-from tests.controller.control_plane import eventually, running, watching
+from tests.controller.control_plane import running, watching
 from tests.controller.objects import namespace, policy
 from tests.controller.test_processes import CP, internal_policies, populate, web_policy
+from tests.support.waiting import API_ERRORS, eventually
 
 GROUP = "/apis/reachability.antrea.io/v1alpha1"
 
@@ -21,7 +22,9 @@ async def test_a_policys_life_as_its_namespace_sees_it(tmp_path):
     async with running(tmp_path) as plane:
         await populate(plane)
         await plane.create(web_policy())
-        [internal] = await eventually(lambda: internal_policies(plane), "the policy is computed")
+        [internal] = await eventually(
+            lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS
+        )
         uid = internal["metadata"]["name"]
 
         async def report(*words):
@@ -34,7 +37,9 @@ async def test_a_policys_life_as_its_namespace_sees_it(tmp_path):
             found = await asyncio.to_thread(health.policies, kube)
             return [found.summary, *(f"{each.subject}: {each.reason}" for each in found.problems)]
 
-        await eventually(lambda: plane.kube.get(GROUP), "the aggregated API is available")
+        await eventually(
+            lambda: plane.kube.get(GROUP), "the aggregated API is available", ignoring=API_ERRORS
+        )
         assert await antctl_status() == ["0/1 realized", "K8sNetworkPolicy shop/web: not yet realized on n1"]
         async with watching(plane.direct, f"{GROUP}/namespaces/shop/policystates") as events:
             await events.until(lambda kind, _: kind == "BOOKMARK")

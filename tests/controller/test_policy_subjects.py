@@ -17,10 +17,11 @@ from client.resources import CONFIG_MAPS, NETWORK_POLICIES
 from tests.agent.policies.test_disk import policy as stored_policy
 from tests.computation.meanings import SERVICE_ACCOUNT
 from tests.computation.test_generated_sets import ADDRESSES, KEYS, Cluster
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.controller.test_native_policies import node, pod
 from tests.e2e import policysets
 from tests.e2e.nativesets import NativeGenerator
+from tests.support.waiting import API_ERRORS, eventually
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -86,11 +87,11 @@ async def test_the_gate_follows_what_the_controller_published(tmp_path):
             "spec": {"podSelector": {"matchLabels": {"app": "web"}}},
         }
         await plane.create(policy)
-        await eventually(lambda: waits("web"), "the policy is published")
+        await eventually(lambda: waits("web"), "the policy is published", ignoring=API_ERRORS)
         await plane.kube.delete(NETWORK_POLICIES.path("web", "default"))
-        await eventually(lambda: starts("web"), "its deletion is published")
+        await eventually(lambda: starts("web"), "its deletion is published", ignoring=API_ERRORS)
         await plane.create(policy)
-        await eventually(lambda: waits("web"), "the policy is published again")
+        await eventually(lambda: waits("web"), "the policy is published again", ignoring=API_ERRORS)
 
         await plane.kill("controller")
         assert "a network policy selects it" in await waits("web")

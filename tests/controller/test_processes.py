@@ -36,9 +36,10 @@ from client.resources import (
     VALIDATING_WEBHOOKS,
 )
 from client.rest import RestClient
-from tests.controller.control_plane import ControlPlane, eventually, running, watching
+from tests.controller.control_plane import ControlPlane, running, watching
 from tests.controller.objects import allow_from, namespace, node, pod, policy
 from tests.support.patience import stretched
+from tests.support.waiting import API_ERRORS, eventually
 
 AT_ONCE = {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0}  # no kubelet is here
 CP = "/apis/controlplane.antrea.io/v1beta2"
@@ -75,7 +76,7 @@ async def internal_policies(plane: ControlPlane) -> list[dict[str, object]]:
 async def test_a_policy_comes_out_of_the_aggregated_watch(plane: ControlPlane) -> None:
     await populate(plane)
     path = CP_NETWORK_POLICIES.path()
-    await eventually(lambda: plane.kube.get(path), "the aggregated API answers")
+    await eventually(lambda: plane.kube.get(path), "the aggregated API answers", ignoring=API_ERRORS)
     async with watching(plane.kube, path) as events:
         await plane.create(web_policy())
         _, created = await events.until(lambda kind, _: kind == "ADDED")
@@ -94,14 +95,16 @@ async def test_a_policy_comes_out_of_the_aggregated_watch(plane: ControlPlane) -
 async def test_groups_have_the_addresses_of_the_pods_they_select(plane: ControlPlane) -> None:
     await populate(plane)
     await plane.create(web_policy())
-    [internal] = await eventually(lambda: internal_policies(plane), "the policy is computed")
+    [internal] = await eventually(
+        lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS
+    )
     [rule] = internal["rules"]  # type: ignore[misc]
 
     async def members() -> list[object]:
         group = await plane.json(CP_ADDRESS_GROUPS.path(rule["from"]["addressGroups"][0]))
         return group.get("groupMembers", [])
 
-    [client] = await eventually(members, "the client is a member")
+    [client] = await eventually(members, "the client is a member", ignoring=API_ERRORS)
     assert client["pod"] == {"name": "client", "namespace": "shop"}  # type: ignore[index]
     assert base64.b64decode(client["ips"][0])[-4:] == bytes([10, 1, 2, 2])  # type: ignore[index]
     [target] = (await plane.json(CP_APPLIED_TO_GROUPS.path()))["items"]
@@ -111,7 +114,7 @@ async def test_groups_have_the_addresses_of_the_pods_they_select(plane: ControlP
 async def test_an_agent_sees_its_node_in_causal_order_and_a_marker_per_pod(plane: ControlPlane) -> None:
     await populate(plane)
     await plane.create(web_policy())
-    await eventually(lambda: internal_policies(plane), "the policy is computed")
+    await eventually(lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS)
     async with watching(plane.direct, "/agentwatch", nodeName="n1") as events:
         await events.until(lambda kind, _: kind == "BOOKMARK")
         kinds = [body["kind"] for kind, body in events.seen if kind == "ADDED"]
@@ -130,7 +133,7 @@ async def test_an_agent_sees_its_node_in_causal_order_and_a_marker_per_pod(plane
 async def test_a_killed_controller_comes_back_with_the_same_answers(plane: ControlPlane) -> None:
     await populate(plane)
     await plane.create(web_policy())
-    before = await eventually(lambda: internal_policies(plane), "the policy is computed")
+    before = await eventually(lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS)
     certificate = (plane.run_dir / "antrea-controller-self-signed" / "antrea-controller.crt").read_bytes()
     await plane.kill("controller")
     await plane.kube.delete(PODS.path("client", "shop"), AT_ONCE)
@@ -139,7 +142,9 @@ async def test_a_killed_controller_comes_back_with_the_same_answers(plane: Contr
     def without_versions(items: list[dict[str, object]]) -> list[object]:
         return [{**item, "metadata": {**item["metadata"], "resourceVersion": ""}} for item in items]  # type: ignore[dict-item]
 
-    after = await eventually(lambda: internal_policies(plane), "the aggregated API answers again")
+    after = await eventually(
+        lambda: internal_policies(plane), "the aggregated API answers again", ignoring=API_ERRORS
+    )
     assert without_versions(after) == without_versions(before)
     [group] = (await plane.json(CP_ADDRESS_GROUPS.path()))["items"]
     assert group.get("groupMembers", []) == [], "what happened meanwhile is known"
@@ -191,7 +196,7 @@ async def test_the_published_certificate_authority_serves_its_clients(plane: Con
         ]
         return bool(ours) and all(s["spec"].get("caBundle") for s in ours)
 
-    await eventually(bundles, "all APIServices have the CA")
+    await eventually(bundles, "all APIServices have the CA", ignoring=API_ERRORS)
     agent = await load(str(await plane.account("antrea-agent")))
     locator = ControllerLocator(plane.kube, agent.headers, override=f"127.0.0.1:{plane.controller_port}")
     async with RestClient(await locator.locate()) as client:
@@ -207,7 +212,9 @@ async def test_without_or_with_wrong_credentials_nothing_is_told(plane: ControlP
     url, tls = f"https://127.0.0.1:{plane.controller_port}", tls_context(insecure=True)
     async with RestClient(Endpoint(url, tls)) as client:
         # Once the built-in Tiers are there.
-        await eventually(lambda: client.get("/healthz", accept="*/*"), "the controller is well")
+        await eventually(
+            lambda: client.get("/healthz", accept="*/*"), "the controller is well", ignoring=API_ERRORS
+        )
         for path in ("/healthz", "/livez", "/readyz"):
             assert (await client.get(path, accept="*/*")) == b"ok"
 
@@ -233,7 +240,7 @@ async def test_the_controller_reports_itself(plane: ControlPlane) -> None:
         info = await plane.json(CONTROLLER_INFOS.path("antrea-controller"))
         return info if info["networkPolicyControllerInfo"].get("networkPolicyNum") == 1 else None
 
-    stored = await eventually(reported, "AntreaControllerInfo counts the policy")
+    stored = await eventually(reported, "AntreaControllerInfo counts the policy", ignoring=API_ERRORS)
     [live] = (await plane.json(SYSTEM_CONTROLLER_INFOS.path()))["items"]
     for info in (stored, live):
         assert info["podRef"]["name"] == "antrea-controller-0"
@@ -246,7 +253,7 @@ async def test_the_controller_reports_itself(plane: ControlPlane) -> None:
         return not any(info["networkPolicyControllerInfo"].values())
 
     await plane.kube.delete("/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/web")
-    await eventually(counts_nothing, "the counts return to zero")
+    await eventually(counts_nothing, "the counts return to zero", ignoring=API_ERRORS)
 
 
 async def test_every_node_has_an_agent_info_and_others_have_none(plane: ControlPlane) -> None:
@@ -257,13 +264,13 @@ async def test_every_node_has_an_agent_info_and_others_have_none(plane: ControlP
         return await names() == wanted
 
     await plane.create(node("n1"), node("n2"))
-    await eventually(lambda: are({"n1", "n2"}), "each Node has its object")
+    await eventually(lambda: are({"n1", "n2"}), "each Node has its object", ignoring=API_ERRORS)
     await plane.kill("controller")
     await plane.kube.delete(NODES.path("n2"))
     await plane.start_controller()
-    await eventually(lambda: are({"n1"}), "what is left of a Node that went is deleted")
+    await eventually(lambda: are({"n1"}), "what is left of a Node that went is deleted", ignoring=API_ERRORS)
     await plane.kube.delete(NODES.path("n1"))
-    await eventually(lambda: are(set()), "so it is while the controller runs")
+    await eventually(lambda: are(set()), "so it is while the controller runs", ignoring=API_ERRORS)
 
 
 async def test_webhooks_and_conversions_of_ours_get_the_ca_and_others_are_left_alone(
@@ -297,7 +304,7 @@ async def test_webhooks_and_conversions_of_ours_get_the_ca_and_others_are_left_a
     async def filled() -> bool:
         return all(await bundles("mine"))
 
-    await eventually(filled, "both webhooks of ours have the CA")
+    await eventually(filled, "both webhooks of ours have the CA", ignoring=API_ERRORS)
     assert await bundles("theirs") == ["", ""]
 
 
@@ -342,11 +349,13 @@ async def test_a_mounted_certificate_is_served_and_its_ca_published(plane: Contr
         found = await plane.json(CONFIG_MAPS.path("antrea-ca", "kube-system"))
         return found["data"]["ca.crt"] == authority.certificate.decode()
 
-    await eventually(published, "the administrator's CA is published")
+    await eventually(published, "the administrator's CA is published", ignoring=API_ERRORS)
     locator = ControllerLocator(plane.kube, no_headers, override=f"127.0.0.1:{plane.controller_port}")
     async with RestClient(await locator.locate()) as client:
         assert await client.get("/healthz", accept="*/*") == b"ok"
-    await eventually(lambda: plane.kube.get(CP_NETWORK_POLICIES.path()), "aggregation trusts it too")
+    await eventually(
+        lambda: plane.kube.get(CP_NETWORK_POLICIES.path()), "aggregation trusts it too", ignoring=API_ERRORS
+    )
 
 
 async def test_while_the_first_state_is_incomplete_nothing_is_served(plane: ControlPlane) -> None:
@@ -360,20 +369,22 @@ async def test_while_the_first_state_is_incomplete_nothing_is_served(plane: Cont
             await client.get("/livez", accept="*/*")
         return True
 
-    await eventually(alive, "the process lives without the Kubernetes API")
+    await eventually(alive, "the process lives without the Kubernetes API", ignoring=API_ERRORS)
     for path in (f"{CP}/networkpolicies", "/agentwatch?nodeName=n1", "/endpoint?pod=web", "/readyz"):
         with pytest.raises(ApiError) as refused:
             await plane.direct.get(path)
         assert refused.value.status in (500, 503), path
     await plane.start_api()
-    await eventually(plane.ready, "it is ready with the API")
+    await eventually(plane.ready, "it is ready with the API", ignoring=API_ERRORS)
     assert await plane.direct.get(f"{CP}/networkpolicies")
 
 
 async def test_realization_is_accepted_and_counted_per_generation(plane: ControlPlane) -> None:
     await populate(plane)
     await plane.create(web_policy())
-    [internal] = await eventually(lambda: internal_policies(plane), "the policy is computed")
+    [internal] = await eventually(
+        lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS
+    )
     name = internal["metadata"]["name"]  # type: ignore[index]
     status = {
         "kind": "NetworkPolicyStatus",
@@ -391,7 +402,9 @@ async def test_realization_is_accepted_and_counted_per_generation(plane: Control
 async def test_a_node_reports_on_many_policies_at_once(plane: ControlPlane) -> None:
     await populate(plane)
     await plane.create(web_policy())
-    [internal] = await eventually(lambda: internal_policies(plane), "the policy is computed")
+    [internal] = await eventually(
+        lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS
+    )
     name = internal["metadata"]["name"]  # type: ignore[index]
     for report, told in (
         ([name, 1], {"generation": 1, "realizationFailure": False}),
@@ -428,14 +441,14 @@ def resident_kilobytes(pid: int) -> int:
 async def test_memory_of_an_idle_controller(plane: ControlPlane) -> None:
     await populate(plane)
     await plane.create(web_policy())
-    await eventually(lambda: internal_policies(plane), "the policy is computed")
+    await eventually(lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS)
     assert resident_kilobytes(plane.processes["controller"].pid) < 100 * 1024
 
 
 async def test_nodes_and_namespaces_come_and_go(plane: ControlPlane) -> None:
     await populate(plane)
     await plane.create(web_policy())
-    await eventually(lambda: internal_policies(plane), "the policy is computed")
+    await eventually(lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS)
     await plane.kube.delete(NODES.path("n2"))
     for name in ("web", "client"):
         await plane.kube.delete(PODS.path(name, "shop"), AT_ONCE)
@@ -447,4 +460,4 @@ async def test_nodes_and_namespaces_come_and_go(plane: ControlPlane) -> None:
                 return False
         return True
 
-    await eventually(none_left, "nothing is left of the namespace")
+    await eventually(none_left, "nothing is left of the namespace", ignoring=API_ERRORS)

@@ -22,9 +22,9 @@ from lab.handle import Lab
 from lab.nodes import netns
 from lab.nodes.external import ExternalMachine
 from lab.probing import Outcome, Probe, Prober
-from tests.controller.control_plane import eventually
 from tests.e2e.externalsets import NAMESPACE, Host, Manifest, documented
 from tests.support.lab import command, lab_of_checkout
+from tests.support.waiting import API_ERRORS, eventually
 
 PATIENCE = 60.0
 ACTIONS = {
@@ -113,7 +113,7 @@ class Site:
             status = (await self.get(path)).get("status", {})
             return bool(status.get("phase") == wanted and status.get("desiredNodesRealized"))
 
-        await eventually(reached, f"the policy {name} is {wanted}", PATIENCE)
+        await eventually(reached, f"the policy {name} is {wanted}", ignoring=API_ERRORS)
 
     async def says(self, reason: str) -> str:
         """The message of vm-1's condition, once it has this reason."""
@@ -122,7 +122,7 @@ class Site:
             conditions = (await self.get(VM_1)).get("status", {}).get("conditions", ())
             return "".join(each["message"] for each in conditions if each["reason"] == reason)
 
-        return str(await eventually(said, f"vm-1 says {reason}", PATIENCE))
+        return str(await eventually(said, f"vm-1 says {reason}", ignoring=API_ERRORS))
 
     async def packets(self, expected: Mapping[Probe, str]) -> None:
         """Until all probes of one round meet their actions; each round waits longer for answers."""

@@ -22,17 +22,11 @@ from lab.inventory import LabPod
 from tests.e2e.flowlab import outside
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
+from tests.support.waiting import wait_until
 
 TIMEOUT = 120.0
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
 Pair = tuple[socket.socket, socket.socket]  # the Pod's end and the server's
-
-
-def wait_until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
 
 
 def deliver(sender: socket.socket, receiver: socket.socket) -> None:
@@ -79,7 +73,9 @@ class MovingEgress(ExitStack):
         for name, ip in zip(self.egresses, self.addresses, strict=True):
             self.apply([_document("Egress", name, spec | {"egressIP": ip})])
         self.wait_at(node)
-        wait_until(lambda: all(_leaves_as(pod, ip) for pod in self.pods for ip in self.addresses))
+        wait_until(
+            lambda: all(_leaves_as(pod, ip) for pod in self.pods for ip in self.addresses), timeout=120
+        )
 
     def apply(self, documents: Sequence[dict[str, Any]]) -> None:
         self.call(lambda client: apply.apply_all(client, documents))
@@ -108,10 +104,14 @@ class MovingEgress(ExitStack):
             assigned = self.lab.run_on_node(other, ["ip", "-o", "address"], TIMEOUT).stdout
             return not any(f" {ip}/" in assigned for ip in self.addresses)
 
-        wait_until(lambda: self.owners() == {node})
-        wait_until(lambda: all(has_released(other) for other in self.lab.directory.nodes() if other != node))
+        wait_until(lambda: self.owners() == {node}, timeout=120)
         wait_until(
-            lambda: "handover" not in self.lab.run_on_node(node, ["nft", "list tables"], TIMEOUT).stdout
+            lambda: all(has_released(other) for other in self.lab.directory.nodes() if other != node),
+            timeout=120,
+        )
+        wait_until(
+            lambda: "handover" not in self.lab.run_on_node(node, ["nft", "list tables"], TIMEOUT).stdout,
+            timeout=120,
         )
 
     def warnings(self) -> list[str]:
@@ -146,7 +146,7 @@ class MovingEgress(ExitStack):
                 server = self.enter_context(listener.accept()[0])
         else:
             client.connect((server_ip, port))
-            wait_until(lambda: client.send(b"hello") and is_readable(server))
+            wait_until(lambda: client.send(b"hello") and is_readable(server), timeout=120)
             server.connect(server.recvfrom(8)[1])
         assert server.getpeername()[0] == address
         deliver(server, client)

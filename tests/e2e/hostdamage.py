@@ -10,7 +10,8 @@ from typing import Any
 
 from lab.inventory import LabPod
 from tests.e2e.servicelab import PATIENCE, ServiceLab
-from tests.e2e.test_egress import API, Outside, until
+from tests.e2e.test_egress import API, Outside
+from tests.support.waiting import eventually
 
 NODE = "node-1"
 SELECTED = {"client": "172.31.0.201", "one": "203.0.113.11", "two": "203.0.113.11"}  # by pod, its Egress IP
@@ -77,7 +78,7 @@ async def test_what_somebody_takes_from_a_node_is_put_back(world: ServiceLab) ->
         world.given(*objects()),
         world.service("web", type="NodePort", annotations=port) as web,
     ):
-        await until(lambda: leave(pods))
+        await eventually(lambda: leave(pods), timeout=30)
         await world.expect("outside", ["172.31.0.1"], {"one", "two"}, port=web.node_ports["TCP"])
         before = await settled(world)
         assert {"antrea-policies", "antrea-nodeportlocal", "antrea-proxy", "169.254.0.253"} <= set(before)
@@ -86,7 +87,7 @@ async def test_what_somebody_takes_from_a_node_is_put_back(world: ServiceLab) ->
                 world.lab.run_on_node(NODE, damage.split(), check=False)
                 await put_back(world, before, damage)
         assert {pod.name: outside.seen(pod) for pod in pods} == {name: [ip] for name, ip in SELECTED.items()}
-        await until(lambda: leave(pods))
+        await eventually(lambda: leave(pods), timeout=30)
         await world.expect("outside", ["172.31.0.1"], {"one", "two"}, port=web.node_ports["TCP"])
 
 

@@ -24,10 +24,10 @@ from tests.e2e.test_cases import deny_all_ingress, expect
 from tests.e2e.test_faults import policy
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
-PATIENCE = 60.0  # seconds for a busy machine
 ANNOTATION = "networkpolicy.antrea.io/enable-logging"
 
 
@@ -178,11 +178,12 @@ async def counted(arena: Arena) -> dict[str, int]:
 
 
 async def until_counted(arena: Arena, sessions: int) -> dict[str, int]:
-    deadline = asyncio.get_running_loop().time() + PATIENCE
-    while (traffic := await counted(arena)).get("sessions", 0) < sessions:
-        assert asyncio.get_running_loop().time() < deadline, traffic
-        await asyncio.sleep(0.2)
-    return traffic
+    async def enough() -> dict[str, int]:
+        traffic = await counted(arena)
+        assert traffic.get("sessions", 0) >= sessions, traffic
+        return traffic
+
+    return await eventually(enough, ignoring=AssertionError)
 
 
 async def fully_counted(arena: Arena, sessions: int) -> dict[str, int]:

@@ -9,7 +9,6 @@ import os
 import signal
 import socket
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -33,6 +32,7 @@ from tests.support.lab import prioritize, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
@@ -78,13 +78,6 @@ def secret(password: str) -> dict[str, Any]:
 
 def only(node: str) -> dict[str, Any]:
     return {"matchLabels": {"kubernetes.io/hostname": node}}
-
-
-def eventually(read: Callable[[], object], expected: object = True) -> None:
-    deadline = time.monotonic() + max(90, stretched(20))
-    while (found := read()) != expected and time.monotonic() < deadline:
-        time.sleep(0.3)
-    assert found == expected
 
 
 def reply(netns: str | None, address: str) -> str:
@@ -160,41 +153,45 @@ def site(running: Site) -> Iterator[Site]:
     yield running
     for document in (*map(policy, ("rack", "node-1", "node-2")), WEB, *pool_and_egress("web", "")[::-1]):
         running.call(lambda client, document=document: apply.Applier(client).delete(document))
-    eventually(running.routes, {})
-    eventually(lambda: running.birds("node-1") + running.birds("node-2"), [])
+    wait_until(running.routes, equals={}, timeout=90)
+    wait_until(lambda: running.birds("node-1") + running.birds("node-2"), equals=[], timeout=90)
 
 
 def test_the_manual(site: Site, tmp_path: Path) -> None:
-    eventually(lambda: site.agent("/bgppolicy"), "there is no effective bgp policy applied to the Node\n")
+    wait_until(
+        lambda: site.agent("/bgppolicy"),
+        equals="there is no effective bgp policy applied to the Node\n",
+        timeout=90,
+    )
     printed = " ".join(LabReader(tmp_path, site.lab).follow("bgp.md").split())
     assert "PEER ASN STATE 172.31.0.254:179 65000 Established" in printed
     assert "CONFEDERATION-IDENTIFIER MEMBER-ASNs rack 172.31.0.1 64512 179 <NONE> <NONE>" in printed
     assert printed.endswith("ROUTE TYPE K8S-OBJ-REF 10.10.1.0/24 NodeIPAMPodCIDR <NONE>")
     assert site.agent("/bgproutes?ipv4-only&ipv6-only") == "invalid query\n"
-    eventually(site.routes, POD_ROUTES)
+    wait_until(site.routes, equals=POD_ROUTES, timeout=90)
 
 
 def test_one_policy_for_all_nodes(site: Site) -> None:
     peers = [ROUTER, ROUTER | {"address": OUTSIDE[6]}]
     site.apply(policy(advertisements=SERVICE | {"pod": {}}, bgpPeers=peers))
-    eventually(site.routes, POD_ROUTES | {CLUSTER_IP: {ONE, TWO}})
-    eventually(lambda: site.routes(6).get(CLUSTER_IP6), {"fd00:31::1", "fd00:31::2"})
+    wait_until(site.routes, equals=POD_ROUTES | {CLUSTER_IP: {ONE, TWO}}, timeout=90)
+    wait_until(lambda: site.routes(6).get(CLUSTER_IP6), equals={"fd00:31::1", "fd00:31::2"}, timeout=90)
     for address in (CLUSTER_IP, CLUSTER_IP6, *site.pod.ips):
-        eventually(lambda address=address: reply(site.outside, address), "default/web")
+        wait_until(lambda address=address: reply(site.outside, address), equals="default/web", timeout=90)
 
     site.patch(BGP_POLICIES.path("rack"), nodeSelector=only("node-2"))  # which has no endpoint
-    eventually(lambda: site.routes().get(CLUSTER_IP), {TWO})
-    eventually(lambda: site.routes(6).get(CLUSTER_IP6), {"fd00:31::2"})
+    wait_until(lambda: site.routes().get(CLUSTER_IP), equals={TWO}, timeout=90)
+    wait_until(lambda: site.routes(6).get(CLUSTER_IP6), equals={"fd00:31::2"}, timeout=90)
     for address in (CLUSTER_IP, CLUSTER_IP6):
-        eventually(lambda address=address: reply(site.outside, address), "default/web")
+        wait_until(lambda address=address: reply(site.outside, address), equals="default/web", timeout=90)
     site.patch(BGP_POLICIES.path("rack"), nodeSelector={"matchLabels": None})
-    eventually(site.routes, POD_ROUTES | {CLUSTER_IP: {ONE, TWO}})
+    wait_until(site.routes, equals=POD_ROUTES | {CLUSTER_IP: {ONE, TWO}}, timeout=90)
 
     site.patch(BGP_POLICIES.path("rack"), localASN=64513, advertisements={"pod": None})
     site.patch(internalTrafficPolicy="Local")
-    eventually(lambda: "as_path: 64513\n" in site.router("show route all"))
-    eventually(site.routes, {CLUSTER_IP: {ONE}})
-    eventually(lambda: reply(site.outside, CLUSTER_IP), "default/web")
+    wait_until(lambda: "as_path: 64513\n" in site.router("show route all"), timeout=90)
+    wait_until(site.routes, equals={CLUSTER_IP: {ONE}}, timeout=90)
+    wait_until(lambda: reply(site.outside, CLUSTER_IP), equals="default/web", timeout=90)
 
 
 def test_one_policy_per_node_in_a_confederation(site: Site) -> None:
@@ -207,12 +204,16 @@ def test_one_policy_per_node_in_a_confederation(site: Site) -> None:
             }
             site.apply(policy(node, nodeSelector=only(node), localASN=asn, **spec))
         query = f"show route table master4 where net = {CLUSTER_IP}/32 all"
-        eventually(lambda query=query, n=identifier: site.router(query).count(f"as_path: {n}\n"), 2)
-        eventually(site.routes, POD_ROUTES | {CLUSTER_IP: {ONE, TWO}})
-        eventually(lambda: site.agent("/bgppeers").count("Established"), 2)
-        eventually(lambda: reply(site.outside, CLUSTER_IP), "default/web")
+        wait_until(
+            lambda query=query, n=identifier: site.router(query).count(f"as_path: {n}\n"),
+            equals=2,
+            timeout=90,
+        )
+        wait_until(site.routes, equals=POD_ROUTES | {CLUSTER_IP: {ONE, TWO}}, timeout=90)
+        wait_until(lambda: site.agent("/bgppeers").count("Established"), equals=2, timeout=90)
+        wait_until(lambda: reply(site.outside, CLUSTER_IP), equals="default/web", timeout=90)
     site.patch(internalTrafficPolicy="Local")
-    eventually(site.routes, POD_ROUTES | {CLUSTER_IP: {ONE}})
+    wait_until(site.routes, equals=POD_ROUTES | {CLUSTER_IP: {ONE}}, timeout=90)
 
 
 def test_drained_nodes_and_services_without_endpoints_are_withdrawn(site: Site) -> None:
@@ -220,26 +221,26 @@ def test_drained_nodes_and_services_without_endpoints_are_withdrawn(site: Site) 
     site.apply(policy(advertisements=SERVICE | {"pod": {}}))
     for cordoned, hops in ((False, {ONE, TWO}), (True, {ONE}), (False, {ONE, TWO})):
         site.patch(NODES.path("node-2"), unschedulable=cordoned)
-        eventually(site.routes, POD_ROUTES | {CLUSTER_IP: hops})
+        wait_until(site.routes, equals=POD_ROUTES | {CLUSTER_IP: hops}, timeout=90)
     site.patch(selector={"app": "none"})
-    eventually(site.routes, POD_ROUTES)
+    wait_until(site.routes, equals=POD_ROUTES, timeout=90)
 
 
 def test_session_failures_and_invalid_passwords_are_reported(site: Site) -> None:
     labels = '{asn="65000",peer="172.31.0.254:179"}'
     site.apply(policy(advertisements={"pod": {}}))
-    eventually(lambda: f"antrea_agent_bgp_session_up{labels} 1" in site.agent("/metrics"))
+    wait_until(lambda: f"antrea_agent_bgp_session_up{labels} 1" in site.agent("/metrics"), timeout=90)
     site.router('disable "node_ipv4_*" "planned work"')
     note = "Node node-1: the session with 172.31.0.254:179 (AS 65000) is down: "
-    eventually(lambda: f"antrea_agent_bgp_session_down_total{labels} 1" in site.agent("/metrics"))
-    eventually(lambda: any(each.startswith(note) for each in site.events("BGPSessionDown")))
+    wait_until(lambda: f"antrea_agent_bgp_session_down_total{labels} 1" in site.agent("/metrics"), timeout=90)
+    wait_until(lambda: any(each.startswith(note) for each in site.events("BGPSessionDown")), timeout=90)
     assert f"antrea_agent_bgp_session_up{labels} 0" in site.agent("/metrics")
     site.router('enable "node_ipv4_*"')
-    eventually(site.routes, POD_ROUTES)
+    wait_until(site.routes, equals=POD_ROUTES, timeout=90)
 
     site.apply(secret('hidden"; hold time 5; #'))
-    eventually(site.routes, {})
-    eventually(lambda: "at most 80 bytes" in str(site.events("InvalidBGPConfiguration")))
+    wait_until(site.routes, equals={}, timeout=90)
+    wait_until(lambda: "at most 80 bytes" in str(site.events("InvalidBGPConfiguration")), timeout=90)
     node = site.lab.directory.node("node-1")
     for path in (node.run / BIRD_CONFIG, node.log / "antrea-agent.log"):
         assert "hidden" not in path.read_text()
@@ -266,10 +267,10 @@ def test_gobgp_as_peer_with_32_bit_asns_and_timers(site: Site, tmp_path: Path) -
             peer = {"address": CONTROL_ADDRESS, "asn": 4200000002, "port": 1179, "holdTimeSeconds": 75}
             site.apply(policy(localASN=4200000001, advertisements={"pod": {}}, bgpPeers=[peer]))
             route = "10.10.1.0/24 172.30.1.1 4200000001"
-            eventually(lambda: route in " ".join(show("global", "rib").split()))
-            eventually(lambda: "Hold time is 75," in show("neighbor", "172.30.1.1"))
+            wait_until(lambda: route in " ".join(show("global", "rib").split()), timeout=90)
+            wait_until(lambda: "Hold time is 75," in show("neighbor", "172.30.1.1"), timeout=90)
             site.patch(BGP_POLICIES.path("rack"), advertisements=None)
-            eventually(lambda: show("global", "rib"), "Network not in table\n")
+            wait_until(lambda: show("global", "rib"), equals="Network not in table\n", timeout=90)
         finally:
             daemon.kill()
 
@@ -279,7 +280,7 @@ def test_restarts_withdraw_no_route(site: Site) -> None:
     site.apply(policy(nodeSelector=only("node-1"), advertisements=everything))
     site.apply(*pool_and_egress("web", EGRESS_IP, only("node-1")))
     expected = {prefix: {ONE} for prefix in ("10.10.1.0/24", CLUSTER_IP, EGRESS_IP)}
-    eventually(site.routes, expected)
+    wait_until(site.routes, equals=expected, timeout=90)
     with inside(site.outside):
         changes = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
     with changes:
@@ -292,40 +293,44 @@ def test_restarts_withdraw_no_route(site: Site) -> None:
             else:
                 lab.kill(f"node-1/antrea-{process}", how)
             if process != "agent":
-                eventually(lambda bird=bird: site.birds("node-1") not in ([], [bird]))
+                wait_until(lambda bird=bird: site.birds("node-1") not in ([], [bird]), timeout=90)
             markers.append(f"198.18.0.{len(markers) + 1}")  # its arrival shows that the restart is over
             site.patch(externalIPs=markers)
             expected[markers[-1]] = {ONE}
-            eventually(site.routes, expected)
-            eventually(lambda: "graceful restart active" not in site.router("show protocols all"))
+            wait_until(site.routes, equals=expected, timeout=90)
+            wait_until(lambda: "graceful restart active" not in site.router("show protocols all"), timeout=90)
         messages = []
         with suppress(BlockingIOError):
             while True:
                 messages.append(changes.recv(4096, socket.MSG_DONTWAIT))
     of_bird = b"".join(message for message in messages if message[PROTOCOL_OFFSET] == RTPROT_BIRD)
     assert [each for each in expected if socket.inet_aton(each.partition("/")[0]) in of_bird] == markers
-    eventually(lambda: reply(site.outside, markers[0]), "default/web")
-    eventually(lambda: reply(site.pod.netns, OUTSIDE[4]), EGRESS_IP)
+    wait_until(lambda: reply(site.outside, markers[0]), equals="default/web", timeout=90)
+    wait_until(lambda: reply(site.pod.netns, OUTSIDE[4]), equals=EGRESS_IP, timeout=90)
 
     # An Egress IP expires if its agent stays down. Only that route goes.
     lab.stop_process("node-1/antrea-agent")
     try:
         lab.run_on_node("node-1", ["ip", "address", "delete", f"{EGRESS_IP}/32", "dev", EGRESS_LINK])
-        eventually(site.routes, {prefix: hops for prefix, hops in expected.items() if prefix != EGRESS_IP})
+        wait_until(
+            site.routes,
+            equals={prefix: hops for prefix, hops in expected.items() if prefix != EGRESS_IP},
+            timeout=90,
+        )
     finally:
         lab.start_process("node-1/antrea-agent")
-    eventually(site.routes, expected)
+    wait_until(site.routes, equals=expected, timeout=90)
 
 
 def test_connections_survive_a_planned_move_of_advertised_egress_ips(site: Site) -> None:
     site.apply(policy(advertisements={"egress": {}}, bgpPeers=[ROUTER, ROUTER | {"address": OUTSIDE[6]}]))
-    eventually(lambda: site.router("show protocols").count("Established"), 4)
+    wait_until(lambda: site.router("show protocols").count("Established"), equals=4, timeout=90)
     with MovingEgress(site.lab, "moving", ["198.18.0.50", "fd00:198:18::50"]) as egress:
         egress.create("node-1")
         with egress.connections_survive():
             egress.move_to("node-2")
-            eventually(site.routes, {"198.18.0.50": {TWO}})
-            eventually(lambda: site.routes(6), {"fd00:198:18::50": {"fd00:31::2"}})
+            wait_until(site.routes, equals={"198.18.0.50": {TWO}}, timeout=90)
+            wait_until(lambda: site.routes(6), equals={"fd00:198:18::50": {"fd00:31::2"}}, timeout=90)
 
 
 def test_bfd_withdraws_a_dead_nodes_routes_and_its_egress_moves(site: Site) -> None:
@@ -333,12 +338,12 @@ def test_bfd_withdraws_a_dead_nodes_routes_and_its_egress_moves(site: Site) -> N
     address = next(ip for n in range(100, 200) if ring.owner(ip := f"198.18.0.{n}") == "node-2")
     peer = ROUTER | {"holdTimeSeconds": 240, "bfd": {"enabled": True, "detectionMultiplier": 10}}
     site.apply(policy(advertisements={"egress": {}}, bgpPeers=[peer]), *pool_and_egress("web", address))
-    eventually(site.routes, {address: {TWO}})
-    eventually(lambda: reply(site.pod.netns, OUTSIDE[4]), address)
-    eventually(lambda: site.router("show bfd sessions").count(" Up "), 2)
+    wait_until(site.routes, equals={address: {TWO}}, timeout=90)
+    wait_until(lambda: reply(site.pod.netns, OUTSIDE[4]), equals=address, timeout=90)
+    wait_until(lambda: site.router("show bfd sessions").count(" Up "), equals=2, timeout=90)
     site.lab.run_on_node("node-2", ["ip", "link", "set", "eth0", "down"])
     try:
-        eventually(site.routes, {address: {ONE}})
-        eventually(lambda: reply(site.pod.netns, OUTSIDE[4]), address)
+        wait_until(site.routes, equals={address: {ONE}}, timeout=90)
+        wait_until(lambda: reply(site.pod.netns, OUTSIDE[4]), equals=address, timeout=90)
     finally:
         site.lab.run_on_node("node-2", ["ip", "link", "set", "eth0", "up"])

@@ -34,7 +34,6 @@ from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.nodes.kubelet.config import CNI_PATH
 from lab.supervisor.plan import cni_socket
-from tests.controller.control_plane import eventually
 from tests.docs.pages import DOCS, code
 from tests.docs.reader import LabReader
 from tests.e2e.layer7lab import HTTP, answered, connect, enforce, policy, serving
@@ -42,6 +41,7 @@ from tests.support.ippools import ip_pool, pod, stateful_set
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]
 
@@ -77,7 +77,7 @@ async def expect(reply: str, namespace: str | None, ip: str, port: int = 80) -> 
     await eventually(
         lambda: request(namespace, ip, port, timeout) == reply,
         f"{namespace} gets {reply} from {ip}:{port}",
-        20,
+        timeout=20,
     )
 
 
@@ -108,14 +108,14 @@ class Network:
             events = json.loads(await self.kube.get(EVENTS.path(namespace="default")))["items"]
             return any(each["involvedObject"]["name"] == name and text in each["message"] for each in events)
 
-        await eventually(reported, f"{name} has the Event {text!r}")
+        await eventually(reported, f"{name} has the Event {text!r}", ignoring=API_ERRORS)
 
     async def wait_phases(self, pool: str, *phases: str) -> None:
         async def matches() -> bool:
             entries = (await read_pool(self.kube, pool)).status.ip_addresses
             return tuple(each.phase for each in sorted(entries, key=lambda each: each.ip_address)) == phases
 
-        await eventually(matches, f"the addresses of {pool} are {phases}")
+        await eventually(matches, f"the addresses of {pool} are {phases}", ignoring=API_ERRORS)
 
 
 def add_vlan_router(lab: Lab, router: str) -> None:

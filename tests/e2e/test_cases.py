@@ -16,13 +16,13 @@ import pytest
 from client.resources import SERVICES
 from lab.handle import Lab
 from lab.probing import Outcome, Probe
-from tests.controller.control_plane import eventually
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import SETTLE, Arena, arena_of
 from tests.e2e.test_faults import policy
 from tests.support.lab import lab_of_checkout
 from tests.support.patience import stretched
 from tests.support.podnet import arrives, udp_socket
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -197,14 +197,18 @@ async def test_statistics_include_the_last_connections_of_a_rule(arena: Arena) -
     await apply("a", 80)
     await connect()
     await apply("a", 80, 81)
-    await eventually(lambda: counted(10), "the connections before an edit are counted")
+    await eventually(lambda: counted(10), "the connections before an edit are counted", ignoring=API_ERRORS)
     await connect()
     await apply("none", 80, 81)
-    await eventually(lambda: counted(20), "the connections before the policy left the node are counted")
+    await eventually(
+        lambda: counted(20),
+        "the connections before the policy left the node are counted",
+        ignoring=API_ERRORS,
+    )
     await expect(arena, [("y/a", "x/a", 80, "TCP", True)])
     await apply("a", 80, 81)
     await connect()
-    await eventually(lambda: counted(30), "the totals continue when the policy returns")
+    await eventually(lambda: counted(30), "the totals continue when the policy returns", ignoring=API_ERRORS)
 
 
 async def test_an_endpoint_cannot_open_a_denied_service_connection(arena: Arena) -> None:

@@ -10,7 +10,7 @@ import socket
 import struct
 import threading
 import time
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from ipaddress import ip_address
 from pathlib import Path
@@ -32,12 +32,13 @@ from lab import apply, pods
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
-from tests.e2e.handover import TCP, UDP, MovingEgress, Pair, deliver, wait_until
+from tests.e2e.handover import TCP, UDP, MovingEgress, Pair, deliver
 from tests.e2e.tunnelport import assert_tunnel_port_is_reserved
 from tests.support import release
 from tests.support.lab import command, prioritize, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually, wait_until
 
 pytestmark = pytest.mark.lab
 
@@ -130,18 +131,12 @@ class Outside:
             fresh = [(name, said) for asked, name, said in self._answers if asked > now and said != "lost"]
             return names == {name for name, said in fresh if address in ("", said)}
 
-        await until(all_have)
+        await eventually(all_have, timeout=30)
 
     @property
     def lost(self) -> float:
         """The share of questions that nobody answered."""
         return sum(address == "lost" for _, _, address in self._answers) / len(self._answers)
-
-
-async def until(condition: Callable[[], Awaitable[bool]], seconds: float = 30) -> None:
-    async with asyncio.timeout(stretched(seconds)):
-        while not await condition():
-            await asyncio.sleep(0.05)
 
 
 async def owner(client: RestClient, name: str = "web") -> str:
@@ -166,7 +161,7 @@ async def test_pods_of_all_nodes_leave_with_one_address_that_outlives_its_node(l
         with Outside(running) as outside:
             await outside.hears()
             await apply.apply_all(client, [EGRESS])
-            await until(lambda: is_at(client, NODES))
+            await eventually(lambda: is_at(client, NODES), timeout=30)
             await outside.hears(ADDRESS)
         assert [outside.seen(pod) for pod in running] == [[f"172.31.0.{n}", ADDRESS] for n in (1, 2, 3)]
 
@@ -179,9 +174,9 @@ async def test_pods_of_all_nodes_leave_with_one_address_that_outlives_its_node(l
         ):
             with Outside(running) as outside:
                 await lose()
-                await until(lambda: is_at(client, others))
+                await eventually(lambda: is_at(client, others), timeout=30)
                 await restore()
-                await until(lambda: is_at(client, [home]))
+                await eventually(lambda: is_at(client, [home]), timeout=30)
                 await outside.hears()
             assert [outside.seen(pod) for pod in running] == [[ADDRESS]] * 3
             with Outside(elsewhere) as outside:
@@ -200,7 +195,7 @@ async def test_agents_that_are_all_restarted_move_nothing_and_leak_nothing(lab: 
         running = await lab.wait_pods_ready(
             client, [f"web/{name}-{node}" for name in ("lone", "on") for node in NODES]
         )
-        await until(lambda: is_at(client, [last], "lone"))
+        await eventually(lambda: is_at(client, [last], "lone"), timeout=30)
         with Outside([pod for pod in running if pod.name.startswith("lone")]) as outside:
             await outside.hears(address)  # the status does not show whether the other Nodes are ready
         home = await owner(client)
@@ -218,10 +213,12 @@ async def test_agents_that_are_all_restarted_move_nothing_and_leak_nothing(lab: 
             for node in sorted(NODES, key=last.__eq__):
                 if node == last:
                     await asyncio.to_thread(lab.kill, f"{last}/antrea-agent", "SIGCONT")
-                await until(lambda node=node: all_alive(lab, node), 90)
+                await eventually(lambda node=node: all_alive(lab, node), timeout=90)
             await asyncio.to_thread(lab.start_process, "antrea-controller")
             assert (await owner(client), await owner(client, "lone")) == (home, last)
-        await until(lambda: admitted(client, objects), 90)  # the controller is back, for the next test
+        await eventually(
+            lambda: admitted(client, objects), timeout=90
+        )  # the controller is back, for the next test
         for pod in running:
             assert outside.seen(pod) == [address if pod.name.startswith("lone") else ADDRESS], pod.name
         assert outside.lost < 0.05
@@ -244,13 +241,13 @@ async def test_an_egress_ip_of_no_nodes_subnet_leads_back(
         wanted = [pods.pod(f"default/{name}-{node}", {"app": name}, node=node) for node in NODES]
         await apply.apply_all(client, [*wanted, pool, egress])
         running = await lab.wait_pods_ready(client, [f"default/{name}-{node}" for node in NODES])
-        await until(lambda: is_at(client, NODES, name))
+        await eventually(lambda: is_at(client, NODES, name), timeout=30)
     with Outside(running) as outside:
 
         async def all_answered() -> bool:
             return all(outside.seen(pod)[-1:] == [address] for pod in running)
 
-        await until(all_answered)
+        await eventually(all_answered, timeout=30)
 
 
 async def test_another_node_takes_what_one_cannot_have(lab: Lab) -> None:
@@ -262,7 +259,7 @@ async def test_another_node_takes_what_one_cannot_have(lab: Lab) -> None:
         wanted = [pods.pod(f"default/{name}-{node}", {"app": name}, node=node) for node in NODES]
         await apply.apply_all(client, [*wanted, *pool_and_egress(name, address)])
         running = await lab.wait_pods_ready(client, [f"default/{name}-{node}" for node in NODES])
-        await until(lambda: is_at(client, [node for node in NODES if node != unable], name))
+        await eventually(lambda: is_at(client, [node for node in NODES if node != unable], name), timeout=30)
         with Outside(running) as outside:
             await outside.hears(address)
         assert [outside.seen(pod)[-1:] for pod in running] == [[address]] * len(NODES)
@@ -332,17 +329,17 @@ def test_connections_survive_a_cut_link_and_the_return(lab: Lab, fault: str, add
         egress.pods = [pod for pod in egress.pods if pod.node != home]
         old = both_orders(TCP)
         datagrams = both_orders(UDP) if fault == "frozen" else []  # they could expire during a slow restart
-        wait_until(lambda: exchange(datagrams) or is_copied(idle + old + datagrams))
+        wait_until(lambda: exchange(datagrams) or is_copied(idle + old + datagrams), timeout=120)
 
         with without_agent():
             asyncio.run(cable(lab, home, "down"))
-        wait_until(lambda: egress.owners() == {standby})
+        wait_until(lambda: egress.owners() == {standby}, timeout=120)
         exchange(datagrams + old)
         new = both_orders(TCP)
 
         with without_agent():
             asyncio.run(cable(lab, home, "up"))
-            wait_until(lambda: egress.owners() == {home})
+            wait_until(lambda: egress.owners() == {home}, timeout=120)
             for server, _ in new[len(new) // 2 :]:  # the returning Node does not know these connections yet
                 server.sendall(bytes(8))
         egress.wait_at(home)
@@ -402,7 +399,7 @@ def test_moved_connections_keep_their_bandwidth_limit_and_route(lab: Lab) -> Non
             before = dropped_by_meters()
             for _ in range(60):
                 client.send(bytes(1200))
-            wait_until(lambda before=before: dropped_by_meters() > before)
+            wait_until(lambda before=before: dropped_by_meters() > before, timeout=120)
 
 
 @pytest.mark.timeout(600)
@@ -415,11 +412,11 @@ def test_an_address_moves_although_its_old_agent_is_killed(lab: Lab) -> None:
         lab.kill("node-1/antrea-agent", "SIGSTOP")
         try:
             egress.select("node-2")
-            wait_until(is_requested)
+            wait_until(is_requested, timeout=120)
         finally:
             lab.stop_process("node-1/antrea-agent", 0.0)
         try:
-            wait_until(egress.warnings)
+            wait_until(egress.warnings, timeout=120)
         finally:
             lab.start_process("node-1/antrea-agent")
         egress.wait_at("node-2")
@@ -433,13 +430,15 @@ def test_an_address_moves_to_and_from_a_released_agent(lab: Lab, tmp_path: Path)
     """The last test, because the released agent stays."""
     release.Installation(tmp_path)
     lab.replace_process("node-2/antrea-agent", tmp_path)
-    wait_until(lambda: asyncio.run(all_alive(lab, "node-2")))
+    wait_until(lambda: asyncio.run(all_alive(lab, "node-2")), timeout=120)
     with MovingEgress(lab, "mixed", ["172.31.0.152"]) as egress:
         egress.create("node-2")
         for node in ("node-1", "node-2"):
             egress.move_to(node)
             egress.connect()
-        wait_until(lambda: any("does not support the handover" in note for note in egress.warnings()))
+        wait_until(
+            lambda: any("does not support the handover" in note for note in egress.warnings()), timeout=120
+        )
 
 
 async def is_at(client: RestClient, nodes: Sequence[str], egress: str = "web") -> bool:

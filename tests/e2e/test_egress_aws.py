@@ -16,11 +16,12 @@ from lab import apply, pods
 from lab.addressing import OUTSIDE
 from lab.nodes import netns
 from lab.probing import Probe, Prober
-from tests.controller.control_plane import PROJECT, eventually
+from tests.controller.control_plane import PROJECT
 from tests.e2e.test_restarts import kill_and_wait
 from tests.support.ec2 import FakeEC2, use_endpoint
 from tests.support.lab import running_lab
 from tests.support.podnet import inside
+from tests.support.waiting import API_ERRORS, eventually
 
 pytest.importorskip("botocore")
 pytestmark = pytest.mark.lab
@@ -74,9 +75,13 @@ async def test_replies_reach_the_egress_ip_after_moves_and_kills(lab):
                 patch = {"metadata": {"labels": labels}, "spec": {"providerID": f"aws:///zone/i-{number}"}}
                 await client.patch(NODES.path(f"node-{number}"), patch)
             await asyncio.to_thread(kill_and_wait, lab, "antrea-controller")
-            await eventually(lambda owner=owner: ec2.holder(IP) == owner, "EC2 has the address", 60)
-            await eventually(lambda: asyncio.to_thread(leaves_with_egress_ip), "replies arrive")
+            await eventually(lambda owner=owner: ec2.holder(IP) == owner, "EC2 has the address")
+            await eventually(
+                lambda: asyncio.to_thread(leaves_with_egress_ip), "replies arrive", ignoring=API_ERRORS
+            )
         await asyncio.to_thread(kill_and_wait, lab, "node-2/antrea-agent")
-        await eventually(lambda: asyncio.to_thread(leaves_with_egress_ip), "replies still arrive")
+        await eventually(
+            lambda: asyncio.to_thread(leaves_with_egress_ip), "replies still arrive", ignoring=API_ERRORS
+        )
         await client.delete(EGRESSES.path("web"))
         await eventually(lambda: ec2.holder(IP) is None, "the address is released")

@@ -20,13 +20,13 @@ import yaml
 from antctl.explain.flows import ON_MACHINE
 from lab.handle import Lab
 from lab.probing import Probe
-from tests.controller.control_plane import eventually
 from tests.e2e import externalsets as sets
 from tests.e2e.examples import EXTERNAL_NODE, claims_of
 from tests.e2e.externallab import PATIENCE, VM_1, Site, external_lab, probe, site_of, socket_at
 from tests.e2e.policysets import annotated
 from tests.e2e.test_policy_sets import seeds
 from tests.support.lab import command
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -94,7 +94,7 @@ async def test_the_policies_of_the_manual_hold_are_logged_and_are_explained(site
     assert ingress["decisive"]["rule"] == "others"
     assert ingress["enforcement"] == {"node": "vm-ns/vm-1", "state": "InForce"}
     log = site.lab.directory.node("vm-1").log / "networkpolicy" / "np.log"
-    await eventually(lambda: log.exists() and "vm-ns/db others" in log.read_text(), "it is logged", PATIENCE)
+    await eventually(lambda: log.exists() and "vm-ns/db others" in log.read_text(), "it is logged")
     policy, rule, name = re.findall(r"policy=(\S+) rule=(others) from=\S+ to=(\S+)", log.read_text())[0]
     text = explained(site.lab, "172.31.0.254", f"{name}:80")
     assert f"what reaches {name} (172.31.0.201): Denied, the rule {rule} of {policy} drops it" in text
@@ -180,7 +180,7 @@ async def test_pods_select_machines_and_machines_know_pods_by_their_nodes(site: 
     egress = {"appliedTo": {"podSelector": {}}, "externalIPPool": "out"}
     await site.enforce(sets.manifest("ExternalIPPool", "out", pool))
     await site.enforce(sets.manifest("Egress", "out", egress))
-    await eventually(names_the_egress, "the Egress counts", PATIENCE)
+    await eventually(names_the_egress, "the Egress counts", ignoring=API_ERRORS)
     assert (await ingress(80))["verdict"] == "Allowed"
     await site.packets({probe(pod, site.vm, 80): "Allow"})
 
@@ -230,7 +230,9 @@ async def test_policies_outlast_the_agent_and_the_next_one_gets_past_them(site: 
             site.on_vm(f"ip link del {link}")
         site.on_vm("ip route add unreachable 172.30.0.1")
         site.lab.start_process(AGENT)
-        await eventually(lambda: site.on_vm("nft list tables"), "it attaches without the cluster", PATIENCE)
+        await eventually(
+            lambda: site.on_vm("nft list tables"), "it attaches without the cluster", ignoring=API_ERRORS
+        )
         await site.packets(by_the_manual(site))
         site.on_vm("ip route del unreachable 172.30.0.1")
         assert answers(client)
@@ -282,15 +284,17 @@ async def test_an_agent_that_is_killed_half_way_leaves_the_machine_connected(sit
     with connected(site, 80) as session:
         with hanging(lab, DATABASE):
             await site.client.delete(VM_1)
-            await eventually(lambda: not site.on_vm("nft list tables"), "it begins to detach", PATIENCE)
+            await eventually(lambda: not site.on_vm("nft list tables"), "it begins to detach")
             lab.kill(AGENT)
             assert "antrea-host" in site.on_vm("ip link")
             await site.packets(both_ways)
             assert answers(session)
-        await eventually(lambda: "antrea-" not in site.on_vm("ip link"), "the next one finishes", PATIENCE)
+        await eventually(lambda: "antrea-" not in site.on_vm("ip link"), "the next one finishes")
         with hanging(lab, SWITCH):
             await site.applier.apply(site.registration)
-            await eventually(lambda: site.on_vm("ovs-vsctl list-ports br-int"), "it attaches", PATIENCE)
+            await eventually(
+                lambda: site.on_vm("ovs-vsctl list-ports br-int"), "it attaches", ignoring=API_ERRORS
+            )
             lab.kill(AGENT)
             await site.packets(both_ways)
             assert answers(session)
@@ -301,7 +305,7 @@ async def test_an_agent_that_is_killed_half_way_leaves_the_machine_connected(sit
 
 async def test_a_missing_interface_is_said_and_fails_its_policies_until_it_is_there(site: Site) -> None:
     await site.client.delete(VM_1)
-    await eventually(lambda: "antrea-" not in site.on_vm("ip link"), "it has detached", PATIENCE)
+    await eventually(lambda: "antrea-" not in site.on_vm("ip link"), "it has detached")
     await site.applier.apply({**site.registration, "spec": {"interfaces": [{"ips": ["172.31.0.230"]}]}})
     assert "no Ethernet interface with the address 172.31.0.230" in await site.says("InterfaceNotFound")
     spec = {"priority": 1, "appliedTo": [sets.selecting("vm-1")], "ingress": [{"action": "Reject"}]}

@@ -32,6 +32,7 @@ from tests.e2e.test_layer7 import World, world  # noqa: F401
 from tests.support.lab import command, running_lab
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
+from tests.support.waiting import wait_until
 
 # ruff: noqa: F811
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
@@ -117,13 +118,6 @@ def annotated(lab: Lab, path: str, value: str) -> Iterator[None]:
         write(None)
 
 
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 2 * PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
-
-
 def opened(pod: LabPod | None, address: str, kind: int = socket.SOCK_STREAM) -> socket.socket:
     """With a port that no other has had."""
     with inside(pod.netns if pod else None):
@@ -200,7 +194,7 @@ def test_a_traceflow_is_no_connection(lab: Lab, world: World, collector: Collect
         )
 
     with applied(lab, manifest("NetworkPolicy", "web", spec, namespace="x")):
-        until(lambda: "dropped" in trace(22).lower())
+        wait_until(lambda: "dropped" in trace(22).lower(), timeout=120)
         assert "delivered" in trace(HTTP).lower()
     later = ask(a, b.ips[0])
     for node in "node-1", "node-2":
@@ -243,7 +237,7 @@ def test_clients_outside_are_known_behind_a_node_port(lab: Lab, world: World, co
             return sock.connect_ex((node, port)) == 0
 
     with outside(lab):
-        until(lambda: all(map(answers, node_ports.values())))
+        wait_until(lambda: all(map(answers, node_ports.values())), timeout=120)
         ports = {name: ask(None, node, port) for name, port in node_ports.items()}
     for name, port in ports.items():
         flow = collector.expect(
@@ -271,7 +265,7 @@ def test_a_node_port_local_connection_names_its_service(lab: Lab, world: World, 
         return False
 
     with applied(lab, {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}):
-        until(named)
+        wait_until(named, timeout=120)
 
 
 def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:
@@ -287,8 +281,10 @@ def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector
         annotated(lab, "x/pods/a", "Egress"),
         annotated(lab, "x", "ingress"),
     ):
-        until(lambda: requests(ask(b, c.ips[0])))  # Suricata is there
-        until((lab.directory.node("node-1").run / "suricata-export" / SOCKET).exists)  # or it is ended soon
+        wait_until(lambda: requests(ask(b, c.ips[0])), timeout=120)  # Suricata is there
+        wait_until(
+            (lab.directory.node("node-1").run / "suricata-export" / SOCKET).exists, timeout=120
+        )  # or it is ended soon
         with opened(a, b.ips[0]) as sock, suppress(ConnectionError):
             sock.connect((b.ips[0], HTTP))
             sock.sendall(b"GET / HTTP/1.1\r\nUser-Agent: " + b"x" * 1_000_000 + b"\r\n\r\n")
@@ -361,7 +357,7 @@ def test_egress_is_named_to_the_collector_of_the_configuration(lab: Lab, world: 
             )
 
         with applied(lab, manifest("Egress", "web", spec)):
-            until(named)
+            wait_until(named, timeout=120)
         assert not late.records("node-1", filtered)
 
 
@@ -393,7 +389,7 @@ def test_what_waits_for_a_wrong_address_goes_to_the_corrected_one(
 
     log = lab.directory.node("node-1").log / "antrea-agent.log"
     with collecting(lab) as right, applied(lab, at(1)):
-        until(lambda: "Failed to send flow records to edited" in log.read_text())
+        wait_until(lambda: "Failed to send flow records to edited" in log.read_text(), timeout=120)
         port = ask(world.pods["a"], world.pods["b"].ips[0])
         collector.expect("node-1", port, flow_end_reason=EndReason.END_OF_FLOW)
         call(lab, lambda client: Applier(client).apply(at(right.server_address[1])))
@@ -420,7 +416,7 @@ def test_counters_go_with_their_connections(lab: Lab, world: World, collector: C
     match = f"table=238,ip,ct_state=+trk-inv,ct_nw_proto=6,ct_tp_src={port}"
     assert flows_of(lab, match).count("n_packets") == 2
     lab.run_on_node("node-1", ["ovs-ofctl", "-OOpenFlow15", "ct-flush-zone", "br-int", "65520"])
-    until(lambda: "n_packets" not in flows_of(lab, match))
+    wait_until(lambda: "n_packets" not in flows_of(lab, match), timeout=120)
 
 
 @pytest.mark.soak
@@ -442,7 +438,7 @@ def test_export_goes_on_after_restarts(lab: Lab, world: World, collector: Collec
         sock.close()
         total = collector.expect("node-1", port, flow_end_reason=EndReason.END_OF_FLOW).octet_total_count
         assert sum(flow.octet_delta_count for flow in collector.records("node-1", port)) == total > 60_000
-        until(with_request)
+        wait_until(with_request, timeout=120)
         os.kill(suricata_of(lab, "node-1"), signal.SIGKILL)
         lab.kill("node-1/ovs-vswitchd")
-        until(with_request)
+        wait_until(with_request, timeout=120)

@@ -33,7 +33,6 @@ from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.probing import Prober
-from tests.controller import control_plane
 from tests.e2e.examples import DOCS, LAYER_7, claims_of
 from tests.e2e.layer7apps import GRPC, WEB, curl, grpc_calls, grpc_server, web_client, web_server
 from tests.e2e.layer7lab import (
@@ -58,6 +57,7 @@ from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -153,7 +153,7 @@ def world(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]
     with ExitStack() as stack:
         for pod in made.pods.values():
             stack.enter_context(serving(pod, made.keys, made.seen))
-        asyncio.run(control_plane.eventually(made.services_work, "the Services work", 120))
+        asyncio.run(eventually(made.services_work, "the Services work", timeout=120, ignoring=API_ERRORS))
         yield made
     asyncio.run(remove_services())
 
@@ -644,7 +644,7 @@ async def test_the_next_agent_completes_interrupted_changes(world: World, client
                 (directory / f"antrea-tenant-{name}").touch()
             await Applier(client).apply(after)
         await status(client, "ingress", "Realized")
-        await control_plane.eventually(lambda: not list(directory.glob("*.pending")), "both are loaded", 90)
+        await eventually(lambda: not list(directory.glob("*.pending")), "both are loaded", timeout=90)
         for name in ("shop.test", "bank.test"):
             with connect(a, c.ips[0], HTTPS) as sock:
                 assert greeted(sock, world.keys, name) is (name == "bank.test")
@@ -682,9 +682,7 @@ async def test_without_a_runner_suricata_is_the_agents_child(world: World, clien
             stack.enter_context(stopped(lab, f"node-1/{RUNNER}", grace=0))
         await keep_asking_until_reset(world)
         assert world.asks("GET /public/a")
-    await control_plane.eventually(
-        (lab.directory.node("node-1").run / runner.SOCKET).exists, "it listens", 90
-    )
+    await eventually((lab.directory.node("node-1").run / runner.SOCKET).exists, "it listens", timeout=90)
     with expect_exit(suricata_of(lab, "node-1")):
         lab.kill(AGENT, "SIGTERM")
     await keep_asking_until_reset(world)
@@ -748,6 +746,4 @@ async def test_the_example_among_the_kinds_of_policies(lab: Lab, client: RestCli
         return {0: "allowed", 56: "denied"}.get(done.returncode)  # 56: reset
 
     claims = claims_of(LAYER_7)
-    await control_plane.eventually(
-        lambda: {each: outcome(*each) for each in claims} == claims, "it holds", 60
-    )
+    await eventually(lambda: {each: outcome(*each) for each in claims} == claims, "it holds")

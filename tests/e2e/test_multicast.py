@@ -7,7 +7,6 @@ import json
 import re
 import socket
 import struct
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -26,6 +25,7 @@ from tests.support.lab import command, running_lab
 from tests.support.multicast import Host, delivers_once, drain, new_group, reach
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -33,13 +33,6 @@ NODES = {"a": "node-1", "a2": "node-1", "b": "node-2", "c": "node-3"}
 POLICIES = "/apis/crd.antrea.io/v1beta1/namespaces/default/networkpolicies"
 STATS = "/apis/stats.antrea.io/v1alpha1"
 IP_ADD_SOURCE_MEMBERSHIP = 39
-
-
-def until(read: Callable[[], Any], expected: Any = True) -> None:
-    deadline = time.monotonic() + stretched(60)
-    while (found := read()) != expected:
-        assert time.monotonic() < deadline, f"expected {expected}, found {found}"
-        time.sleep(0.2)
 
 
 class Cluster:
@@ -74,7 +67,9 @@ class Cluster:
         body = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "NetworkPolicy", "metadata": metadata}
         self.api(lambda client: client.create(POLICIES, body | {"spec": spec}))
         if not annotations:
-            until(lambda: self.get(f"{POLICIES}/{pod}").get("status", {}).get("currentNodesRealized"), 1)
+            wait_until(
+                lambda: self.get(f"{POLICIES}/{pod}").get("status", {}).get("currentNodesRealized"), equals=1
+            )
 
     def run(self, node: str, line: str) -> str:
         return self.lab.run_on_node(node, line.split(), stretched(60)).stdout
@@ -114,7 +109,9 @@ class Cluster:
             path = self.lab.directory.node(node).agent_config
             path.write_text(yaml.safe_dump(yaml.safe_load(path.read_text()) | settings))
             self.lab.kill(f"{node}/antrea-agent")
-        until(lambda: all(self.log(node).count(f"node {node} is ready") > starts[node] for node in nodes))
+        wait_until(
+            lambda: all(self.log(node).count(f"node {node} is ready") > starts[node] for node in nodes)
+        )
 
 
 @pytest.fixture(scope="module")
@@ -160,11 +157,11 @@ def test_a_membership_ends_with_a_leave_or_with_the_pod(cluster: Cluster, versio
         Path("/proc/sys/net/ipv4/conf/eth0/force_igmp_version").write_text(str(version))
     with pod.join(group) as receiver:
         delivers_once(cluster.a, receiver)
-        until(lambda: group in cluster.run("node-2", "ip maddr show dev br-phy").split())
+        wait_until(lambda: group in cluster.run("node-2", "ip maddr show dev br-phy").split())
     if version == 1:  # has no leave message
         cluster.delete("/api/v1/namespaces/default/pods/v1")
-    until(lambda: cluster.flows("node-1", group) + cluster.flows("node-2", group), 0)
-    until(lambda: group not in cluster.run("node-2", "ip maddr show dev br-phy").split())
+    wait_until(lambda: cluster.flows("node-1", group) + cluster.flows("node-2", group), equals=0)
+    wait_until(lambda: group not in cluster.run("node-2", "ip maddr show dev br-phy").split())
 
 
 def test_a_source_specific_membership(cluster: Cluster) -> None:
@@ -173,7 +170,7 @@ def test_a_source_specific_membership(cluster: Cluster) -> None:
         request = b"".join(map(socket.inet_aton, ("232.1.1.1", cluster.b.ip, cluster.a.ip)))
         receiver.setsockopt(socket.IPPROTO_IP, IP_ADD_SOURCE_MEMBERSHIP, request)
         delivers_once(cluster.a, receiver)
-    until(lambda: cluster.flows("node-2", "232.1.1.1"), 0)
+    wait_until(lambda: cluster.flows("node-2", "232.1.1.1"), equals=0)
 
 
 def test_policies_and_statistics(cluster: Cluster) -> None:
@@ -194,37 +191,37 @@ def test_policies_and_statistics(cluster: Cluster) -> None:
         joined = {
             (pod, group): stack.enter_context(pod.join(group)) for pod in (limited, free) for group in groups
         }
-        until(lambda: list(map(cluster.members, groups)), [["free", "limited"]] * 2 + [["free"]])
-        until(lambda: [cluster.flows("node-1", group) for group in groups], [2, 2, 1])
-        until(lambda: cluster.flows("node-2", public), 2)
+        wait_until(lambda: list(map(cluster.members, groups)), equals=[["free", "limited"]] * 2 + [["free"]])
+        wait_until(lambda: [cluster.flows("node-1", group) for group in groups], equals=[2, 2, 1])
+        wait_until(lambda: cluster.flows("node-2", public), equals=2)
         with cluster.b.join(new_group()) as other:
             reach(cluster.a, other)  # the tunnel's neighbor is resolved
         for group in groups:
             sender.send(group, *[b"data"] * 10)
-        until(lambda: cluster.rule_counts("sender"), {"public": 10, "muted": 10})
-        until(lambda: set(cluster.rule_counts("limited")), {"private", "others", "queries"})
-        until(
+        wait_until(lambda: cluster.rule_counts("sender"), equals={"public": 10, "muted": 10})
+        wait_until(lambda: set(cluster.rule_counts("limited")), equals={"private", "others", "queries"})
+        wait_until(
             lambda: list(map(cluster.pod_counts("node-1").get, ("sender", "free"))),
-            [["0", "20"], ["20", "0"]],
+            equals=[["0", "20"], ["20", "0"]],
         )
-        until(lambda: cluster.pod_counts("node-2")["limited"], ["10", "0"])
+        wait_until(lambda: cluster.pod_counts("node-2")["limited"], equals=["10", "0"])
         assert [len(drain(receiver)) for receiver in joined.values()] == [10, 0, 0, 10, 0, 10]
         lines = ("private Egress Drop", "others Egress Allow", "queries Ingress Allow")
-        until(lambda: [line for line in lines if line not in cluster.log("node-2", "np.log")], [])
-        until(lambda: "trial Egress WouldDrop" in cluster.log("node-1", "np.log"))
+        wait_until(lambda: [line for line in lines if line not in cluster.log("node-2", "np.log")], equals=[])
+        wait_until(lambda: "trial Egress WouldDrop" in cluster.log("node-1", "np.log"))
 
         # Changes apply to existing memberships, without waiting for the query interval.
         cluster.delete(f"{POLICIES}/limited")
         delivers_once(sender, joined[limited, private])
         cluster.policy("limited", egress=[igmp("all", "Drop")], ingress=[igmp("silence", "Drop")])
-        until(lambda: cluster.members(public), ["free"])
+        wait_until(lambda: cluster.members(public), equals=["free"])
         with limited.open(socket.SOCK_RAW, socket.IPPROTO_IGMP) as listener:
-            until(lambda: "silence Ingress Drop" in cluster.log("node-2", "np.log"))
+            wait_until(lambda: "silence Ingress Drop" in cluster.log("node-2", "np.log"))
             before = cluster.log("node-2", "np.log").count("silence Ingress Drop")
             cluster.restart("node-2")  # queries every Pod
-            until(lambda: cluster.log("node-2", "np.log").count("silence Ingress Drop") > before)
+            wait_until(lambda: cluster.log("node-2", "np.log").count("silence Ingress Drop") > before)
             assert {source for _, source in drain(listener)} <= {limited.ip}
-    until(lambda: cluster.members(public), [])
+    wait_until(lambda: cluster.members(public), equals=[])
 
 
 def test_egress_isolation_applies_to_sending_but_not_to_joining(cluster: Cluster) -> None:
@@ -260,14 +257,14 @@ def test_a_rule_for_ipv6_groups_covers_link_local_senders(cluster: Cluster) -> N
             received.update((payload.decode(), source[:4]) for payload, source in drain(receiver))
             return received - {("ff02::72", "fd00")}
 
-        until(probe, {("ff02::72", "fe80"), ("ff05::72", "fd00")})
+        wait_until(probe, equals={("ff02::72", "fe80"), ("ff05::72", "fd00")})
 
 
 def test_the_manual_and_explain(cluster: Cluster, tmp_path: Path) -> None:
     reader = LabReader(tmp_path, cluster.lab)
     reader.follow("multicast.md")
 
-    until(lambda: cluster.verdict("camera", "UDP"), "Allowed")
+    wait_until(lambda: cluster.verdict("camera", "UDP"), equals="Allowed")
     assert cluster.verdict("viewer", "UDP") == cluster.verdict("camera", "TCP") == "Denied"
 
 
@@ -285,8 +282,8 @@ def test_an_agents_restart_interrupts_no_stream(cluster: Cluster) -> None:
             delivers_once(cluster.outside, b)
 
         streams()
-        until(lambda: (stored / "memberships.json").read_text().count(str(number)), 2)
-        until(lambda: hex(number) in cluster.run("node-2", "nft list table ip antrea-multicast"))
+        wait_until(lambda: (stored / "memberships.json").read_text().count(str(number)), equals=2)
+        wait_until(lambda: hex(number) in cluster.run("node-2", "nft list table ip antrea-multicast"))
         with cluster.outside.open(socket.SOCK_RAW, socket.IPPROTO_IGMP) as router:
             request = socket.inet_aton("224.0.0.22") + socket.inet_aton(cluster.outside.ip)
             router.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, request)
@@ -303,7 +300,7 @@ def test_an_agents_restart_interrupts_no_stream(cluster: Cluster) -> None:
                 reports.extend(packet for packet, _ in drain(router))
                 return any(b"\3\0\0\0" + socket.inet_aton(address) in packet for packet in reports)
 
-            until(lambda: has_left(later))
+            wait_until(lambda: has_left(later), equals=True)
             assert not has_left(group)
         changes = [
             line for line in cluster.log("node-2", "ovs-vswitchd.log").splitlines() if "FLOW_MOD" in line
@@ -325,29 +322,31 @@ def test_10000_joins_and_malformed_igmp_harm_no_other_pod(cluster: Cluster) -> N
         for first in range(0xEE000000, 0xEE000000 + 10_000, 125):
             body = struct.pack("!I", 125) + b"".join(struct.pack("!B3xI", 4, first + n) for n in range(125))
             raw.sendto(b"\x22\0" + checksum(b"\x22\0" + body).to_bytes(2) + body, ("224.0.0.22", 0))
-    until(lambda: "Pod default/greedy: A Pod can join at most 1024" in cluster.log("node-3"))
+    wait_until(lambda: "Pod default/greedy: A Pod can join at most 1024" in cluster.log("node-3"))
     assert "Pod default/greedy: the message is truncated" in cluster.log("node-3")
-    until(lambda: cluster.flows("node-1", "238.0.0.0/8"), 1024)
-    until(lambda: cluster.run("node-3", "ip maddr show dev br-phy").count(" 238."), 1024)
+    wait_until(lambda: cluster.flows("node-1", "238.0.0.0/8"), equals=1024)
+    wait_until(lambda: cluster.run("node-3", "ip maddr show dev br-phy").count(" 238."), equals=1024)
     with cluster.c.join(new_group()) as receiver:
         delivers_once(cluster.a, receiver)
     cluster.delete("/api/v1/namespaces/default/pods/greedy")
-    until(lambda: cluster.flows("node-1", "238.0.0.0/8"), 0)
+    wait_until(lambda: cluster.flows("node-1", "238.0.0.0/8"), equals=0)
 
 
 @pytest.mark.parametrize("mode", ["hybrid", "noEncap"])
 def test_other_traffic_modes(cluster: Cluster, mode: str) -> None:
     cluster.restart(*cluster.lab.directory.nodes(), trafficEncapMode=mode)
-    until(lambda: "saddr set" not in cluster.run("node-1", "nft list table ip antrea-multicast"))
+    wait_until(lambda: "saddr set" not in cluster.run("node-1", "nft list table ip antrea-multicast"))
     for node in cluster.lab.directory.nodes():  # peers' flows are added and removed after the start
         dump = "ovs-ofctl -O OpenFlow15 dump-flows br-int table=MulticastRouting"
-        until(lambda n=node, d=dump: cluster.run(n, d).count("nw_src="), 4 if mode == "hybrid" else 0)
+        wait_until(
+            lambda n=node, d=dump: cluster.run(n, d).count("nw_src="), equals=4 if mode == "hybrid" else 0
+        )
     exchange(cluster, seen_outside=cluster.a.ip)
 
 
 def test_a_second_interface_that_appears_later(cluster: Cluster) -> None:
     cluster.restart("node-1", multicast={"enable": True, "multicastInterfaces": ["eth1"]})
-    until(lambda: "multicast.multicastInterfaces lists eth1" in cluster.log("node-1"))
+    wait_until(lambda: "multicast.multicastInterfaces lists eth1" in cluster.log("node-1"))
     control, group = cluster.lab.directory.control_netns, new_group()
     for line in (
         f"ip link add eth1 up type veth peer name studio netns {control}",
@@ -366,7 +365,7 @@ def test_a_second_interface_that_appears_later(cluster: Cluster) -> None:
 def test_disabling_the_gate_leaves_nothing_behind(cluster: Cluster) -> None:
     assert "ALLMULTI" in cluster.run("node-1", "ip link")
     cluster.restart("node-1", featureGates={"Multicast": False})
-    until(lambda: cluster.flows("node-1"), 0)
-    until(lambda: "antrea-multicast" not in cluster.run("node-1", "nft list tables"))
-    until(lambda: "ALLMULTI" not in cluster.run("node-1", "ip link"))
-    until(lambda: cluster.verdict("a", "UDP"), "Denied")
+    wait_until(lambda: cluster.flows("node-1"), equals=0)
+    wait_until(lambda: "antrea-multicast" not in cluster.run("node-1", "nft list tables"))
+    wait_until(lambda: "ALLMULTI" not in cluster.run("node-1", "ip link"))
+    wait_until(lambda: cluster.verdict("a", "UDP"), equals="Denied")

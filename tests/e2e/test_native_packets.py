@@ -19,12 +19,12 @@ from lab.handle import Lab
 from lab.probing import Outcome
 from lab.probing import Probe as Attempt
 from tests.agent.packets.test_fqdn import first_packet_passes, look_up
-from tests.controller.control_plane import eventually
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_audit_log import find
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import Host, inside
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -169,12 +169,6 @@ def reaches(lab: Lab, source: str, address: str, port: int, timeout: float = 1.5
         return True
 
 
-async def until(lab: Lab, source: str, address: str, port: int, wanted: bool) -> None:
-    async with asyncio.timeout(stretched(30)):
-        while await asyncio.to_thread(reaches, lab, source, address, port) is not wanted:
-            await asyncio.sleep(0.1)
-
-
 def of_node(name: str) -> dict[str, Any]:
     return {"nodeSelector": {"matchLabels": {"kubernetes.io/hostname": name}}}
 
@@ -187,7 +181,9 @@ async def test_a_node_decides_who_reaches_it(lab: Lab, arena: Arena, servers: di
     spec = {"priority": 5, "appliedTo": [of_node(one)], "ingress": rules}
     path = f"{API}/clusternetworkpolicies"
     async with policy(arena, path, "ClusterNetworkPolicy", spec):
-        await until(lab, two, servers[one], PORTS[1], False)
+        await eventually(
+            lambda: reaches(lab, two, servers[one], PORTS[1]), equals=False, timeout=30, in_thread=True
+        )
         assert reaches(lab, two, servers[one], PORTS[0], 30)
         assert reaches(lab, one, servers[two], PORTS[1], 30), "the policy is not about the other node"
         async with asyncio.timeout(stretched(30)):
@@ -199,7 +195,9 @@ async def test_a_node_decides_who_reaches_it(lab: Lab, arena: Arena, servers: di
         lab.stop_process(f"{one}/antrea-agent")
         assert not reaches(lab, two, servers[one], PORTS[1]), "the rules do not need the agent"
         lab.start_process(f"{one}/antrea-agent")
-    await until(lab, two, servers[one], PORTS[1], True)
+    await eventually(
+        lambda: reaches(lab, two, servers[one], PORTS[1]), equals=True, timeout=30, in_thread=True
+    )
     await eventually(
         lambda: "antrea-policies" not in lab.run_on_node(one, ["nft", "list", "tables"]).stdout,
         "the table is deleted",
@@ -214,13 +212,21 @@ async def test_a_node_that_may_do_nothing_hears_that_it_may_again(
     nothing = [{"action": "Drop"}]
     spec = {"priority": 5, "appliedTo": [of_node(one)], "ingress": nothing, "egress": nothing}
     async with policy(arena, f"{API}/clusternetworkpolicies", "ClusterNetworkPolicy", spec):
-        await until(lab, two, servers[one], PORTS[0], False)
-        await until(lab, one, servers[two], PORTS[0], False)
+        await eventually(
+            lambda: reaches(lab, two, servers[one], PORTS[0]), equals=False, timeout=30, in_thread=True
+        )
+        await eventually(
+            lambda: reaches(lab, one, servers[two], PORTS[0]), equals=False, timeout=30, in_thread=True
+        )
         agent = f"{one}/antrea-agent"
         restarts = lab.process(agent)["restarts"]
         lab.kill(agent)
         while not (row := lab.process(agent))["restarts"] > restarts or row["state"] != "running":
             await asyncio.sleep(0.1)
         await expect(arena, "x/a", "y/b", 80, "TCP", Outcome.ALLOWED)  # pods of both nodes
-    await until(lab, two, servers[one], PORTS[0], True)
-    await until(lab, one, servers[two], PORTS[0], True)
+    await eventually(
+        lambda: reaches(lab, two, servers[one], PORTS[0]), equals=True, timeout=30, in_thread=True
+    )
+    await eventually(
+        lambda: reaches(lab, one, servers[two], PORTS[0]), equals=True, timeout=30, in_thread=True
+    )

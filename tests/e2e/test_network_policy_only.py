@@ -26,12 +26,13 @@ from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import policy
 from tests.e2e.test_policy_sets import BASE
 from tests.e2e.test_restarts import kill_and_wait, list_messages, settled_mods
-from tests.e2e.test_traffic_modes import flows, pod_on, routes, seen_by, until
+from tests.e2e.test_traffic_modes import flows, pod_on, routes, seen_by
 from tests.e2e.underlay import Wiretap
 from tests.support.lab import running_lab
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -105,7 +106,7 @@ async def test_a_restarted_agent_sends_nothing_and_connections_live_on(arena: Ar
     gone = pod_on(arena, node).ip(4)
     lab.run_on_node(node, ["ip", "route", "del", f"{gone}/32"])  # when it is back, flows have been seen to
     await asyncio.to_thread(kill_and_wait, lab, f"{node}/antrea-agent")
-    await asyncio.to_thread(until, lambda: routes(lab, node), wanted_routes(arena, node))
+    await eventually(lambda: routes(lab, node), equals=wanted_routes(arena, node), timeout=20, in_thread=True)
     assert (await settled_mods(lab, node))[len(before) :] == []
     assert flows(lab, node) == kept
     assert await arena.disagreements([("TCP", 80)]) == []
@@ -114,7 +115,9 @@ async def test_a_restarted_agent_sends_nothing_and_connections_live_on(arena: Ar
 async def test_pods_are_reached_again_when_open_vswitch_was_restarted(arena: Arena) -> None:
     """On the userspace datapath the gateway goes with it, and all its routes."""
     await asyncio.to_thread(kill_and_wait, arena.lab, "node-2/ovs-vswitchd")
-    await asyncio.to_thread(until, lambda: routes(arena.lab, "node-2"), wanted_routes(arena, "node-2"))
+    await eventually(
+        lambda: routes(arena.lab, "node-2"), equals=wanted_routes(arena, "node-2"), timeout=20, in_thread=True
+    )
     assert await arena.disagreements([("TCP", 80)]) == []
 
 

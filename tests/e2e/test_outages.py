@@ -12,13 +12,13 @@ from apis import policy_subjects
 from client.resources import CONFIG_MAPS, NETWORK_POLICIES, PODS
 from lab.handle import Lab
 from lab.probing import Prober
-from tests.controller.control_plane import eventually
 from tests.e2e.policysets import pod_manifest
 from tests.e2e.runner import Arena
 from tests.e2e.test_faults import POLICIES, policy
 from tests.e2e.test_restarts import kill_and_wait
 from tests.support.lab import lab_of_checkout
 from tests.support.patience import stretched
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -92,15 +92,19 @@ async def test_without_a_controller_only_pods_that_no_policy_selects_start() -> 
 
             deny = policy("default", "deny", podSelector={"matchLabels": {"pod": "a"}})
             await client.create(NETWORK_POLICIES.path(namespace="default"), deny.manifest)
-            await eventually(published, "the controller knows the policy")
+            await eventually(published, "the controller knows the policy", ignoring=API_ERRORS)
             await asyncio.to_thread(lab.stop_process, "antrea-controller")
             for name in "ab":
                 await client.create(PODS.path(namespace="default"), pod_manifest("default", name, node=node))
-            await eventually(lambda: address("b"), "the Pod that no policy selects starts")
-            await eventually(explained, "an Event explains why the other waits")
+            await eventually(
+                lambda: address("b"), "the Pod that no policy selects starts", ignoring=API_ERRORS
+            )
+            await eventually(explained, "an Event explains why the other waits", ignoring=API_ERRORS)
             assert not await address("a")
 
             await asyncio.to_thread(lab.start_process, "antrea-controller")
-            await eventually(lambda: address("a"), "the selected Pod starts", 120)
+            await eventually(
+                lambda: address("a"), "the selected Pod starts", timeout=120, ignoring=API_ERRORS
+            )
     finally:
         lab.down()

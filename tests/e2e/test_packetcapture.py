@@ -51,11 +51,11 @@ from lab import pods
 from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.agent.packetcapture.wire import tshark
-from tests.controller.control_plane import eventually
 from tests.docs.reader import LabReader
 from tests.support.fileserver import PASSWORD, USER, FileServer, file_server
 from tests.support.lab import command, running_lab
 from tests.support.podnet import inside
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(400), pytest.mark.asyncio(loop_scope="module")]
 
@@ -102,7 +102,7 @@ class Shop:
             found = status.condition(kind).reason == reason if reason else status.is_true(kind)
             return status if found else None
 
-        return await eventually(reached, f"{name} has {kind} {reason}", PATIENCE)  # type: ignore[no-any-return]
+        return await eventually(reached, f"{name} has {kind} {reason}", timeout=PATIENCE, ignoring=API_ERRORS)  # type: ignore[no-any-return]
 
     async def names(self) -> list[str]:
         listed = json.loads(await self.client.get(PACKET_CAPTURES.path()))
@@ -119,7 +119,7 @@ class Shop:
         def found() -> bool:
             return sum(path.read_bytes().count(payload) for path in self.files()) == count
 
-        await eventually(found, "the packets are in the files", PATIENCE)
+        await eventually(found, "the packets are in the files", timeout=PATIENCE)
 
     def send(self, count: int, payload: bytes = b"hello", source: str = "client", to: str = "db") -> None:
         with inside(str(self.pods[source].netns)), socket.socket(type=socket.SOCK_DGRAM) as sock:
@@ -228,7 +228,9 @@ async def shop(prepared: Shop) -> AsyncIterator[Shop]:
     yield prepared
     for name in await prepared.names():
         await prepared.client.delete(PACKET_CAPTURES.path(name))
-    await eventually(lambda: not prepared.files(), "the files are deleted with their objects", PATIENCE)
+    await eventually(
+        lambda: not prepared.files(), "the files are deleted with their objects", timeout=PATIENCE
+    )
 
 
 async def member(shop: Shop, name: str, role: str, directory: Path) -> Path:
@@ -341,7 +343,12 @@ async def test_packets_stream_from_both_ends_while_the_capture_runs(shop: Shop) 
 async def test_a_million_packets_end_at_the_size_limit(shop: Shop, tmp_path: Path) -> None:
     async with shop.antctl(f"-S shop/client -f udp -n 1000000 -o {tmp_path}") as process:
         result = asyncio.create_task(process.communicate())
-        await eventually(lambda: shop.send(200, bytes(1300)) or result.done(), "it ends", PATIENCE)
+        await eventually(
+            lambda: shop.send(200, bytes(1300)) or result.done(),
+            "it ends",
+            timeout=PATIENCE,
+            ignoring=API_ERRORS,
+        )
     out, errors = result.result()
     assert b"limit of 5 MiB: capture fewer packets, or raise packetCapture.maxFileSize" in errors
     data = await asyncio.to_thread(Path(out.split()[-1].decode()).read_bytes)
@@ -375,7 +382,9 @@ async def test_a_team_captures_only_in_its_namespace_and_only_if_allowed(shop: S
     async with shop.antctl(f"-S shop/client -f udp -n 100 -o {tmp_path}", config) as process:
         shop.send(2)
         await shop.recorded(b"hello", 2)
-        await eventually(lambda: contains(shop, b"hello", 2), "the packets can be downloaded")
+        await eventually(
+            lambda: contains(shop, b"hello", 2), "the packets can be downloaded", ignoring=API_ERRORS
+        )
         process.send_signal(signal.SIGINT)
         assert b"shop/client: 2 packets captured" in (await process.communicate())[1]
     assert (process.returncode, await shop.names()) == (0, [])
@@ -418,7 +427,7 @@ async def test_a_team_waits_at_its_limit_and_its_captures_expire(shop: Shop) -> 
     watch = Reflector(shop.client, PACKET_CAPTURES.path(), table.input)
     async with asyncio.TaskGroup() as group:
         tasks = group.create_task(watch.run()), group.create_task(delete_expired(shop.client, table, 2))
-        await eventually(lambda: not shop.files(), "the capture expires", PATIENCE)
+        await eventually(lambda: not shop.files(), "the capture expires", timeout=PATIENCE)
         for task in tasks:
             task.cancel()
 
@@ -426,7 +435,9 @@ async def test_a_team_waits_at_its_limit_and_its_captures_expire(shop: Shop) -> 
 async def test_a_team_has_a_limited_number_of_downloads(shop: Shop) -> None:
     await shop.client.create(LOCAL, body("one", 1000))
     path = f"{LOCAL}/one/download"
-    await eventually(lambda: shop.client.get(path), "the file can be downloaded", PATIENCE)
+    await eventually(
+        lambda: shop.client.get(path), "the file can be downloaded", timeout=PATIENCE, ignoring=API_ERRORS
+    )
     with pytest.raises(ApiError, match="offset must be a number of bytes"):
         await shop.client.get(path, {"offset": "-1"})
     agent = shop.lab.process("node-1/antrea-agent")["pid"]
@@ -471,5 +482,10 @@ async def test_files_survive_a_crash_of_the_agent(shop: Shop) -> None:
     status = await shop.wait("running", COMPLETE, "Failed")
     assert "antrea-agent restarted" in status.condition(COMPLETE).message
     assert (status.number_captured, await shop.status("finished")) == (2, before)
-    await eventually(lambda: contains(shop, b"hello", 4), "both files can be downloaded", PATIENCE)
+    await eventually(
+        lambda: contains(shop, b"hello", 4),
+        "both files can be downloaded",
+        timeout=PATIENCE,
+        ignoring=API_ERRORS,
+    )
     assert sorted(path.stem for path in shop.files()) == ["finished", "running"]

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import io
 import json
 import re
 import subprocess
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -32,6 +30,7 @@ from tests.e2e.test_audit_log import find
 from tests.e2e.test_native_sets import DEFINITIONS, GATES
 from tests.support.lab import lab_of_checkout
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -41,13 +40,6 @@ PATIENCE = 60.0
 def example(name: str) -> Manifest:
     found: Manifest = list(yaml.safe_load_all(EXAMPLES[name]))[-1]
     return found
-
-
-async def eventually(look: Callable[[], Any], expected: Any) -> None:
-    deadline = asyncio.get_running_loop().time() + PATIENCE
-    while (found := look()) != expected:
-        assert asyncio.get_running_loop().time() < deadline, found
-        await asyncio.sleep(0.3)
 
 
 @dataclass
@@ -123,11 +115,12 @@ async def shop(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Shop]
 async def test_example(shop: Shop, name: str) -> None:
     claims = {(source, target): word for (source, target), word in claims_of(EXAMPLES[name]).items()}
     sent = {ends: word == "allowed" for ends, word in claims.items() if shop.probe(*ends)}
-    await eventually(lambda: all(shop.passes(*ends) for ends in sent), True)
+    await eventually(lambda: all(shop.passes(*ends) for ends in sent))
     async with shop.having(*yaml.safe_load_all(EXAMPLES[name])):
-        await eventually(lambda: {ends: shop.passes(*ends) for ends in sent}, sent)
+        await eventually(lambda: {ends: shop.passes(*ends) for ends in sent}, equals=sent)
         await eventually(
-            lambda: {ends: shop.explain(*ends).split("\n")[0].split()[-1].lower() for ends in claims}, claims
+            lambda: {ends: shop.explain(*ends).split("\n")[0].split()[-1].lower() for ends in claims},
+            equals=claims,
         )
 
 
@@ -153,7 +146,7 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
         return [row[:columns] for row in shop.kubectl(f"get {words} --no-headers") if row]
 
     async with shop.having(*policies):
-        await eventually(realized, True)
+        await eventually(realized, equals=True)
         assert all(shop.passes(*ends, 30) for ends in (client, client, client, web, node))
         words = "policy=K8sNetworkPolicy:shop/db rule=<nil> from=office/client to=shop/db"
         await find(
@@ -164,7 +157,7 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
         assert "K8sNetworkPolicy:shop/db (staged)" in then
         await eventually(
             lambda: sorted([row[0].split("/")[1], *row[1:]] for row in table("staged -n shop", 3)),
-            [["acnp:nodes", "1", "0"], ["netpol:db", "3", "1"]],
+            equals=[["acnp:nodes", "1", "0"], ["netpol:db", "3", "1"]],
         )
         assert table("networkpolicystats -n shop", 2) == [["db", "0"]]
         assert shop.kubectl("get acnp nodes")[1][-1] == "audit"
@@ -173,7 +166,7 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
         assert [line.split()[-1] for line in listed] == ["ENFORCEMENT", "audit", "audit"]
         status = "{.status.observedGeneration},{.status.phase},{.status.conditions[1].type}"
         await eventually(
-            lambda: shop.kubectl(f"get acnp nodes -o jsonpath={status}"), [["1,Realized,Staged"]]
+            lambda: shop.kubectl(f"get acnp nodes -o jsonpath={status}"), equals=[["1,Realized,Staged"]]
         )
 
         shop.kubectl(f"annotate networkpolicy db -n shop {ENFORCEMENT}=enforce --overwrite")
@@ -183,16 +176,16 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
             example("office") | {"spec": {"podSelector": {"matchLabels": {"app": "none"}}}},
         ):
             denied = (client, node, ("office/client", "shop/web:80"))
-            await eventually(lambda: any(shop.passes(*ends) for ends in denied), False)
+            await eventually(lambda: any(shop.passes(*ends) for ends in denied), equals=False)
             assert shop.passes(*web, 30)
             assert table("staged -A", 1) == []
             assert "ENFORCEMENT" not in shop.kubectl("get networkpolicies.controlplane.antrea.io")[0]
             await eventually(
                 lambda: [row[0] for row in table("clusternetworkpolicystats", 2) if row[1] != "0"],
-                ["acnp:nodes", "cnp:strangers"],
+                equals=["acnp:nodes", "cnp:strangers"],
             )
             by_sessions = "networkpolicystats -n shop --sort-by=.trafficStats.sessions"
-            await eventually(lambda: table(by_sessions, 2), [["office", "0"], ["db", "1"]])
+            await eventually(lambda: table(by_sessions, 2), equals=[["office", "0"], ["db", "1"]])
             rules = "get networkpolicystats db -n shop -o jsonpath={.ruleTrafficStats[*].name}"
             assert shop.kubectl(rules) == [["ingress[0]"]]
 

@@ -18,11 +18,11 @@ from client.rest import RestClient
 from lab import apply, pods
 from lab.flowmonitor import FlowMonitor
 from lab.handle import Lab
-from tests.controller.control_plane import eventually
 from tests.docs.reader import LabReader
 from tests.e2e.latencylab import RTT, ignoring_pings, mesh, metrics, monitoring
 from tests.support.lab import running_lab
-from tests.support.replicas import leader, listens_to, wait
+from tests.support.replicas import leader, listens_to
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -49,7 +49,9 @@ def lab() -> Iterator[Lab]:
 async def prepare(lab: Lab) -> None:
     async with lab.client() as client:
         await apply.apply_all(client, [pods.pod("default/web-1", {"app": "web"}, node="node-1"), POLICY])
-        await eventually(lambda: in_force(client, 1), "the policy is in force on the first node")
+        await eventually(
+            lambda: in_force(client, 1), "the policy is in force on the first node", ignoring=API_ERRORS
+        )
 
 
 @pytest_asyncio.fixture
@@ -78,7 +80,7 @@ async def answers(client: RestClient, path: str) -> list[Any]:
 
 async def test_all_replicas_know_what_agents_have_told_one(lab: Lab, client: RestClient) -> None:
     await apply.apply_all(client, [pods.pod("default/web-2", {"app": "web"}, node="node-2")])
-    await eventually(lambda: in_force(client, 2), "the status counts both nodes")
+    await eventually(lambda: in_force(client, 2), "the status counts both nodes", ignoring=API_ERRORS)
     [policy] = msgspec.json.decode(await client.get(f"{CONTROLPLANE}/networkpolicies"))["items"]
     uid = policy["metadata"]["name"]
     traffic = {"packets": 3, "bytes": 300, "sessions": 1}
@@ -99,8 +101,10 @@ async def test_all_replicas_know_what_agents_have_told_one(lab: Lab, client: Res
         found = await agree(STATS)
         return bool(found) and found["items"][0]["trafficStats"]["packets"] == 3 * MANY
 
-    await eventually(all_counted, "each replica has the sum of all")
-    status = await eventually(lambda: agree(f"{CONTROLPLANE}/networkpolicies/{uid}/status"), "they agree")
+    await eventually(all_counted, "each replica has the sum of all", ignoring=API_ERRORS)
+    status = await eventually(
+        lambda: agree(f"{CONTROLPLANE}/networkpolicies/{uid}/status"), "they agree", ignoring=API_ERRORS
+    )
     assert [(node["nodeName"], node["generation"]) for node in status["nodes"]] == [
         ("node-1", 1),
         ("node-2", 1),
@@ -113,7 +117,7 @@ async def test_all_replicas_know_what_agents_have_told_one(lab: Lab, client: Res
 async def test_whichever_is_lost_nothing_moves_and_the_next_change_counts(
     signal: str, whose: str, lab: Lab, client: RestClient
 ) -> None:
-    first = await eventually(lambda: leader(client), "there is a leader")
+    first = await eventually(lambda: leader(client), "there is a leader", ignoring=API_ERRORS)
     [heard] = await eventually(
         lambda: len(found := listens_to(lab, "node-1")) == 1 and found, "the agent has one controller"
     )
@@ -121,26 +125,35 @@ async def test_whichever_is_lost_nothing_moves_and_the_next_change_counts(
     with FlowMonitor(lab.directory.node("node-1").ovs) as monitor:
         lab.kill(lost, signal)
         try:
-            await asyncio.to_thread(
-                wait, lambda: listens_to(lab, "node-1") - {lost}, "the agent listens to another one"
+            await eventually(
+                lambda: listens_to(lab, "node-1") - {lost},
+                "the agent listens to another one",
+                timeout=30,
+                in_thread=True,
             )
 
             async def led() -> bool:
                 return await leader(client) not in ("", lost) or (signal, lost) == ("SIGKILL", first)
 
             if lost == first:
-                await eventually(led, "another replica leads")
+                await eventually(led, "another replica leads", ignoring=API_ERRORS)
             assert monitor.events() == [], "no flow changes"
         finally:
             if signal == "SIGSTOP":
                 web = pods.pod("default/web-2", {"app": "web"}, node="node-2")
                 await apply.apply_all(client, [web])
-                await eventually(lambda: in_force(client, 2), "the status counts the node of a new Pod")
+                await eventually(
+                    lambda: in_force(client, 2),
+                    "the status counts the node of a new Pod",
+                    ignoring=API_ERRORS,
+                )
                 second = await leader(client)
                 lab.kill(lost, "SIGCONT")
                 assert await leader(client) == second, "who was away for a while does not lead any more"
     await apply.apply_all(client, [pods.pod("default/web-2", {"app": "web"}, node="node-2")])
-    await eventually(lambda: in_force(client, 2), "the status counts the node of a new Pod")
+    await eventually(
+        lambda: in_force(client, 2), "the status counts the node of a new Pod", ignoring=API_ERRORS
+    )
     await without_second(lab, client)
 
 
@@ -148,7 +161,7 @@ async def without_second(lab: Lab, client: RestClient) -> None:
     """The Pod of the second node goes, and nothing speaks of it any more."""
     [pod] = await lab.wait_pods_ready(client, ["default/web-2"])
     await client.delete(PODS.path("web-2", "default"), AT_ONCE)
-    await eventually(lambda: in_force(client, 1), "the status counts one node")
+    await eventually(lambda: in_force(client, 1), "the status counts one node", ignoring=API_ERRORS)
 
     def flows() -> str:
         return lab.run_on_node("node-1", ["ovs-ofctl", "-O", "OpenFlow15", "dump-flows", "br-int"]).stdout
@@ -177,17 +190,21 @@ async def test_all_replicas_serve_latencies_dead_peers_and_deletions(lab: Lab, c
                 and [await reachable() for _ in range(MANY)] == [expected] * MANY
             )
 
-        await eventually(agree, f"all replicas serve {expected}", 90)
+        await eventually(agree, f"all replicas serve {expected}", timeout=90, ignoring=API_ERRORS)
 
     async def reports_are_empty() -> bool:
         return not any([any((await mesh(client)).values()) for _ in range(MANY)])
 
     healthy = {"node-1": {"node-2": [True]}, "node-2": {"node-1": [True]}}
-    await eventually(reports_are_empty, "the previous monitor's results are gone", 90)
+    await eventually(
+        reports_are_empty, "the previous monitor's results are gone", timeout=90, ignoring=API_ERRORS
+    )
     async with monitoring(client):
         await all_serve(healthy)
         [first] = (await mesh(client))["node-1"]["node-2"]
-        await eventually(lambda: metrics(lab).get("rtt_seconds"), "the latency is exported")
+        await eventually(
+            lambda: metrics(lab).get("rtt_seconds"), "the latency is exported", ignoring=API_ERRORS
+        )
         with ignoring_pings(lab, "node-2"):
             await all_serve(healthy | {"node-1": {"node-2": [False]}})
             found = metrics(lab)

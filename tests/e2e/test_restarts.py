@@ -26,7 +26,6 @@ from agent.datapath.pipeline import retired_counters
 from client.resources import SERVICES
 from lab.handle import Lab
 from lab.inventory import LabPod
-from tests.controller.control_plane import eventually
 from tests.e2e.layer7lab import connect
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena, arena_of
@@ -34,6 +33,7 @@ from tests.e2e.test_faults import POLICIES, policy
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import API_ERRORS, eventually, wait_until
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -110,11 +110,13 @@ class Conversation:
 
 def wait_for_echoes(talking: list[Conversation], count: int, timeout: float = 30) -> None:
     """Wait until each conversation has received ``count`` more echoes."""
-    began = time.monotonic()
-    for each, (_, before) in [(each, each.counts()) for each in talking]:
-        while each.counts()[1] < before + count:
-            assert time.monotonic() - began < stretched(timeout), f"{each.name} does not continue"
-            time.sleep(0.1)
+    targets = [(each, each.counts()[1] + count) for each in talking]
+    wait_until(
+        lambda: [each.name for each, target in targets if each.counts()[1] < target],
+        "no conversation is stalled",
+        equals=[],
+        timeout=timeout,
+    )
 
 
 @contextmanager
@@ -181,21 +183,19 @@ def wait_until_connections_are_known(lab: Lab, node: str) -> None:
     log = lab.directory.node(node).log / "ovs-vswitchd.log"
     before = log.stat().st_size
     lab.run_on_node(node, ["ovs-appctl", "vlog/set", "unixctl:console:dbg"])
-    deadline = time.monotonic() + stretched(60)
-    while log.read_bytes().count(b"received request dpctl/dump-conntrack", before) < 2:
-        assert time.monotonic() < deadline, f"the agent of {node} takes no snapshots"
-        time.sleep(0.1)
+    wait_until(
+        lambda: log.read_bytes().count(b"received request dpctl/dump-conntrack", before) >= 2,
+        f"the agent of {node} takes snapshots",
+    )
     lab.run_on_node(node, ["ovs-appctl", "vlog/set", "unixctl:console:info"])
 
 
 def wait_until_up(lab: Lab, process: str, restarts: int, timeout: float = 15.0) -> None:
-    deadline = time.monotonic() + stretched(timeout)
-    while True:
+    def restarted() -> bool:
         row = lab.process(process)
-        if row["state"] == "running" and int(row["restarts"]) > restarts:
-            return
-        assert time.monotonic() < deadline, f"{process} did not come back: {row}"
-        time.sleep(0.05)
+        return row["state"] == "running" and int(row["restarts"]) > restarts
+
+    wait_until(restarted, lambda: lab.process(process), timeout=timeout, interval=0.05)
 
 
 def kill_and_wait(lab: Lab, process: str) -> None:
@@ -281,7 +281,12 @@ async def test_a_restored_service_connection_waits_for_the_flows_to_other_nodes(
             return text in lab.run_on_node("node-2", command.split(), check=False).stdout
 
         flows, address = "ovs-ofctl -O OpenFlow15 dump-flows br-int", json.loads(created)["spec"]["clusterIP"]
-        await eventually(lambda: shows(flows, f"nat(dst={pods[SERVER].ip(4)}:{PORT})"), "the endpoint", 120)
+        await eventually(
+            lambda: shows(flows, f"nat(dst={pods[SERVER].ip(4)}:{PORT})"),
+            "the endpoint",
+            timeout=120,
+            ignoring=API_ERRORS,
+        )
         with inside(pods[SERVER].netns):
             listener = socket.create_server(("", PORT))
         with listener, connect(pods[STRANGER], address, PORT, 180) as client, listener.accept()[0] as server:
@@ -292,7 +297,12 @@ async def test_a_restored_service_connection_waits_for_the_flows_to_other_nodes(
             lab.kill("api", "SIGSTOP")
             try:
                 lab.start_process("node-2/antrea-agent")
-                await eventually(lambda: shows(flows, "goto_table"), "the agent's first flows", 120)
+                await eventually(
+                    lambda: shows(flows, "goto_table"),
+                    "the agent's first flows",
+                    timeout=120,
+                    ignoring=API_ERRORS,
+                )
                 client.sendall(b"?")
                 await asyncio.sleep(2)
             finally:

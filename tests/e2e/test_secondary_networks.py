@@ -24,9 +24,9 @@ from client.resources import NODES, PODS
 from client.rest import RestClient
 from lab import apply, pods
 from lab.handle import Lab
-from tests.controller.control_plane import eventually
 from tests.docs.reader import LabReader
 from tests.support.lab import running_lab
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
@@ -62,7 +62,12 @@ class Cluster:
 
     async def apply(self, version: str, kind: str, name: str, spec: Any, **metadata: Any) -> None:
         document = {"apiVersion": version, "kind": kind, "metadata": {"name": name, **metadata}, "spec": spec}
-        await eventually(lambda: self._applier.apply(document), f"the webhooks admit {name}", TIMEOUT)
+        await eventually(
+            lambda: self._applier.apply(document),
+            f"the webhooks admit {name}",
+            timeout=TIMEOUT,
+            ignoring=API_ERRORS,
+        )
 
     async def pool(self, name: str, prefix: str, length: int, vlan: int) -> None:
         subnet = {"gateway": f"{prefix}1", "prefixLength": length, "vlan": vlan}
@@ -99,7 +104,7 @@ class Cluster:
             found = {each["interface"]: each for each in json.loads(annotations.get(NETWORK_STATUS, "[]"))}
             return found.keys() - {"eth0"} == set(ifnames)
 
-        await eventually(matches, f"{name} has {ifnames}", TIMEOUT)
+        await eventually(matches, f"{name} has {ifnames}", timeout=TIMEOUT, ignoring=API_ERRORS)
         return found
 
     async def run(self, name: str, command: str) -> str:
@@ -116,13 +121,18 @@ class Cluster:
 
     async def reaches(self, name: str, *ips: str) -> None:
         for ip in ips:
-            await eventually(lambda ip=ip: self.pings(name, ip), f"{name} reaches {ip}", TIMEOUT)
+            await eventually(
+                lambda ip=ip: self.pings(name, ip),
+                f"{name} reaches {ip}",
+                timeout=TIMEOUT,
+                ignoring=API_ERRORS,
+            )
 
     async def shows(self, path: str, text: str) -> None:
         async def check() -> bool:
             return text in (await self.client.get(path)).decode()
 
-        await eventually(check, f"{path} shows {text!r}", TIMEOUT)
+        await eventually(check, f"{path} shows {text!r}", timeout=TIMEOUT, ignoring=API_ERRORS)
 
     async def reports(self, node: int, text: str) -> None:
         await self.shows(f"{V1BETA1}/antreaagentinfos/node-{node}", text)
@@ -137,7 +147,7 @@ class Cluster:
                 each["ipAddress"] for status in statuses for each in status.get("ipAddresses", ())
             )
 
-        await eventually(check, f"exactly {ips} are allocated", TIMEOUT)
+        await eventually(check, f"exactly {ips} are allocated", timeout=TIMEOUT, ignoring=API_ERRORS)
 
     async def delete_all(self, path: str) -> None:
         for each in (await self.get(path))["items"]:
@@ -147,7 +157,7 @@ class Cluster:
         await eventually(
             lambda: not any(self.on_node(node, f"ovs-vsctl find {query}") for node in (1, 2)),
             f"no {query}",
-            TIMEOUT,
+            timeout=TIMEOUT,
         )
 
 
@@ -287,7 +297,7 @@ async def test_an_uplink_with_an_address_works_without_ovs(cluster: Cluster) -> 
     await cluster.delete_all(CONFIGS)
     await cluster.has_no_rows("Bridge name=br-all")
     await eventually(
-        lambda: "antrea-r" not in cluster.on_node(1, "ip link"), "the links are deleted", TIMEOUT
+        lambda: "antrea-r" not in cluster.on_node(1, "ip link"), "the links are deleted", timeout=TIMEOUT
     )
     for node in (1, 2):
         cluster.on_node(node, "ip address flush dev trunk0")
@@ -322,7 +332,7 @@ async def test_a_virtual_function_moves_into_the_pod_and_back(cluster: Cluster, 
         await cluster.has_event("vf", f"no unused SR-IOV device of the resource {resource}")
         await cluster.reaches("vf", "10.101.0.1")
         await cluster.client.delete(PODS.path("vf", "default"))
-        await eventually(lambda: "mtu 1300" in cluster.on_node(1, "ip link"), "vf0 is back", TIMEOUT)
+        await eventually(lambda: "mtu 1300" in cluster.on_node(1, "ip link"), "vf0 is back", timeout=TIMEOUT)
         await cluster.allocates([])
         (link,) = json.loads(cluster.on_node(1, "ip -json link show vf0"))
         assert (link["address"], link["mtu"], link.get("ifalias")) == ("02:00:00:00:00:07", 1300, None)

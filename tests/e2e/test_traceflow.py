@@ -22,10 +22,10 @@ from lab import apply, pods
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.probing import Outcome, Probe, Prober
-from tests.controller.control_plane import eventually
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
 from tests.support.lab import command, running_lab
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600), pytest.mark.asyncio(loop_scope="module")]
 
@@ -73,7 +73,7 @@ class Tracing:
             found = (await self._client.request("GET", TRACEFLOWS.path(name))).json().get("status") or {}
             return found if found.get("phase") in ("Succeeded", "Failed") else None
 
-        return dict(await eventually(over, f"Traceflow {name} is over"))
+        return dict(await eventually(over, f"Traceflow {name} is over", ignoring=API_ERRORS))
 
     async def has(self, name: str, step: str) -> bool:
         """Whether a node has told of this step."""
@@ -220,7 +220,7 @@ async def test_policies_on_the_way_to_a_service(arena: Arena, tracing: Tracing) 
         address = next(pod.ips[0] for pod in arena.pods if pod.key == "x/b")
         for document, ending in documents:
             await applier.apply(document)
-            status = await eventually(lambda ending=ending: denied(ending), ending)
+            status = await eventually(lambda ending=ending: denied(ending), ending, ignoring=API_ERRORS)
             assert translated(status) == ["node-1 LB Forwarded " + address]
             await applier.delete(document)
 
@@ -237,7 +237,9 @@ async def test_a_service_by_way_of_kube_proxy(lab: Lab, arena: Arena, tracing: T
     }
     await apply.apply_all(arena.client, [document])
     trace = await tracing.begin("x/a", "service:x/web", timeout=60)
-    await eventually(lambda: tracing.has(trace, "node-1 LB Forwarded"), "the host has the packet")
+    await eventually(
+        lambda: tracing.has(trace, "node-1 LB Forwarded"), "the host has the packet", ignoring=API_ERRORS
+    )
     ip = await cluster_ip(arena, "web")
     target = next(pod.ips[0] for pod in arena.pods if pod.key == "x/b")
     chain = "add table ip standin; add chain ip standin pre { type nat hook prerouting priority -100; }"
@@ -283,7 +285,7 @@ async def reached(arena: Arena, ip: str, outcome: Outcome) -> None:
     async def so() -> bool:
         return (await asyncio.to_thread(arena.prober.probe, probe, 0.3)).outcome is outcome
 
-    await eventually(so, f"x/a finds {ip} {outcome.value}")
+    await eventually(so, f"x/a finds {ip} {outcome.value}", ignoring=API_ERRORS)
 
 
 def translated(status: Document) -> list[str]:
@@ -350,7 +352,7 @@ async def test_what_policies_do(lab: Lab, arena: Arena, tracing: Tracing) -> Non
     async def realized() -> bool:
         return (await arena.client.request("GET", path)).json().get("status", {}).get("phase") == "Realized"
 
-    await eventually(realized, "the policy is in force")
+    await eventually(realized, "the policy is in force", ignoring=API_ERRORS)
     rejected = "Rejected on Node node-2 by the ingress rule away of AntreaClusterNetworkPolicy:native"
     live = await tracing.begin("x/a", "y/a", liveTraffic=True, droppedOnly=True)
     async with tracing.traffic("x/a", "y/a", 80), tracing.traffic("x/a", "y/a", 81):
@@ -423,8 +425,8 @@ async def test_a_pod_that_sends_the_tag_is_not_captured(lab: Lab, arena: Arena, 
         dumps = (lab.run_on_node(node, words).stdout for node in lab.directory.nodes())
         return tos if all(f"nw_tos={tos} " in dump for dump in dumps) else 0
 
-    tos = await eventually(reserved, "both nodes know the tag")
-    await eventually(showing(lab, "node-1", 1), "node-1 looks for the packet")
+    tos = await eventually(reserved, "both nodes know the tag", ignoring=API_ERRORS)
+    await eventually(showing(lab, "node-1", 1), "node-1 looks for the packet", ignoring=API_ERRORS)
     known = {pod.key: pod for pod in arena.pods}
     client = (
         f"import socket; s = socket.socket(); s.setsockopt(socket.SOL_IP, socket.IP_TOS, {tos}); "
@@ -453,19 +455,23 @@ async def test_live_traffic_while_processes_are_killed(lab: Lab, arena: Arena, t
     made_up = await tracing_when_admitted(tracing)
     assert (await tracing.end(made_up))["reason"] == "Delivered to Pod x/b on Node node-2"
     for node, count in (("node-1", 1), ("node-2", 2)):
-        await eventually(showing(lab, node, count), f"{node} looks for them again")
+        await eventually(showing(lab, node, count), f"{node} looks for them again", ignoring=API_ERRORS)
     async with tracing.traffic("x/a", "x/b"):
         for trace in traces:
             status = await tracing.end(trace)
             assert status["reason"] == "Delivered to Pod x/b on Node node-2"
             assert status["capturedPacket"]["transportHeader"]["tcp"]["dstPort"] == 80
     for node in lab.directory.nodes():
-        await eventually(showing(lab, node, 0), f"no flow of a trace is left on {node}")
+        await eventually(showing(lab, node, 0), f"no flow of a trace is left on {node}", ignoring=API_ERRORS)
 
 
 async def tracing_when_admitted(tracing: Tracing) -> str:
     """The controller admits Traceflows, and has just been killed."""
-    return str(await eventually(lambda: tracing.begin("x/a", "x/b", timeout=60), "it is admitted"))
+    return str(
+        await eventually(
+            lambda: tracing.begin("x/a", "x/b", timeout=60), "it is admitted", ignoring=API_ERRORS
+        )
+    )
 
 
 def showing(lab: Lab, node: str, count: int) -> Callable[[], bool]:
@@ -490,7 +496,7 @@ async def test_out_through_an_egress_as_antctl_draws_it(lab: Lab, arena: Arena) 
         found = (await arena.client.request("GET", EGRESSES.path("out"))).json()
         return str(found.get("status", {}).get("egressNode", ""))
 
-    home = await eventually(assigned, "a node has the address")
+    home = await eventually(assigned, "a node has the address", ignoring=API_ERRORS)
     pod = next(pod for pod in arena.pods if pod.name == "a" and pod.node != home)
     words = [command("antctl"), "traceflow", "-S", pod.key, "-D", OUTSIDE[4], "-o", "drawing", "-t", "50s"]
     variables = {**os.environ, "KUBECONFIG": str(lab.kubeconfig)}
@@ -502,7 +508,7 @@ async def test_out_through_an_egress_as_antctl_draws_it(lab: Lab, arena: Arena) 
         return done.stdout if "Egress out" in done.stdout else ""
 
     assert (
-        await eventually(drawn, "the pod leaves through the Egress")
+        await eventually(drawn, "the pod leaves through the Egress", ignoring=API_ERRORS)
         == f"""\
 {pod.key} → {OUTSIDE[4]}
 

@@ -21,7 +21,6 @@ from client.rest import RestClient
 from lab import pods
 from lab.apply import Applier
 from lab.handle import Lab
-from tests.controller.control_plane import eventually
 from tests.docs.reader import LabReader
 from tests.e2e.layer7lab import HTTP, PATIENCE, answered, connect, enforce, policy
 from tests.e2e.policysets import Manifest
@@ -31,6 +30,7 @@ from tests.e2e.trafficlab import NODE, packet_socket, receiving, segment, surica
 from tests.support.lab import running_lab
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -76,7 +76,9 @@ class Bed:
 
     async def realized(self, count: int = 1, usable: bool = True) -> None:
         await eventually(
-            lambda: [bool(each["ports"]) for each in self.bindings()] == [usable] * count, "realized", 90
+            lambda: [bool(each["ports"]) for each in self.bindings()] == [usable] * count,
+            "realized",
+            timeout=90,
         )
         if count and self.lab.directory.facts().datapath == "kernel":  # its cache follows a moment later
             self.lab.run_on_node(NODE, ["ovs-appctl", "revalidator/wait"])
@@ -85,7 +87,7 @@ class Bed:
         for each in json.loads(await self.client.get(TRAFFIC_CONTROLS.path()))["items"]:
             await self.client.request("DELETE", TRAFFIC_CONTROLS.path(each["metadata"]["name"]))
         await self.realized(0)
-        await eventually(lambda: not self.ports(), "the ports are deleted", 90)
+        await eventually(lambda: not self.ports(), "the ports are deleted", timeout=90)
 
     def ports(self) -> list[str]:
         find = [
@@ -105,7 +107,7 @@ class Bed:
                 (e["regarding"]["name"], e["reason"]) == (name, reason) and text in e["note"] for e in events
             )
 
-        await eventually(found, f"{name} has an Event with {text!r}", 90)
+        await eventually(found, f"{name} has an Event with {text!r}", timeout=90, ignoring=API_ERRORS)
 
     def get(self, source: str, destination: str, path: str = "/", timeout: float = PATIENCE) -> bool:
         with (
@@ -130,7 +132,12 @@ class Bed:
 @pytest_asyncio.fixture
 async def bed(world: World, client: RestClient) -> AsyncIterator[Bed]:  # noqa: F811
     made = Bed(world, client)
-    await eventually(world.services_work, "the Services are realized, and no earlier policy remains", 120)
+    await eventually(
+        world.services_work,
+        "the Services are realized, and no earlier policy remains",
+        timeout=120,
+        ignoring=API_ERRORS,
+    )
     with veth(made.lab, "tc-out", "tc-back"):
         yield made
         await made.clear()
@@ -215,12 +222,16 @@ async def test_fragmented_datagrams(bed: Bed, ports: Any, device: str) -> None:
     server = bed.udp("c", 5353)
     try:
         with receiving(server, server.sendto), receiving(packet_socket(bed.lab, device)) as frames:
-            await eventually(lambda: echoed(b"small", frontend), "a datagram is echoed")
-            await eventually(lambda: echoed(large, server.getsockname()), "fragments are echoed")
+            await eventually(lambda: echoed(b"small", frontend), "a datagram is echoed", ignoring=API_ERRORS)
+            await eventually(
+                lambda: echoed(large, server.getsockname()), "fragments are echoed", ignoring=API_ERRORS
+            )
             if BACK in ports and bed.lab.directory.facts().datapath == "userspace":
                 assert not echoed(large, frontend), "the manual lists this limit"
             else:
-                await eventually(lambda: echoed(large, frontend), "the Service echoes fragments")
+                await eventually(
+                    lambda: echoed(large, frontend), "the Service echoes fragments", ignoring=API_ERRORS
+                )
             fragments = await containing(frames, large[:100], 6)
         later = [frame[34:] for frame in fragments if int.from_bytes(frame[20:22]) & 0x1FFF]
         assert set(b"".join(later)) == set(b"x")
@@ -268,7 +279,9 @@ async def test_multicast_is_redirected_at_the_sender_and_the_receiver(bed: Bed, 
         bed.udp("a") as sender,
     ):
         await eventually(
-            lambda: sender.sendto(b"stream", group) and datagrams, "the member receives the stream"
+            lambda: sender.sendto(b"stream", group) and datagrams,
+            "the member receives the stream",
+            ignoring=API_ERRORS,
         )
         await containing(frames, b"stream", len(datagrams))
 
@@ -311,7 +324,12 @@ async def test_tunnels_as_target_and_return_port(
         port = {kind: {"remoteIP": address, **fields}}
         await bed.apply("a", port, port if returns else None)
         await bed.realized()
-        await eventually(lambda: bed.get("a", "b", timeout=3) and packets, "the tunnel carries packets", 90)
+        await eventually(
+            lambda: bed.get("a", "b", timeout=3) and packets,
+            "the tunnel carries packets",
+            timeout=90,
+            ignoring=API_ERRORS,
+        )
         assert bed.get("a", "b", "/outbound")
         assert bed.get("b", "a", "/inbound")
         for path in (b"/outbound", b"/inbound"):
@@ -322,7 +340,9 @@ async def test_a_mirror_to_a_collector_pod_does_not_loop(bed: Bed) -> None:
     await bed.apply("ac", {"vxlan": {"remoteIP": bed.pods["c"].ips[0], "vni": 1, "destinationPort": 1111}})
     await bed.realized(1)
     with receiving(bed.udp("c", 1111)) as packets:
-        await eventually(lambda: bed.get("c", "a") and packets, "the tunnel carries packets")
+        await eventually(
+            lambda: bed.get("c", "a") and packets, "the tunnel carries packets", ignoring=API_ERRORS
+        )
         assert bed.get("c", "a", "/collected")
         copies = await containing(packets, b"/collected")
     assert {segment(copy[8:]).destination for copy in copies} == {(bed.pods["a"].ips[0], HTTP)}
@@ -336,7 +356,12 @@ async def test_traffic_passes_through_suricata(bed: Bed, tmp_path: Path) -> None
         await bed.realized()
         assert not bed.get("a", "b", timeout=1)
         with suricata(bed.lab, tmp_path, "ips-in", "tc-tap", rule):
-            await eventually(lambda: bed.get("a", "b", timeout=2), "Suricata forwards packets", 120)
+            await eventually(
+                lambda: bed.get("a", "b", timeout=2),
+                "Suricata forwards packets",
+                timeout=120,
+                ignoring=API_ERRORS,
+            )
             for source, server in ("ab", "ac", "ba", "ca"):
                 with connect(bed.pods[source], bed.services[server]["clusterIP"], 80) as sock:
                     assert answered(sock, "POST /", body=os.urandom(20_000))
@@ -372,7 +397,7 @@ async def test_a_live_traceflow_does_not_bypass_a_redirect(bed: Bed) -> None:
         return b'"Succeeded"' in await bed.client.get(TRACEFLOWS.path("live"))
 
     with receiving(packet_socket(bed.lab, "tc-back")) as frames:
-        await eventually(traced, "the Traceflow has caught a packet", 90)
+        await eventually(traced, "the Traceflow has caught a packet", timeout=90, ignoring=API_ERRORS)
         await containing(frames, b"traced", sent)
     await bed.client.request("DELETE", TRACEFLOWS.path("live"))
 
@@ -460,7 +485,7 @@ async def test_a_restarted_agent_changes_no_flow(bed: Bed) -> None:
     [sent] = await eventually(
         lambda: re.findall("has been synchronized: (.*)", log.read_text()[start:]),
         "the agent has started",
-        120,
+        timeout=120,
     )
     assert "added=0, modified=0, deleted=0" in sent
     assert bed.get("a", "c")
@@ -476,8 +501,18 @@ async def test_a_redirect_is_restored_without_the_kubernetes_api(bed: Bed) -> No
         bed.lab.start_process(f"{NODE}/ovs-vswitchd")
         with receiving(packet_socket(bed.lab, "tc-back")) as frames:
             bed.lab.start_process(AGENT)
-            await eventually(lambda: bed.get("a", "c", "/restored", timeout=1), "the flows are back", 120)
+            await eventually(
+                lambda: bed.get("a", "c", "/restored", timeout=1),
+                "the flows are back",
+                timeout=120,
+                ignoring=API_ERRORS,
+            )
             await containing(frames, b"/restored")
     finally:
         bed.lab.start_process("api")
-        await eventually(lambda: bed.client.get(TRAFFIC_CONTROLS.path()), "the API is back", 120)
+        await eventually(
+            lambda: bed.client.get(TRAFFIC_CONTROLS.path()),
+            "the API is back",
+            timeout=120,
+            ignoring=API_ERRORS,
+        )

@@ -9,8 +9,7 @@ import asyncio
 import json
 import re
 import socket
-import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import pytest
@@ -29,6 +28,7 @@ from tests.e2e.underlay import Wiretap
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually, wait_until
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -67,7 +67,11 @@ def configure(lab: Lab, mode: str, no_snat: bool = False) -> None:
     """Returns when every node is as the mode wants it."""
     start_agents(lab, trafficEncapMode=mode, noSNAT=no_snat)
     for node in NODES:
-        until(lambda node=node: (routes(lab, node), tunnel_traces(lab, node)), wanted(mode, node))  # type: ignore[misc]
+        wait_until(
+            lambda node=node: (routes(lab, node), tunnel_traces(lab, node)),
+            equals=wanted(mode, node),
+            timeout=20,
+        )
 
 
 def start_agents(lab: Lab, **wanted: Any) -> None:
@@ -80,13 +84,6 @@ def start_agents(lab: Lab, **wanted: Any) -> None:
         if after != before:
             path.write_text(yaml.safe_dump(after))
             kill_and_wait(lab, f"{node}/antrea-agent")
-
-
-def until(look: Callable[[], Any], expected: Any, timeout: float = 20.0) -> None:
-    deadline = time.monotonic() + stretched(timeout)
-    while (found := look()) != expected:
-        assert time.monotonic() < deadline, f"expected {expected}, found {found}"
-        time.sleep(0.1)
 
 
 def wanted(mode: str, node: str) -> tuple[dict[str, str], bool]:
@@ -191,7 +188,7 @@ async def test_a_pod_cannot_send_under_anothers_address(arena: Arena, mode: str)
         return sender.ip(4) in seen
 
     with Wiretap(arena.lab) as wire:
-        until(send, True)  # the last test's policy may still be in force
+        wait_until(send, equals=True, timeout=20)  # the last test's policy may still be in force
     assert seen & {victim.ip(4), foreign.ip(4)} == set()
 
 
@@ -203,7 +200,7 @@ async def test_a_restarted_agent_sends_nothing(arena: Arena, mode: str) -> None:
     assert before  # what has been sent so far is counted
     lab.run_on_node(node, ["ip", "route", "del", "10.10.3.0/24"])  # when it is back, flows have been seen to
     await asyncio.to_thread(kill_and_wait, lab, f"{node}/antrea-agent")
-    await asyncio.to_thread(until, lambda: routes(lab, node), wanted(mode, node)[0])
+    await eventually(lambda: routes(lab, node), equals=wanted(mode, node)[0], timeout=20, in_thread=True)
     assert (await settled_mods(lab, node))[len(before) :] == []
     assert flows(lab, node) == kept
 
@@ -235,7 +232,7 @@ async def test_a_change_of_mode_leaves_nothing_behind(arena: Arena) -> None:
         (gateway,) = json.loads(lab.run_on_node("node-1", ["ip", "-j", "link", "show", "antrea-gw0"]).stdout)
         assert gateway["mtu"] == MTU[mode]
         if mode in before:
-            await asyncio.to_thread(until, lambda: flows(lab, "node-1"), before[mode])
+            await eventually(lambda: flows(lab, "node-1"), equals=before[mode], timeout=20, in_thread=True)
         elif mode == "noEncap":
             await settled_mods(lab, "node-1")
             before[mode] = flows(lab, "node-1")
@@ -247,6 +244,6 @@ async def test_peers_route_to_the_configured_interface(arena: Arena) -> None:
     await asyncio.to_thread(start_agents, lab, trafficEncapMode="noEncap", transportInterface="mgmt0")
     for node in NODES:
         peers = {f"10.10.{peer[-1]}.0/24": "mgmt0" for peer in NODES if peer != node}
-        await asyncio.to_thread(until, lambda node=node: routes(lab, node), peers)  # type: ignore[misc]
+        await eventually(lambda node=node: routes(lab, node), equals=peers, timeout=20, in_thread=True)
     source, destination = pod_on(arena, "node-1"), pod_on(arena, "node-2")
     assert seen_by(str(destination.netns), str(destination.ip(4)), source) == source.ip(4)

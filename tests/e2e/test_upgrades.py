@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.controller.control_plane import eventually
 from tests.e2e.test_restarts import kill_and_wait
 from tests.e2e.upgrades import AGENT, CONTROLLER, Cluster, released_cluster
 from tests.support import release
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [
     pytest.mark.lab,
@@ -49,7 +49,7 @@ async def test_the_latest_release_with_the_agents_first(tmp_path: Path) -> None:
             return {flow["metadata"]["name"] for flow in answer.json()["items"]}
 
         for released in (False, True):
-            before = await eventually(stored_flows, "flows are stored", 60)
+            before = await eventually(stored_flows, "flows are stored", ignoring=API_ERRORS)
             await cluster.restart("flow-aggregator", released)
-            assert await eventually(stored_flows, "the aggregator answers", 60) >= before
+            assert await eventually(stored_flows, "the aggregator answers", ignoring=API_ERRORS) >= before
         await there_and_back(cluster, AGENT, CONTROLLER)

@@ -13,9 +13,10 @@ from lab.addressing import OUTSIDE, node_addresses
 from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.e2e.flowlab import outside
-from tests.e2e.handover import UDP, MovingEgress, deliver, is_readable, wait_until
+from tests.e2e.handover import UDP, MovingEgress, deliver, is_readable
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
+from tests.support.waiting import wait_until
 
 GENEVE = 6081
 FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
@@ -54,7 +55,7 @@ def _translated_port(lab: Lab, pod: LabPod, version: int, port: int) -> int:
         server.bind((OUTSIDE[version], fresh_port()))
         client.bind(("", port))
         client.connect(server.getsockname())
-        wait_until(lambda: client.send(b"hello") and is_readable(server))
+        wait_until(lambda: client.send(b"hello") and is_readable(server), timeout=120)
         server.connect(server.recvfrom(8)[1])
         deliver(server, client)
         return server.getpeername()[1]
@@ -87,5 +88,5 @@ def _delivered_tunnel_packets(
             for endpoint in endpoints:
                 with _socket(pod, ip_address(endpoint).version) as sock:
                     send(sock, endpoint, f"{pod.name} to {endpoint}")
-        wait_until(control_arrives)
+        wait_until(control_arrives, timeout=120)
     return arrived - {"control"}

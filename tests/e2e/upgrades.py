@@ -13,7 +13,6 @@ import secrets
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -38,6 +37,7 @@ from tests.support import release
 from tests.support.lab import command, print_logs
 from tests.support.patience import stretched
 from tests.support.release import COMMIT, Installation
+from tests.support.waiting import wait_until
 
 API = "crd.antrea.io/v1beta1"
 EGRESS_IP = "172.31.0.100"
@@ -276,15 +276,12 @@ class Cluster:
 
 def _until_up(lab: Lab) -> None:
     """Raises LabError if the lab does not come up."""
-    deadline = time.monotonic() + SUPERVISOR_TIMEOUT
-    while True:
-        try:
-            lab.call("wait", timeout=300.0)
-            return
-        except SupervisorGone:
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(0.1)
+
+    def is_up() -> bool:
+        lab.call("wait", timeout=300.0)
+        return True
+
+    wait_until(is_up, timeout=SUPERVISOR_TIMEOUT, ignoring=SupervisorGone)
 
 
 @contextlib.asynccontextmanager

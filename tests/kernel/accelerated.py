@@ -12,7 +12,8 @@ from agent.net.wellknown import FLOWTABLE
 from lab.addressing import OUTSIDE
 from tests.e2e.flowlab import Collector
 from tests.e2e.test_flow_export import applied, manifest
-from tests.kernel.encrypted import Cluster, connect, reaches, until
+from tests.kernel.encrypted import Cluster, connect, reaches
+from tests.support.waiting import wait_until
 
 
 def settings(collector: Collector) -> dict[str, Any]:
@@ -52,16 +53,16 @@ def is_offloaded(cluster: Cluster, connection: socket.socket) -> bool:
 @contextmanager
 def offloaded_connections(cluster: Cluster) -> Iterator[list[socket.socket]]:
     """Yield a TCP connection from Pod a to Pod b in each family."""
-    until(lambda: has_flowtable(cluster, "node-1") and has_flowtable(cluster, "node-2"))
-    until(lambda: all(reaches(cluster.a, address) for address in cluster.b.ips))
+    wait_until(lambda: has_flowtable(cluster, "node-1") and has_flowtable(cluster, "node-2"), timeout=180)
+    wait_until(lambda: all(reaches(cluster.a, address) for address in cluster.b.ips), timeout=180)
     with ExitStack() as stack:
         connections = [stack.enter_context(connect(cluster.a, address)) for address in cluster.b.ips]
-        until(lambda: all(is_offloaded(cluster, each) for each in connections))
+        wait_until(lambda: all(is_offloaded(cluster, each) for each in connections), timeout=180)
         yield connections
 
 
 def check_forward_hook_is_skipped(cluster: Cluster, connection: socket.socket) -> None:
-    until(lambda: is_offloaded(cluster, connection))
+    wait_until(lambda: is_offloaded(cluster, connection), timeout=180)
     port = connection.getsockname()[1]
     chain = f"chain c {{ type filter hook forward priority 0; tcp sport {port} counter; }}"
     cluster.run("node-1", f"nft table inet test {{ {chain}; }}")
@@ -80,11 +81,11 @@ def check_all_packets_are_exported(collector: Collector, connection: socket.sock
 
     for _ in range(10):
         assert answers(connection)
-    until(lambda: exported() == [counted_by_tcp()], lambda: (exported(), counted_by_tcp()))
+    wait_until(lambda: exported() == [counted_by_tcp()], lambda: (exported(), counted_by_tcp()), timeout=180)
 
 
 def check_policies_apply(cluster: Cluster) -> None:
     spec = {"priority": 1, "appliedTo": [{"podSelector": {}}], "ingress": [{"action": "Drop"}]}
     with applied(cluster.lab, manifest("ClusterNetworkPolicy", "accelerated", spec)):
-        until(lambda: not any(reaches(cluster.a, address) for address in cluster.b.ips))
-    until(lambda: all(reaches(cluster.a, address) for address in cluster.b.ips))
+        wait_until(lambda: not any(reaches(cluster.a, address) for address in cluster.b.ips), timeout=180)
+    wait_until(lambda: all(reaches(cluster.a, address) for address in cluster.b.ips), timeout=180)

@@ -9,11 +9,10 @@ import socket
 import struct
 import subprocess
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from http.client import HTTPSConnection
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import yaml
@@ -28,8 +27,7 @@ from lab.nodes import netns, topology
 from runtime import yamlwriting
 from tests.support.lab import command, running_lab
 from tests.support.podnet import inside
-
-T = TypeVar("T")
+from tests.support.waiting import wait_until
 
 SECRET = b"for pods only. "
 PATIENCE = 180.0  # seconds; agents start within them
@@ -43,14 +41,6 @@ KINDS = {
     (socket.IPPROTO_GRE, 0): "readable",
 }
 ETH_P_ALL, SOL_PACKET, ADD_MEMBERSHIP, PROMISCUOUS, STATISTICS, SO_RCVBUFFORCE = 3, 263, 1, 1, 6, 33
-
-
-def until(condition: Callable[[], T], what: Callable[[], object] = str) -> T:
-    deadline = time.monotonic() + PATIENCE
-    while not (found := condition()):
-        assert time.monotonic() < deadline, what()
-        time.sleep(0.3)
-    return found
 
 
 def kind_of(frame: bytes) -> str:
@@ -176,7 +166,7 @@ class Cluster:
         before = {node: starts(node) for node in nodes}
         for node in nodes:
             self.lab.kill(f"{node}/antrea-agent")
-        until(lambda: all(starts(node) > before[node] for node in nodes))
+        wait_until(lambda: all(starts(node) > before[node] for node in nodes), timeout=PATIENCE)
 
     def configure(self, *nodes: str, **settings: Any) -> None:
         """These agents, or all, run with the lab's first settings but for those given."""
@@ -211,7 +201,7 @@ class Cluster:
         return ""
 
     def reports(self, node: str, words: str) -> None:
-        until(lambda: words in self.condition(node), lambda: self.condition(node))
+        wait_until(lambda: words in self.condition(node), lambda: self.condition(node), timeout=PATIENCE)
 
     def metric(self, node: str, name: str, /, **labels: str) -> float:
         """The sum of the samples with these labels; 0 while the agent does not answer."""
@@ -230,13 +220,14 @@ class Cluster:
 
     def established(self) -> None:
         """Both agents say so, and packets of all families pass."""
-        until(
+        wait_until(
             lambda: (
                 self.metric("node-1", "encryption_peer_up", node="node-2")
                 and self.metric("node-2", "encryption_peer_up", node="node-1")
                 and all(reaches(self.a, address) for address in self.b.ips)
             ),
             lambda: [self.condition(node) for node in self._first],
+            timeout=PATIENCE,
         )
 
 

@@ -32,9 +32,10 @@ from tests.docs.reader import LabReader
 from tests.e2e.flowlab import collecting
 from tests.e2e.test_egress import pool_and_egress
 from tests.kernel import accelerated, containers, encrypted
-from tests.kernel.encrypted import PATIENCE, Cluster, answers, connect, reaches, until
+from tests.kernel.encrypted import PATIENCE, Cluster, answers, connect, reaches
 from tests.support.lab import command, print_logs
 from tests.support.multicast import Host, delivers_once, new_group, reach
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 
@@ -90,7 +91,7 @@ def leaves_by_egress(cluster: Cluster) -> None:
 
     cluster.api(lambda client: apply.apply_all(client, pool_and_egress("secret", "172.31.0.140")))
     try:
-        until(lambda: seen_as(cluster.a) == seen_as(cluster.b) == b"172.31.0.140")
+        wait_until(lambda: seen_as(cluster.a) == seen_as(cluster.b) == b"172.31.0.140", timeout=PATIENCE)
     finally:
         cluster.api(lambda client: client.delete(EGRESSES.path("secret")))
         cluster.api(lambda client: client.delete(EXTERNAL_IP_POOLS.path("secret")))
@@ -110,9 +111,9 @@ def check_installation(cluster: Cluster) -> str:
 def runs_in_containers(cluster: Cluster, overlay: str, kind: str, mode: str) -> None:
     """node-2 does, with a pod that its CNI server has attached."""
     with containers.agent_pod(cluster, "node-2", overlay) as pod:
-        until(lambda: f"{mode}: encrypted with node-1" in pod.log("antrea-agent"))
+        wait_until(lambda: f"{mode}: encrypted with node-1" in pod.log("antrea-agent"), timeout=PATIENCE)
         (new,) = cluster.pods(**{overlay: "node-2"})
-        until(lambda: reaches(new, cluster.a.ips[0]))
+        wait_until(lambda: reaches(new, cluster.a.ips[0]), timeout=PATIENCE)
         assert "readable" not in cluster.underlay.seen()
         with connect(new, cluster.a.ips[0]) as connection:
             assert answers(connection)
@@ -138,7 +139,7 @@ def test_a_connection_outlives_new_certificates(cluster: Cluster) -> None:
         before, end = keys(cluster), cluster.metric("node-1", "ipsec_certificate_expiration_seconds")
         assert before
         cluster.api(lambda client: client.delete(SECRETS.path("antrea-ipsec-ca", "kube-system")))
-        until(lambda: answers(connection) and not keys(cluster) & before)
+        wait_until(lambda: answers(connection) and not keys(cluster) & before, timeout=PATIENCE)
         cluster.established()
         assert answers(connection)
     assert cluster.metric("node-1", "ipsec_certificate_expiration_seconds") > end
@@ -152,7 +153,7 @@ def test_a_connection_outlives_charon_vswitchd_and_the_agent(cluster: Cluster) -
         before = keys(cluster)
         pid = (cluster.lab.directory.node("node-2").path / "ipsec-run" / "charon.pid").read_text()
         os.kill(int(pid), signal.SIGKILL)
-        until(lambda: answers(connection) and not keys(cluster) & before)
+        wait_until(lambda: answers(connection) and not keys(cluster) & before, timeout=PATIENCE)
         cluster.established()
         certificates = cluster.log("node-2").count("has a new certificate")
         cluster.lab.kill("node-2/ovs-vswitchd")
@@ -182,7 +183,10 @@ def test_without_charon_packets_have_its_keys_or_are_dropped_and_counted(cluster
             cluster.lab.start_process("node-1/antrea-ipsec")
         cluster.established()
         assert answers(connection)
-    until(lambda: all(cluster.dropped("node-1", reason) > before[reason] for reason in reasons))
+    wait_until(
+        lambda: all(cluster.dropped("node-1", reason) > before[reason] for reason in reasons),
+        timeout=PATIENCE,
+    )
 
 
 @pytest.mark.soak
@@ -217,10 +221,10 @@ def test_a_new_key_is_rolled_out_pod_by_pod_while_the_old_one_carries(cluster: C
     cluster.established()
     cluster.lab.stop_process("node-2/antrea-ipsec")
     with cluster.agent_with_key("node-2", "next"):
-        until(lambda: "psk=next" in cluster.run("node-2", "ovs-vsctl show"))
+        wait_until(lambda: "psk=next" in cluster.run("node-2", "ovs-vsctl show"), timeout=PATIENCE)
         cluster.lab.start_process("node-2/antrea-ipsec")
         cluster.reports("node-2", "False AuthenticationFailed")
-        until(lambda: reaches(cluster.a, cluster.b.ips[0]))
+        wait_until(lambda: reaches(cluster.a, cluster.b.ips[0]), timeout=PATIENCE)
 
 
 @pytest.mark.soak
@@ -262,7 +266,7 @@ def test_wireguard_and_a_peer_without_it(cluster: Cluster) -> None:
     cluster.configure(**WIREGUARD)
     carries_whole_packets(cluster, "WireGuard", *cluster.pods(smaller="node-1"))
     cluster.reports("node-1", "True Established WireGuard: encrypted with node-2")
-    until(lambda: cluster.dropped("node-1", "no_key"))
+    wait_until(lambda: cluster.dropped("node-1", "no_key"), timeout=PATIENCE)
     assert port_name("node-2") not in cluster.run("node-1", "ovs-vsctl list-ports br-int")
     assert "reqid" not in cluster.run("node-1", "ip xfrm policy")
     encrypts_multicast(cluster)
@@ -278,7 +282,7 @@ def test_a_connection_outlives_wireguards_key_vswitchd_and_the_agent(cluster: Cl
     with connect(cluster.pods(smaller="node-1")[0], cluster.b.ips[0]) as connection:
         first = key()
         cluster.run("node-2", "ip link delete antrea-wg0")
-        until(lambda: key() != first)
+        wait_until(lambda: key() != first, timeout=PATIENCE)
         second = key()
         cluster.lab.kill("node-2/ovs-vswitchd")
         cluster.restart_agents("node-2")
@@ -297,7 +301,9 @@ def test_switched_off_nothing_stays_and_the_listener_reads_along(shared: Cluster
     """It leaves the lab readable."""
     cluster = shared
     cluster.configure(trafficEncryptionMode="none", **MULTICAST)
-    until(lambda: reaches(cluster.a, cluster.b.ips[0]) and not cluster.condition("node-1"))
+    wait_until(
+        lambda: reaches(cluster.a, cluster.b.ips[0]) and not cluster.condition("node-1"), timeout=PATIENCE
+    )
     assert "antrea-wg0" not in cluster.run("node-1", "ip link")
     assert "readable" in cluster.underlay.seen()
     a, b, outside, group = Host.of(cluster.a), Host.of(cluster.b), Host.outside(cluster.lab), new_group()
@@ -333,7 +339,7 @@ def test_a_flowtable_bypasses_neither_policies_nor_flow_export_nor_the_guard(
         config = lab.directory.node("node-1").agent_config
         encrypting = {"trafficEncapMode": "encap", "trafficEncryptionMode": "wireGuard"}
         config.write_text(yamlwriting.dump(yaml.safe_load(config.read_text()) | encrypting))
-        until(lambda: accelerated.is_offloaded(cluster, stream))
+        wait_until(lambda: accelerated.is_offloaded(cluster, stream), timeout=PATIENCE)
         agent = [command("antrea-agent"), "--config", str(config), "--log_dir", str(tmp_path)]
         assert "set podCIDRs" in lab.run_on_node("node-1", agent, PATIENCE, check=False).stderr
         assert not accelerated.has_flowtable(cluster, "node-1")

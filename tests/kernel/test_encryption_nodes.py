@@ -6,8 +6,9 @@ import pytest
 
 from agent.features.encryption.ipsec.ports import port_name
 from tests.kernel import encrypted
-from tests.kernel.encrypted import reaches, talking, until
+from tests.kernel.encrypted import reaches, talking
 from tests.kernel.test_encryption import carries_whole_packets
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.kernel, pytest.mark.soak, pytest.mark.timeout(900)]
 
@@ -24,12 +25,12 @@ def test_a_node_comes_and_goes_over_ipv6(mode: str, kind: str) -> None:
         carries_whole_packets(cluster, kind)
         cluster.lab.add_node("node-3")
         (pod,) = cluster.pods(c="node-3")
-        until(lambda: reaches(cluster.a, pod.ips[0]))
+        wait_until(lambda: reaches(cluster.a, pod.ips[0]), timeout=180)
         cluster.reports("node-1", "encrypted with node-2, node-3")
         assert has_keys_for(cluster, "fd00:31::3") == (mode == "ipsec")
         cluster.lab.remove_node("node-3")
-        until(lambda: cluster.condition("node-1").endswith(": encrypted with node-2"))
-        until(lambda: not has_keys_for(cluster, "fd00:31::3"))
+        wait_until(lambda: cluster.condition("node-1").endswith(": encrypted with node-2"), timeout=180)
+        wait_until(lambda: not has_keys_for(cluster, "fd00:31::3"), timeout=180)
         assert has_keys_for(cluster, "fd00:31::2") == (mode == "ipsec")
         assert port_name("node-3") not in cluster.run("node-1", "ovs-vsctl list-ports br-int")
         assert "fd00:31::3" not in cluster.run("node-1", "wg show all endpoints")

@@ -14,7 +14,6 @@ from tests.agent.hostips.segment import (
     Ear,
     Segment,
     addresses_of,
-    eventually,
     ip,
     mac_of,
     neighbour,
@@ -25,6 +24,7 @@ from tests.agent.hostips.segment import (
 )
 from tests.agent.hostips.test_routes import routes_in, rules, way
 from tests.support.ovs import Namespace
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.kernel
 
@@ -69,7 +69,7 @@ async def test_addresses_of_a_vlan_are_on_a_sub_interface(hosts: tuple[Namespace
             assert mac_of(node, "antrea-ext.10") != mac_of(node)
             assert link(node, "antrea-egress0")["linkinfo"]["info_kind"] == "dummy"
             frames = [announcement(mac_of(node, "antrea-ext.10"), each.packed) for each in ips]
-            await eventually(lambda: [ear.count(frame) for frame in frames] == [3, 3, 3])
+            await eventually(lambda: [ear.count(frame) for frame in frames] == [3, 3, 3], in_thread=True)
         for address in (FIRST, SECOND, SIXTH):
             assert await reaches(router, address), address
 
@@ -91,13 +91,13 @@ async def test_packets_of_a_vlans_addresses_take_its_gateway(hosts: tuple[Namesp
         with Ear(router, "vlan10") as ear:
             node.run("ping", "-c", "1", "-W", "1", "-m", "1", "-I", FIRST, "8.8.8.8", check=False)
             addresses = ip(FIRST).packed + ip("8.8.8.8").packed
-            await eventually(lambda: any(frame[26:34] == addresses for frame in ear.listen()))
+            await eventually(lambda: any(frame[26:34] == addresses for frame in ear.listen()), in_thread=True)
 
         # With the link its routes go; whoever listens is told, and asks for them again.
         changed: list[int] = []
         host.on_change(lambda: changed.append(1))
         node.run("ip", "link", "del", "antrea-ext.10")
-        await eventually(lambda: changed and "antrea-ext.10" in on_links(node))
+        await eventually(lambda: changed and "antrea-ext.10" in on_links(node), in_thread=True)
         await routes.apply([LocalIP(ip(FIRST), 1, SUBNET)])
         assert way(node, "8.8.8.8", 1) == ("203.0.113.1", 101)
         assert rules(node) == {("0x1", "101")}
@@ -111,5 +111,7 @@ async def test_the_sub_interface_can_have_the_devices_mac_address(hosts: tuple[N
             await host.apply(wanted(FIRST, subnet=SUBNET))
             assert (mac_of(node, "antrea-ext.10") != mac_of(node)) == unique
             # The router knows no MAC address at first, and later the old one until the new one is announced.
-            await eventually(lambda: neighbour(router, FIRST) in (None, mac_of(node, "antrea-ext.10")))
+            await eventually(
+                lambda: neighbour(router, FIRST) in (None, mac_of(node, "antrea-ext.10")), in_thread=True
+            )
             assert await reaches(router, FIRST)

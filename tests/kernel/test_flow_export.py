@@ -27,6 +27,7 @@ from tests.e2e.test_flow_export import (  # noqa: F401
 )
 from tests.e2e.test_layer7 import World
 from tests.support.podnet import inside
+from tests.support.waiting import wait_until
 
 # ruff: noqa: F811
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
@@ -73,7 +74,7 @@ def test_a_packet_wakes_its_connection_and_is_counted_once(
             time.sleep(0.5)
             return all(map(asleep, clients))
 
-        shared.until(all_asleep)
+        wait_until(all_asleep, timeout=120)
         lab.kill("node-1/antrea-agent", "SIGSTOP")  # it would put them to sleep again
         try:
             for client in clients:
@@ -86,4 +87,4 @@ def test_a_packet_wakes_its_connection_and_is_counted_once(
             flows = collector.records("node-1", client.getsockname()[1])
             return [(flow.packet_total_count, flow.reverse_packet_total_count) for flow in flows]
 
-        shared.until(lambda: all(exported(client)[-1:] == [packets(client)] for client in clients))
+        wait_until(lambda: all(exported(client)[-1:] == [packets(client)] for client in clients), timeout=120)

@@ -18,13 +18,14 @@ import yaml
 
 from agent.core.nodepolicies.enforcement import remove_table
 from agent.net.model import Action, ServicePort
-from tests.agent.hostips.segment import Segment, addresses_of, eventually, node_config, wanted
+from tests.agent.hostips.segment import Segment, addresses_of, node_config, wanted
 from tests.agent.nodepolicies.test_packets import enforce, into, of
 from tests.agent.policies.support import Datapath
 from tests.kubernetes import binaries
 from tests.lab.api.process import LabApi
 from tests.support.ovs import Namespace
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(300)]
 
@@ -110,11 +111,17 @@ def reaches(node: Namespace, client: str) -> bool:
 
 
 async def test_one_agent_answers_for_the_address_and_policies_for_nodes_stop_clients(node: Namespace) -> None:
-    await eventually(lambda: "kube-ipvs0" in node.run("ip", "address", "show", "to", ADDRESS), STARTED)
+    await eventually(
+        lambda: "kube-ipvs0" in node.run("ip", "address", "show", "to", ADDRESS),
+        timeout=STARTED,
+        in_thread=True,
+    )
     assert not reaches(node, FRIEND), "no agent has taken the address"
     async with addresses_of(node, node_config(1)) as host:
         await host.apply(wanted(ADDRESS))
-        await eventually(lambda: reaches(node, FRIEND) and reaches(node, STRANGER), STARTED)
+        await eventually(
+            lambda: reaches(node, FRIEND) and reaches(node, STRANGER), timeout=STARTED, in_thread=True
+        )
 
         with inside(node.path):
             policies = of(Datapath())

@@ -10,7 +10,8 @@ from agent.features.multicluster.wireguard import DEVICE
 from client.resources import GATEWAYS
 from tests.e2e.multicluster import traffic
 from tests.e2e.multicluster.gateways import check_direct_path, check_translated_path
-from tests.e2e.multicluster.testbed import eventually, open_bed, running_clusterset
+from tests.e2e.multicluster.testbed import open_bed, running_clusterset
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(900)]
 
@@ -57,4 +58,4 @@ async def test_wireguard_encrypts_both_paths_and_fails_closed(tmp_path: Path) ->
                 return DEVICE not in await link("") and "multicluster" not in tables
 
             await bed.clients[1].delete(GATEWAYS.path("node-1", "kube-system"))
-            await eventually(removed, "the removal of the device and the table")
+            await eventually(removed, "the removal of the device and the table", timeout=90)

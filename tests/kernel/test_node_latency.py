@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from lab.handle import Lab
-from tests.controller.control_plane import eventually
 from tests.e2e.latencylab import RTT, mesh, monitoring
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 
@@ -19,6 +19,8 @@ async def test_a_delay_on_the_pod_network_is_measured(lab: Lab) -> None:
     lab.run_on_node("node-2", ["tc", "qdisc", "add", "dev", "antrea-gw0", "root", "netem", "delay", "50ms"])
     try:
         async with lab.client() as client, monitoring(client):
-            await eventually(delayed, "both addresses of node-2 show the delay", 120)
+            await eventually(
+                delayed, "both addresses of node-2 show the delay", timeout=120, ignoring=API_ERRORS
+            )
     finally:
         lab.run_on_node("node-2", ["tc", "qdisc", "delete", "dev", "antrea-gw0", "root"])

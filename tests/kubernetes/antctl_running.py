@@ -18,9 +18,10 @@ import yaml
 
 from antctl.commands.version import CONTROLLER_INFO
 from client.resources import CONTROLLER_INFOS, NODES
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes.cluster import Cluster
 from tests.support.patience import stretched
+from tests.support.waiting import API_ERRORS, eventually
 
 SCRIPTS = Path(sys.executable).parent
 
@@ -38,9 +39,11 @@ async def with_controller(cluster: Cluster, directory: Path) -> AsyncIterator[Co
     async with running(directory, cluster) as plane:
         await add_node(cluster, "n0")
         cluster.kubectl("apply", "-f", "-", input=POLICY)
-        await eventually(lambda: plane.json(CONTROLLER_INFO), "the groups are available")
+        await eventually(lambda: plane.json(CONTROLLER_INFO), "the groups are available", ignoring=API_ERRORS)
         await eventually(
-            lambda: plane.json(CONTROLLER_INFOS.path("antrea-controller")), "it says where it is"
+            lambda: plane.json(CONTROLLER_INFOS.path("antrea-controller")),
+            "it says where it is",
+            ignoring=API_ERRORS,
         )
         yield plane
 

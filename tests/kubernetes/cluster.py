@@ -17,7 +17,6 @@ import asyncio
 import json
 import os
 import subprocess
-import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -27,16 +26,14 @@ import msgspec
 
 from apiserver.certificates import KeyPair
 from client import kubeconfig
-from client.errors import ApiError, ConnectionFailed
 from client.resources import SERVICE_ACCOUNTS
 from client.rest import RestClient
 from lab.ports import reserve
 from tests.kubernetes import binaries
 from tests.kubernetes.keys import Keys
-from tests.support.patience import stretched
+from tests.support.waiting import API_ERRORS, eventually
 
 SERVER_NAMES = ("localhost", "127.0.0.1", "kubernetes", "kubernetes.default", "kubernetes.default.svc")
-PATIENCE = 60.0  # seconds for a process to get ready on a machine that is busy
 TOKEN_SECONDS = 30 * 86400  # the default of an hour would end long watch checks and benchmarks
 
 # What a cluster without nodes needs of the controller manager.
@@ -188,30 +185,18 @@ class Cluster:
         )  # fmt: skip
 
     async def _until_ready(self) -> None:
-        deadline = time.monotonic() + stretched(PATIENCE)
-        while True:
-            try:
-                await self.kube.get("/readyz", accept="*/*")
-                return
-            except (ApiError, ConnectionFailed) as error:
-                self._still_running()
-                if time.monotonic() > deadline:
-                    raise AssertionError(
-                        f"kube-apiserver is not ready: {error}\n{self.log('apiserver')[-3000:]}"
-                    ) from error
-            await asyncio.sleep(0.05)
+        await self._until_found("/readyz", accept="*/*")
 
-    async def _until_found(self, path: str) -> None:
-        deadline = time.monotonic() + stretched(PATIENCE)
-        while True:
+    async def _until_found(self, path: str, **options: str) -> None:
+        async def found() -> bool:
             try:
-                await self.kube.get(path)
-                return
-            except (ApiError, ConnectionFailed):
+                await self.kube.get(path, **options)
+            except API_ERRORS:
                 self._still_running()
-                if time.monotonic() > deadline:
-                    raise
-            await asyncio.sleep(0.05)
+                raise
+            return True
+
+        await eventually(found, lambda: f"GET {path}\n{self.log('apiserver')[-3000:]}", ignoring=API_ERRORS)
 
     def _still_running(self) -> None:
         for name, process in self.processes.items():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import io
 import os
 import subprocess
@@ -10,7 +9,6 @@ import sys
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, redirect_stderr, redirect_stdout
 from pathlib import Path
-from typing import Any
 
 import yaml
 
@@ -25,22 +23,10 @@ from lab.ports import reserve
 from tests.docs.pages import ROOT
 from tests.kubernetes.accounts import kubernetes_api
 from tests.kubernetes.cluster import Cluster, running
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/{}webhookconfigurations"
 SETTINGS = "--set enableStretchedNetworkPolicy=true --set podCIDRs=10.10.0.0/16"
-
-
-async def until(check: Any) -> Any:
-    """Call ``check`` until it raises no AssertionError, and return its result."""
-    deadline = asyncio.get_running_loop().time() + stretched(60)
-    while True:
-        try:
-            return check()
-        except AssertionError:
-            if asyncio.get_running_loop().time() > deadline:
-                raise
-        await asyncio.sleep(0.3)
 
 
 class Site:
@@ -85,7 +71,7 @@ class Site:
             result = self.send(caller, "POST", obj)
             assert result == "allowed", result
 
-        await until(attempt)
+        await eventually(attempt, equals=None, ignoring=AssertionError)
 
     async def create_admin(self, account: Object) -> None:
         """Create a ServiceAccount that only the webhooks restrict."""
@@ -104,7 +90,7 @@ class Site:
                 "allowed"
             ]
 
-        await until(is_authorized)
+        await eventually(is_authorized, equals=None, ignoring=AssertionError)
 
     async def start(self, role: str, namespace: str, program: Sequence[str] = ()) -> None:
         """Run a deployed controller on loopback, as its ServiceAccount. ``program`` replaces ours."""
@@ -140,7 +126,7 @@ class Site:
             result = self.send(None, "POST", probe, dryRun="All")
             assert result.startswith(("allowed", "412")), result + self.cluster.log(role)
 
-        await until(serves_webhooks)
+        await eventually(serves_webhooks, equals=None, ignoring=AssertionError)
 
     def _redirect_webhooks(self, namespace: str, port: int) -> None:
         service = f"/api/v1/namespaces/{namespace}/services/antrea-mc-webhook-service"

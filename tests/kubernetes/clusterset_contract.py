@@ -18,7 +18,8 @@ from apis.multicluster import names
 from client import resources
 from tests.docs.pages import ROOT
 from tests.kubernetes.accounts import account
-from tests.kubernetes.clusterset import Site, until
+from tests.kubernetes.clusterset import Site
+from tests.support.waiting import eventually
 
 DATA = ROOT / "tests/data/multicluster"
 HUB, EAST = names.LEADER_NAMESPACE, names.MEMBER_NAMESPACE
@@ -60,10 +61,12 @@ def west_exports(recorded: Object) -> Iterator[Object]:
 
 
 async def join_east(site: Site) -> None:
-    await until(lambda: site.mc(f"init --clusterset prod --clusterid hub -n {HUB}"))
+    await eventually(
+        lambda: site.mc(f"init --clusterset prod --clusterid hub -n {HUB}"), ignoring=AssertionError
+    )
     for obj in yaml.safe_load_all((DATA / "inputs.yaml").read_text()):
         await site.create(obj)
-    await until(lambda: site.mc(f"join -f {site.join_file('east')} --wait 5m"))
+    await eventually(lambda: site.mc(f"join -f {site.join_file('east')} --wait 5m"), ignoring=AssertionError)
 
 
 async def join_west(site: Site, recorded: Object) -> None:

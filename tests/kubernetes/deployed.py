@@ -18,7 +18,6 @@ import ssl
 import subprocess
 import sys
 import tarfile
-import time
 import urllib.error
 import urllib.request
 from contextlib import suppress
@@ -53,6 +52,7 @@ from tests.kubernetes.ordinary_pods import OrdinaryPods, cni
 from tests.kubernetes.packet_capture import capture
 from tests.support.fileserver import documented, file_server
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
 NODE, ADDRESS, POD_CIDR = "node-1", "10.88.0.1", "10.89.0.0/24"
@@ -236,29 +236,31 @@ class Scenario:
         self.kubelet = Kubelet(self.cluster, directory / "node", NODE, ADDRESS)
         self.result: dict[str, Any] = {}
 
-    async def eventually(self, check: Any, what: str) -> Any:
-        deadline = time.monotonic() + PATIENCE
-        last: object = None
-        while True:
+    async def expect(self, check: Any, what: str) -> Any:
+        """Return the first true result of ``check``. Fail with its log as soon as a container exits."""
+
+        def log(name: str) -> str:
+            return self.kubelet.log(*name.split("/"))
+
+        async def probe() -> Any:
+            result = None
             with suppress(ApiError):
-                last = await check()
-                if last:
-                    return last
-            for name, process in self.kubelet.processes.items():
-                if process.poll() is not None:
-                    log = self.kubelet.log(*name.split("/"))
-                    raise AssertionError(f"{name} ended with {process.returncode}:\n{log}")
-            if time.monotonic() > deadline:
-                logs = {name: self.kubelet.log(*name.split("/")) for name in self.kubelet.processes}
-                raise AssertionError(f"it is still not so that {what}: {last}\n{json.dumps(logs, indent=1)}")
-            await asyncio.sleep(0.1)
+                result = await check()
+            if not result:
+                for name, process in self.kubelet.processes.items():
+                    assert process.poll() is None, f"{name} ended with {process.returncode}:\n{log(name)}"
+            return result
+
+        return await eventually(
+            probe, lambda: "\n".join([what, *(f"{name}:\n{log(name)}" for name in self.kubelet.processes)])
+        )
 
     # -- the steps ---------------------------------------------------------------------------------------
     async def run(self) -> None:
         await self.cluster.start()
         await self.register_node()
         first = self.cluster.kubectl("apply", "-k", str(ROOT / "openapi" / "crds")).stdout
-        await self.eventually(self.old_tier, "a Tier of an older release is there")
+        await self.expect(self.old_tier, "a Tier of an older release is there")
         first += self.cluster.kubectl("apply", "-k", str(ROOT / "deploy")).stdout
         self.result["applied"] = [line for line in first.splitlines() if not line.endswith(" unchanged")]
         again = self.cluster.kubectl("apply", "-k", str(ROOT / "deploy")).stdout
@@ -327,7 +329,7 @@ class Scenario:
         async def made() -> Any:
             return (await self.cluster.get(path, **query))["items"]
 
-        pod = (await self.eventually(made, f"Kubernetes makes the Pod of {component}"))[0]
+        pod = (await self.expect(made, f"Kubernetes makes the Pod of {component}"))[0]
         for container in pod["spec"].get("initContainers", ()):
             # The kernel may have no openvswitch, and containernetworking-plugins is in the image only.
             container.setdefault("env", []).extend(
@@ -344,7 +346,7 @@ class Scenario:
                 [await asyncio.to_thread(self.kubelet.probe, main, k) for k in ("liveness", "readiness")]
             )
 
-        await self.eventually(ready, f"the probes of {component} succeed")
+        await self.expect(ready, f"the probes of {component} succeed")
         await self.kubelet.report_ready(pod)
         return dict(pod)
 
@@ -357,7 +359,7 @@ class Scenario:
         async def told() -> Any:
             return await self.cluster.get(CONTROLLER_INFOS.path(name))
 
-        info = await self.eventually(told, "the controller has reported itself")
+        info = await self.expect(told, "the controller has reported itself")
         self.result["controller info"] = {
             "pod": info["podRef"]["name"] == controller["metadata"]["name"], "node": info["nodeRef"]["name"],
         }  # fmt: skip
@@ -368,7 +370,7 @@ class Scenario:
             conditions = {c["type"]: c["status"] for c in info.get("agentConditions", ())}
             return info if conditions and set(conditions.values()) == {"True"} else None
 
-        info = await self.eventually(connected, "the agent has reported itself healthy and connected")
+        info = await self.expect(connected, "the agent has reported itself healthy and connected")
         self.result["agent info"] = {"subnets": info["nodeSubnets"], "node": info["nodeRef"]["name"]}
 
     async def announced(self) -> None:
@@ -379,7 +381,7 @@ class Scenario:
                 "annotations", {}
             )
 
-        await self.eventually(removed, "the agent takes back what an earlier one told its peers")
+        await self.expect(removed, "the agent takes back what an earlier one told its peers")
 
     async def enforced(self) -> None:
         """A Pod is attached by the plugin that the init container installed, and a policy applies to it."""
@@ -403,7 +405,7 @@ class Scenario:
             )  # fmt: skip
             return "reg1=" in flows  # its port; with FlowExporter, what is dropped goes by the agent
 
-        await self.eventually(dropped, "the policy isolates the Pod in Open vSwitch")
+        await self.expect(dropped, "the policy isolates the Pod in Open vSwitch")
 
     async def gated(self) -> None:
         """The agent's role is enough to decide about a new Pod while no controller is reachable."""
@@ -419,7 +421,7 @@ class Scenario:
                     return "a network policy selects it" in str(error)
                 return False
 
-            await self.eventually(waits, "the isolated Pod would wait for a controller")
+            await self.expect(waits, "the isolated Pod would wait for a controller")
 
     async def admitted(self) -> None:
         """Writes about which webhooks ask the cluster."""
@@ -448,7 +450,7 @@ class Scenario:
                 words = ("get", *names, "-o", "jsonpath={.status.conditions[0].status}")
                 return (await asyncio.to_thread(self.cluster.kubectl, *words)).stdout == "True"
 
-            await self.eventually(told, f"the {resource} have a status")
+            await self.expect(told, f"the {resource} have a status")
         self.cluster.kubectl("delete", "-f", "-", input=NATIVE + "---\n" + CLUSTERWIDE)
 
     async def given_addresses(self) -> None:
@@ -470,7 +472,7 @@ class Scenario:
             ]
             return found if all(found) and found[3] == "2" and " " in found[1] else None
 
-        self.result["addresses"] = await self.eventually(given, "addresses are given out")
+        self.result["addresses"] = await self.expect(given, "addresses are given out")
 
     async def reachable_at_the_node(self) -> None:
         """The Pod says so itself."""
@@ -480,7 +482,7 @@ class Scenario:
             metadata = (await self.cluster.get(PODS.path("web", "default")))["metadata"]
             return metadata.get("annotations", {}).get("nodeportlocal.antrea.io")
 
-        text = await self.eventually(said, "the Pod is reachable at its Node")
+        text = await self.expect(said, "the Pod is reachable at its Node")
         self.result["reachable at the node"] = json.loads(text)
 
     async def collected(self) -> None:
@@ -497,7 +499,7 @@ class Scenario:
                 conditions = {each["type"]: each["status"] for each in status.get("conditions", ())}
                 return conditions.get("Completed") == "True" and status
 
-            status = await self.eventually(completed, "the bundle has come")
+            status = await self.expect(completed, "the bundle has come")
         self.result["collected"] = [status["collectedNodes"], *os.listdir(directory)]
 
     async def older_agents(self) -> None:
@@ -525,7 +527,7 @@ class Scenario:
         async def reported() -> bool:
             return self.cluster.kubectl("get", "nodelatencystats", NODE, check=False).returncode == 0
 
-        await self.eventually(reported, "the agent has reported latencies")
+        await self.expect(reported, "the agent has reported latencies")
 
     async def gateway(self) -> None:
         gateway = {"apiVersion": "multicluster.crd.antrea.io/v1alpha1", "kind": "Gateway"}
@@ -535,7 +537,7 @@ class Scenario:
         async def reported() -> Any:
             return (await self.cluster.get(GATEWAYS.path(NODE, "kube-system")))["metadata"].get("annotations")
 
-        await self.eventually(reported, "the agent has reported on its Gateway")
+        await self.expect(reported, "the agent has reported on its Gateway")
 
     async def antctl(self) -> None:
         answer = self.cluster.kubectl("get", "networkpolicies.controlplane.antrea.io", "-o", "json").stdout
@@ -649,7 +651,7 @@ class Scenario:
         async def back() -> Any:
             return (await self.cluster.get(path))["data"]["ca.crt"]
 
-        before = await self.eventually(back, "the ConfigMap antrea-ca is back")
+        before = await self.expect(back, "the ConfigMap antrea-ca is back")
         for name, process in self.kubelet.processes.items():
             if name.startswith("antrea-controller"):
                 process.send_signal(signal.SIGHUP)
@@ -657,7 +659,7 @@ class Scenario:
         async def rotated() -> bool:
             return str((await self.cluster.get(path))["data"]["ca.crt"]) != before
 
-        await self.eventually(rotated, "SIGHUP has brought a new certificate")
+        await self.expect(rotated, "SIGHUP has brought a new certificate")
         self.result["secret"] = sorted(
             (await self.cluster.get(SECRETS.path("antrea-controller-tls", "kube-system")))["data"]
         )
@@ -673,7 +675,7 @@ class Scenario:
         async def gone() -> bool:
             return not (await self.cluster.get(AGENT_INFOS.path()))["items"]
 
-        await self.eventually(gone, "the AntreaAgentInfo of the Node is gone")
+        await self.expect(gone, "the AntreaAgentInfo of the Node is gone")
 
     def evidence(self) -> None:
         """What the audit log says of the accounts: refused requests, and everything that was asked."""

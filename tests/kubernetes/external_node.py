@@ -130,7 +130,7 @@ class Server:
         async def counted() -> Any:
             return (await self._cluster.get(STATISTICS))["trafficStats"].get("sessions")
 
-        await self._scenario.eventually(counted, "the server's connections are counted")
+        await self._scenario.expect(counted, "the server's connections are counted")
 
     async def _rename(self) -> None:
         """Its entity is changed, and then replaced."""
@@ -144,7 +144,7 @@ class Server:
                 found = await self._cluster.get(EXTERNAL_ENTITIES.path(), labelSelector="role=web")
                 return [each["metadata"]["name"] for each in found["items"]] == [name]
 
-            await self._scenario.eventually(followed, "the ExternalEntity follows")
+            await self._scenario.expect(followed, "the ExternalEntity follows")
         self._cluster.kubectl("delete", "annp", "db", "-n", "vm-ns")
 
 

@@ -65,8 +65,8 @@ async def aggregate(scenario: Scenario) -> None:
             found = await cluster.get("/apis/flow.antrea.io/v1alpha1/flows")
             return [each for each in found["items"] if each["sourceTransportPort"] == port]
 
-        await scenario.eventually(sent, "the aggregator takes a record")
-        return (await scenario.eventually(listed, "kube-apiserver lists it"))[0]
+        await scenario.expect(sent, "the aggregator takes a record")
+        return (await scenario.expect(listed, "kube-apiserver lists it"))[0]
 
     async def published() -> Any:
         return (await cluster.get(CONFIG_MAPS.path(CA_CONFIG_MAP, NAME)))["data"]
@@ -88,7 +88,7 @@ async def aggregate(scenario: Scenario) -> None:
         first = await published()
         await cluster.kube.patch(SECRETS.path(CA_SECRET, NAME), {"data": {"tls.crt": b"damaged"}})
         scenario.kubelet.processes[f"{pod['metadata']['name']}/{NAME}"].send_signal(signal.SIGHUP)
-        await scenario.eventually(replaced, "there is a new CA")
+        await scenario.expect(replaced, "there is a new CA")
         await arrives(2)
 
     await kubectl(
@@ -110,4 +110,4 @@ async def aggregate(scenario: Scenario) -> None:
     # No namespace controller runs here, so the test deletes the Service in its place.
     await kubectl(f"delete namespace {NAME} --wait=false")
     await kubectl(f"delete service {NAME} -n {NAME}")
-    await scenario.eventually(unregistered, "the controller deletes the aggregator's APIService")
+    await scenario.expect(unregistered, "the controller deletes the aggregator's APIService")

@@ -10,8 +10,9 @@ from typing import Any
 
 from client.errors import ApiError
 from client.rest import RestClient
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 DATA = Path(__file__).parents[1] / "data" / "kubectl"
 # What follows from those of Kubernetes, and from all.
@@ -46,7 +47,7 @@ async def create(kube: RestClient, document: Document) -> None:
         document = {**document, "spec": {**document["spec"], "serviceAccountName": "default"}}
         namespace = document["metadata"]["namespace"]
         account = f"/api/v1/namespaces/{namespace}/serviceaccounts/default"
-        await eventually(lambda: kube.get(account), f"{namespace} has an account")
+        await eventually(lambda: kube.get(account), f"{namespace} has an account", ignoring=API_ERRORS)
     try:
         await kube.create(path(document, collection=True), document)
     except ApiError as error:
@@ -90,7 +91,7 @@ async def filled(cluster: Cluster, directory: Path, native: bool = False) -> Asy
     """A controller behind the cluster's API, which has computed what follows from the inputs."""
     async with running(directory, cluster) as plane:
         await create_all(cluster.kube, native)
-        await eventually(lambda: computed(plane, native), "everything is computed")
+        await eventually(lambda: computed(plane, native), "everything is computed", ignoring=API_ERRORS)
         yield plane
 
 

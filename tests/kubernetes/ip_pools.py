@@ -27,7 +27,7 @@ async def allocate_from_pool(scenario: Scenario) -> None:
 
     await kube.create(IP_POOLS.path(), ip_pool("own", "10.88.2.2", 9, "10.88.2.1/24"))
     await kube.create(STATEFUL_SETS.path(namespace="default"), stateful_set("db", 2, {POOLS: "own"}))
-    await scenario.eventually(lambda: uses(2), "the StatefulSet has reservations")
+    await scenario.expect(lambda: uses(2), "the StatefulSet has reservations")
     async with RestClient(await kubeconfig.load(str(account))) as client, asyncio.TaskGroup() as tasks:
         allocator, owner = PoolAllocator(client, "node-1"), Owner("default", "web", "sandbox")
         ip = (await allocator.allocate("own", owner)).ip
@@ -38,10 +38,10 @@ async def allocate_from_pool(scenario: Scenario) -> None:
             return (ip.packed in ranges) == expected
 
         watch = tasks.create_task(ranges.reflector.run())
-        await scenario.eventually(lambda: known(True), "the agent knows the pool")
+        await scenario.expect(lambda: known(True), "the agent knows the pool")
         await allocator.release(owner)
         await kube.delete(STATEFUL_SETS.path("db", "default"))
-        await scenario.eventually(lambda: uses(0), "all addresses are released")
+        await scenario.expect(lambda: uses(0), "all addresses are released")
         await kube.delete(IP_POOLS.path("own"))
-        await scenario.eventually(lambda: known(False), "the agent sees the pool's deletion")
+        await scenario.expect(lambda: known(False), "the agent sees the pool's deletion")
         watch.cancel()

@@ -52,6 +52,6 @@ async def capture(scenario: Scenario) -> None:
             await cluster.kube.create(
                 PACKET_CAPTURES.path(), {**kind, "metadata": {"name": name}, "spec": spec}
             )
-        await scenario.eventually(finished, "the captures have ended")
+        await scenario.expect(finished, "the captures have ended")
     files = (await antctl.communicate())[0], (directory / "uploaded.pcapng").read_bytes()
     scenario.result["captured"] = [data.count(PAYLOAD) for data in files]

@@ -21,9 +21,10 @@ from apiserver.diagnostics import archive
 from apiserver.diagnostics.bundles import SupportBundles
 from apiserver.diagnostics.endpoint import SupportBundleEndpoint
 from client.resources import AGENT_INFOS, NODES
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.kubernetes.antctl_running import add_node, antctl, with_controller
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.kubernetes
 MODULE = pytest.mark.asyncio(loop_scope="module")
@@ -83,6 +84,7 @@ async def agents(
             await eventually(
                 lambda path=path, info=info: shared_cluster.kube.patch(path, info),
                 "the controller has made the object",
+                ignoring=API_ERRORS,
             )
         await shared_cluster.kube.patch(NODES.path("rack-b1"), {"metadata": {"labels": {"zone": "b"}}})
         yield

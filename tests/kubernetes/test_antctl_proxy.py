@@ -20,10 +20,11 @@ from apiserver.certificates import ServingTLS
 from apiserver.issuing import self_signed
 from client.resources import AGENT_INFOS
 from client.reviews import review_token
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.kubernetes import antctl_cases, inputs
 from tests.kubernetes.antctl_running import POLICY, add_node, antctl, proxying, with_controller
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.kubernetes
 MODULE = pytest.mark.asyncio(loop_scope="module")
@@ -88,7 +89,9 @@ async def test_requests_through_the_proxy_are_answered_as_recorded(
     for document in inputs.documents():
         if (document["kind"], document["metadata"]["name"]) in (("Namespace", "shop"), ("Pod", "front-1")):
             await inputs.create(shared_cluster.kube, document)
-    await eventually(lambda: plane.direct.get("/endpoint", FRONT, accept="*/*"), "the Pod is known")
+    await eventually(
+        lambda: plane.direct.get("/endpoint", FRONT, accept="*/*"), "the Pod is known", ignoring=API_ERRORS
+    )
     await plane.direct.get("/loglevel", {"level": "2"}, accept="*/*")
     (case,) = (case for case in antctl_cases.CASES if case["name"] == "proxy-run")
     async with proxying(kubeconfig=shared_cluster.kubeconfig) as session:
@@ -177,7 +180,9 @@ async def agent(plane: ControlPlane, shared_cluster: Cluster) -> AsyncIterator[A
         "apiCABundle": base64.b64encode(agent.pair.certificate).decode(),
     }
     patch = shared_cluster.kube.patch
-    await eventually(lambda: patch(AGENT_INFOS.path("n1"), info), "the controller has made the object")
+    await eventually(
+        lambda: patch(AGENT_INFOS.path("n1"), info), "the controller has made the object", ignoring=API_ERRORS
+    )
     yield agent
     agent.close()
 
@@ -271,7 +276,7 @@ async def eventually_refused(cluster: Cluster, refused: Any, path: Path) -> str:
         )  # fmt: skip
         return answer.stdout == "no\n"
 
-    await eventually(gone, "the permission is gone")
+    await eventually(gone, "the permission is gone", ignoring=API_ERRORS)
     return str(refused("n1", path))
 
 

@@ -22,11 +22,12 @@ from antctl.commands.version import CONTROLLER_INFO
 from client.errors import ApiError
 from client.resources import CONFIG_MAPS, CONTROLLER_INFOS, NODES
 from runtime.version import FULL
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes import antctl_cases as recorded
 from tests.kubernetes import inputs
 from tests.kubernetes.antctl_cases import Case
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -94,7 +95,9 @@ class World:
     async def fill(self) -> None:
         """The Kubernetes objects of the recorded cluster, and what follows from them."""
         await inputs.create_all(self.cluster.kube, native=True)
-        await eventually(lambda: inputs.computed(self.plane, native=True), "everything is computed")
+        await eventually(
+            lambda: inputs.computed(self.plane, native=True), "everything is computed", ignoring=API_ERRORS
+        )
         base = "/apis/controlplane.antrea.io/v1beta2"
         policies = (await self.plane.json(f"{base}/networkpolicies"))["items"]
         sources = [policy["sourceRef"] for policy in policies]
@@ -130,9 +133,11 @@ async def empty(shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFactor
         kube = shared_cluster.kube
         await add_node(kube)
         await set_config_map(kube, {"metadata": {"name": "antrea-config"}, "data": CONFIG_MAP})
-        await eventually(lambda: plane.json(CONTROLLER_INFO), "the groups are available")
+        await eventually(lambda: plane.json(CONTROLLER_INFO), "the groups are available", ignoring=API_ERRORS)
         await eventually(
-            lambda: plane.json(CONTROLLER_INFOS.path("antrea-controller")), "it says where it is"
+            lambda: plane.json(CONTROLLER_INFOS.path("antrea-controller")),
+            "it says where it is",
+            ignoring=API_ERRORS,
         )
         yield World(plane, shared_cluster, home)
 

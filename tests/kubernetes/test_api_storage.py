@@ -16,8 +16,8 @@ from antctl.commands import apistorage
 from client.endpoint import Endpoint
 from client.resources import ANTREA, CUSTOM_RESOURCE_DEFINITIONS, Resource
 from client.rest import RestClient
-from tests.controller.control_plane import eventually
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -50,7 +50,7 @@ async def upgraded(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> AsyncIt
     spec = {"group": ANTREA, "scope": "Namespaced", "names": names, "versions": versions("v1")}
     definition = {"metadata": {"name": SAMPLES.full_name}, "spec": spec}
     await cluster.kube.create(CUSTOM_RESOURCE_DEFINITIONS.path(), definition)
-    await eventually(lambda: cluster.get(SAMPLES.path()), "the kind is served")
+    await eventually(lambda: cluster.get(SAMPLES.path()), "the kind is served", ignoring=API_ERRORS)
     item = {"apiVersion": SAMPLES.api_version, "kind": "Sample", "spec": {"size": 2**60 + 1}}
     path = SAMPLES.path(namespace="default")
     await asyncio.gather(*(cluster.kube.create(path, item | {"metadata": {"name": name}}) for name in "abc"))
@@ -60,7 +60,7 @@ async def upgraded(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> AsyncIt
         await cluster.kube.patch(f"{path}/c", {})
         return (await stored(cluster))["c"] == "v2"
 
-    await eventually(switched, "kube-apiserver stores v2")
+    await eventually(switched, "kube-apiserver stores v2", ignoring=API_ERRORS)
     yield cluster
     cluster.kubectl("delete", "crd", SAMPLES.full_name)
 

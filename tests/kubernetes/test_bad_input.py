@@ -19,9 +19,10 @@ import pytest
 import pytest_asyncio
 from yarl import URL
 
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes import inputs
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
 
@@ -181,8 +182,8 @@ async def plane(
     shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFactory
 ) -> AsyncIterator[ControlPlane]:
     async with running(tmp_path_factory.mktemp("controller"), shared_cluster) as started:
-        await eventually(lambda: started.json(READ[1]), "the group is served")
-        await eventually(lambda: started.json(WRITTEN[1]), "the group is served")
+        await eventually(lambda: started.json(READ[1]), "the group is served", ignoring=API_ERRORS)
+        await eventually(lambda: started.json(WRITTEN[1]), "the group is served", ignoring=API_ERRORS)
         yield started
 
 

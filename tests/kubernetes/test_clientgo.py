@@ -22,10 +22,11 @@ from client.errors import ApiError
 from client.protobuf_listing import MessageSplitter
 from client.resources import PODS
 from client.rest import PROTOBUF
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.kubernetes import binaries, inputs
 from tests.kubernetes.clients import Line, Reflector, reflector
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -84,7 +85,9 @@ async def created(plane: ControlPlane, *documents: Line) -> AsyncIterator[None]:
         for document in documents:
             with suppress(ApiError):
                 await remove(plane, document)
-        await eventually(lambda: _is(lambda: _count(plane), inputs.POLICIES), "they are gone")
+        await eventually(
+            lambda: _is(lambda: _count(plane), inputs.POLICIES), "they are gone", ignoring=API_ERRORS
+        )
 
 
 async def listed(plane: ControlPlane, resource: str, form: str = "dynamic", **query: str) -> dict[str, Line]:
@@ -207,7 +210,7 @@ async def test_selectors_count_on_list_and_watch(plane: ControlPlane, streamed: 
         before = dict(on_one.cache)
         await label(plane, "front-1", "elsewhere")
         changed = await listed(plane, "appliedtogroups", fieldSelector="nodeName=node-1")
-        await eventually(lambda: _differs(plane, before), "the change is computed")
+        await eventually(lambda: _differs(plane, before), "the change is computed", ignoring=API_ERRORS)
         changed = await listed(plane, "appliedtogroups", fieldSelector="nodeName=node-1")
         await on_one.until(lambda: on_one.cache == changed, "the cache of node-1 equals the list")
         await label(plane, "front-1", "front")
@@ -301,7 +304,7 @@ async def check_compression(plane: ControlPlane) -> None:
         mine = [found for found in found.values() if found["sourceRef"]["name"].startswith("large-")]
         return sum(len(rule["from"].get("ipBlocks", ())) for found in mine for rule in found["rules"])
 
-    await eventually(lambda: _is(blocks, 3000), "the long policies are computed")
+    await eventually(lambda: _is(blocks, 3000), "the long policies are computed", ignoring=API_ERRORS)
     tls = ssl.create_default_context(cafile=str(plane.cluster.pki / "ca.crt"))
     await inputs.administrator(plane.kube, "compression")
     token = await plane.cluster.token("kube-system", "compression")
@@ -346,7 +349,11 @@ async def test_a_killed_controller_costs_nothing_but_time(
         await plane.kube.create(inputs.path(late, collection=True), late)
         try:
             await plane.start_controller()
-            await eventually(lambda: _is(lambda: _count(plane), inputs.POLICIES + 1), "it is served again")
+            await eventually(
+                lambda: _is(lambda: _count(plane), inputs.POLICIES + 1),
+                "it is served again",
+                ignoring=API_ERRORS,
+            )
             expected = await listed(plane, "networkpolicies", form)
             assert len(set(expected) ^ before) == 2
             await client.until(

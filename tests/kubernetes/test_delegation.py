@@ -24,8 +24,9 @@ from client.endpoint import Endpoint, bearer, no_headers, tls_context
 from client.errors import ApiError
 from client.resources import API_SERVICES, CONFIG_MAPS, CP_ADDRESS_GROUPS
 from client.rest import RestClient
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
 
@@ -63,7 +64,7 @@ async def plane(
             "wait", "apiservice", "v1beta2.controlplane.antrea.io", "--for=condition=Available",
             "--timeout=60s",
         )  # fmt: skip
-        await eventually(lambda: started.kube.get(GROUPS), "the groups are listed")
+        await eventually(lambda: started.kube.get(GROUPS), "the groups are listed", ignoring=API_ERRORS)
         yield started
 
 
@@ -261,12 +262,29 @@ async def test_new_front_proxies_and_client_authorities_are_believed_at_once(
     meanwhile = asyncio.create_task(others())
     await plane.kube.patch(EXTENSION, {"data": changed})
     patience = 5.0  # a poll would take up to a minute
-    await eventually(lambda: answers((200, ""), proxy, **AS_ADMIN), "the proxy is believed", patience)
-    await eventually(lambda: answers((200, ""), alice), "the client is believed", patience)
+    await eventually(
+        lambda: answers((200, ""), proxy, **AS_ADMIN),
+        "the proxy is believed",
+        timeout=patience,
+        ignoring=API_ERRORS,
+    )
+    await eventually(
+        lambda: answers((200, ""), alice), "the client is believed", timeout=patience, ignoring=API_ERRORS
+    )
     await plane.kube.patch(EXTENSION, {"data": was})
     anonymous = refused("system:anonymous")
-    await eventually(lambda: answers(anonymous, proxy, **AS_ADMIN), "the proxy is believed no more", patience)
-    await eventually(lambda: answers(anonymous, alice), "the client is believed no more", patience)
+    await eventually(
+        lambda: answers(anonymous, proxy, **AS_ADMIN),
+        "the proxy is believed no more",
+        timeout=patience,
+        ignoring=API_ERRORS,
+    )
+    await eventually(
+        lambda: answers(anonymous, alice),
+        "the client is believed no more",
+        timeout=patience,
+        ignoring=API_ERRORS,
+    )
     assert not meanwhile.done(), meanwhile.exception()
     meanwhile.cancel()
     assert asked

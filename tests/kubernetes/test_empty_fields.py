@@ -22,8 +22,8 @@ from tests.computation.manifests import namespace, pod
 from tests.computation.test_native_translation import cluster_policy, drop, tier
 from tests.computation.world import World
 from tests.controller.admission import end_to_end
-from tests.controller.control_plane import eventually
 from tests.controller.test_cluster_policies import DEFINITIONS, GATES
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
 
@@ -155,9 +155,11 @@ async def test_an_object_is_rejected_or_enforced(plane, resource, kind, home):
                 raise
             return error.message
 
-    schema = await eventually(published_schema, f"the schema of {kind} is published")
+    schema = await eventually(published_schema, f"the schema of {kind} is published", ignoring=API_ERRORS)
     head = {"apiVersion": resource.api_version, "kind": kind, "metadata": {"name": "default"}}
-    await eventually(lambda: admit({**head, "spec": example(schema, ())}), "the webhooks respond")
+    await eventually(
+        lambda: admit({**head, "spec": example(schema, ())}), "the webhooks respond", ignoring=API_ERRORS
+    )
     results, failures = {}, []
     for path in paths(schema):
         valid = {**head, "spec": example(schema, path)}

@@ -23,9 +23,10 @@ from client.rest import RestClient
 from lab import pods
 from lab.apply import apply_all
 from runtime.manifestfiles import parse
-from tests.controller.control_plane import eventually, running
+from tests.controller.control_plane import running
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.test_whatif import ACCOUNT
+from tests.support.waiting import API_ERRORS, eventually
 from tests.support.whatif import manifest, policy
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
@@ -103,10 +104,18 @@ async def team(shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFactory
             status = {"addresses": [{"type": "InternalIP", "address": f"172.16.0.{number}"}]}
             spec = {"podCIDR": f"10.10.{number}.0/24"}
             await kube.create(NODES.path(), {"metadata": metadata, "spec": spec, "status": status})
-            await eventually(partial(cluster.get, AGENT_INFOS.path(f"node-{number}")), "an AntreaAgentInfo")
+            await eventually(
+                partial(cluster.get, AGENT_INFOS.path(f"node-{number}")),
+                "an AntreaAgentInfo",
+                ignoring=API_ERRORS,
+            )
         for name in ("shop", "bank"):
             await apply_all(kube, parse(manifest("v1", "Namespace", name, "", ""), "test"))
-            await eventually(partial(cluster.get, SERVICE_ACCOUNTS.path("default", name)), "an account")
+            await eventually(
+                partial(cluster.get, SERVICE_ACCOUNTS.path("default", name)),
+                "an account",
+                ignoring=API_ERRORS,
+            )
         for key, ip in ADDRESSES.items():
             namespace, name = key.split("/")
             pod = pods.pod(key, {"app": name.partition("-")[0]}, node=f"node-{ip.split('.')[2]}")
@@ -130,7 +139,7 @@ async def team(shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFactory
             guarded = await review(config, "shop/client", "bank/secret-pod", 22)
             return balanced.get("pathCount") == 2 and "warnings" in balanced and "securityops" in str(guarded)
 
-        await eventually(is_computed, "the controller has seen all objects")
+        await eventually(is_computed, "the controller has seen all objects", ignoring=API_ERRORS)
         yield config
 
 

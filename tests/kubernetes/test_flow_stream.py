@@ -21,11 +21,11 @@ from lab.ports import reserve
 from tests.aggregator.records import whole
 from tests.aggregator.streamreader import reader
 from tests.aggregator.test_connections import CA, IDENTITY
-from tests.controller.control_plane import eventually
 from tests.deploy import helm
 from tests.kubernetes.accounts import account, namespace
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.flow_aggregator import MANIFESTS, NAME
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
 
@@ -68,7 +68,7 @@ async def test_a_reader_gets_only_the_flows_of_its_namespaces(
             async def team_gets(expected: list[int] | str) -> bool:
                 return await read(team, shop) == expected
 
-            await eventually(lambda: team_gets([1]), "the team reads its own flow")
+            await eventually(lambda: team_gets([1]), "the team reads its own flow", ignoring=API_ERRORS)
             assert await read(audit) == [1, 2]
             assert await read(team, shop, {"namespaces": ["bank"]}) == []
             assert await read("", shop) == await read("invalid", shop) == "UNAUTHENTICATED"
@@ -86,7 +86,9 @@ async def test_a_reader_gets_only_the_flows_of_its_namespaces(
             assert await read(audit) == [1, 2]
 
             cluster.kubectl("-n", "shop", "delete", "rolebinding", "team")
-            await eventually(lambda: team_gets("PERMISSION_DENIED"), "the role is revoked")
+            await eventually(
+                lambda: team_gets("PERMISSION_DENIED"), "the role is revoked", ignoring=API_ERRORS
+            )
             stream.take([whole(3)])
             for call in following:
                 with pytest.raises(grpc.RpcError, match="PERMISSION_DENIED"):
@@ -100,7 +102,7 @@ async def test_a_reader_gets_only_the_flows_of_its_namespaces(
             roles = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop/roles"
             await cluster.kube.create(roles, {"metadata": {"name": "own"}, "rules": rules})
             stream.take([whole(4, destination_pod_namespace="bank", destination_pod_name="secret")])
-            await eventually(lambda: team_gets([1, 3, 4]), "the team has its own role")
+            await eventually(lambda: team_gets([1, 3, 4]), "the team has its own role", ignoring=API_ERRORS)
             assert await read(audit, shop, {"pod_names": ["secret"]}) == [4]
             assert await read(team, shop, {"pod_names": ["secret"]}) == []
             assert "secret" not in str([each async for each in get_flows(team, shop)])

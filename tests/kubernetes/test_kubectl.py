@@ -15,10 +15,11 @@ import pytest
 import pytest_asyncio
 
 from controller.api.resources import NOT_COUNTED
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.kubernetes import binaries, inputs
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.commands import FRONT, POLICIES, REFUSED, SEEN, VERSIONED
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
 

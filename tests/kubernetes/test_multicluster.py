@@ -25,8 +25,9 @@ from computation.clusterset.exports import MAX_ENDPOINTS, MAX_PORTS, MAX_SUBSETS
 from lab.ports import reserve
 from tests.kubernetes import clusterset_contract as contract
 from tests.kubernetes.accounts import account
-from tests.kubernetes.clusterset import SETTINGS, Site, running_site, until
+from tests.kubernetes.clusterset import SETTINGS, Site, running_site
 from tests.kubernetes.clusterset_contract import EAST, HUB, announce, resource
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(900)]
 RECORDED = json.loads((contract.DATA / "upstream.json").read_text())
@@ -53,7 +54,7 @@ async def matches_recording(site: Site) -> None:
         found = contract.differences(RECORDED["joined"], contract.snapshot(site))
         assert not "\n".join(each for each in found if not re.match("|".join(EXTENSIONS), each))
 
-    await until(check)
+    await eventually(check, equals=None, ignoring=AssertionError)
 
 
 async def realize_policy(site: Site) -> None:
@@ -67,7 +68,7 @@ async def realize_policy(site: Site) -> None:
         site.kube.patch(path, {"status": status})
         site.mc(f"get resourceimport east-clusterinfo -n {HUB}")
 
-    await until(connected)
+    await eventually(connected, equals=None, ignoring=AssertionError)
     site.kube.patch(path, {"status": None})  # the recording has none
 
 
@@ -266,7 +267,7 @@ async def test_status_names_each_problem(site: Site) -> None:
         assert re.search("west +translated +10.97.0.0/16 +not probed", output)
 
     with created(site, export, resource("ResourceExport", "broken", spec=spec)):
-        await until(check)
+        await eventually(check, equals=None, ignoring=AssertionError)
 
 
 async def test_destroy_and_leave_keep_the_tokens_of_a_remaining_cluster_set(site: Site) -> None:
@@ -296,7 +297,7 @@ async def test_leaving_removes_what_upstream_removes_and_a_member_can_join_again
         assert sorted(contract.snapshot(site)) == RECORDED["left"]
 
     assert 'Secret "east" deleted' in site.mc("leave --clusterset prod")
-    await until(has_left)
+    await eventually(has_left, equals=None, ignoring=AssertionError)
     assert "Path to cluster west: translated" in site.mc(f"join -f {site.join_file('east')} --wait 5m")
     await realize_policy(site)
     await matches_recording(site)

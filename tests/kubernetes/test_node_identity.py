@@ -41,12 +41,13 @@ from controller.nodeidentity.feature import BINDINGS, POLICY
 from lab import apply
 from lab.bootstrap import IPSEC_ACCESS
 from tests.controller.admission import end_to_end
-from tests.controller.control_plane import PROJECT, ControlPlane, eventually
+from tests.controller.control_plane import PROJECT, ControlPlane
 from tests.docs.reader import Reader
 from tests.kubernetes import binaries
 from tests.kubernetes.accounts import ALLOWED, attempt, kubernetes_api, namespace
 from tests.kubernetes.cluster import Cluster
 from tests.support.ippools import ip_pool
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]
 
@@ -126,17 +127,21 @@ async def nodes(shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFactor
                 PODS.path(namespace="kube-system"), {"metadata": {"name": name}, "spec": spec}
             )
         await end_to_end.start(plane)
-        await eventually(plane.discovered, "kube-apiserver lists the controller's resources")
+        await eventually(
+            plane.discovered, "kube-apiserver lists the controller's resources", ignoring=API_ERRORS
+        )
         token = await shared_cluster.token("kube-system", "antrea-agent", pod="one")
         published = await eventually(
-            lambda: plane.json(CONFIG_MAPS.path("antrea-ca", "kube-system")), "the CA is published"
+            lambda: plane.json(CONFIG_MAPS.path("antrea-ca", "kube-system")),
+            "the CA is published",
+            ignoring=API_ERRORS,
         )
         made = Nodes(plane, shared_cluster, token, published["data"]["ca.crt"])
 
         async def enforced() -> bool:
             return REJECTED in await made.write("PATCH", NODES.path("two", "", "status"), annotated("a"))
 
-        await eventually(enforced, "kube-apiserver has loaded the policy")
+        await eventually(enforced, "kube-apiserver has loaded the policy", ignoring=API_ERRORS)
         yield made
 
 
@@ -257,7 +262,11 @@ async def test_an_agent_cannot_change_labels_addresses_or_other_annotations(node
 async def test_an_agent_writes_only_its_own_info_and_events(nodes: Nodes) -> None:
     for name, expected in (("one", ALLOWED), ("two", REJECTED)):
         path = AGENT_INFOS.path(name)
-        await eventually(lambda path=path: nodes.plane.json(path), "the controller has created the info")
+        await eventually(
+            lambda path=path: nodes.plane.json(path),
+            "the controller has created the info",
+            ignoring=API_ERRORS,
+        )
         assert expected in await nodes.write("PATCH", path, {"version": "v"})
         assert expected in await nodes.write("PATCH", AGENT_INFOS.path("one"), {"nodeRef": {"name": name}})
         for about, instance in (
@@ -289,7 +298,7 @@ async def test_an_agent_adds_only_its_own_traceflow_results(nodes: Nodes) -> Non
     async def started() -> bool:
         return bool((await nodes.plane.json(path)).get("status", {}).get("phase") == "Running")
 
-    await eventually(started, "the Traceflow runs")
+    await eventually(started, "the Traceflow runs", ignoring=API_ERRORS)
     own, other = (
         {"node": name, "observations": [{"component": "SpoofGuard", "action": "Forwarded"}]}
         for name in ("one", "two")
@@ -376,7 +385,7 @@ async def test_an_agent_changes_only_its_own_pool_allocations(nodes: Nodes) -> N
     webhooks = VALIDATING_WEBHOOKS.path("crdvalidator.antrea.io")
     await kube.patch(webhooks, without_webhook, "application/strategic-merge-patch+json")
     pool = ip_pool("pool", "10.9.0.1", 9, "10.9.255.254/16")
-    await eventually(lambda: kube.create(IP_POOLS.path(), pool), "the pool is created")
+    await eventually(lambda: kube.create(IP_POOLS.path(), pool), "the pool is created", ignoring=API_ERRORS)
     await kube.patch(path, status("two", "one"))
     for owners in (["two"], ["two", "one", "one"]):
         assert await nodes.write("PATCH", path, status(*owners)) == ALLOWED

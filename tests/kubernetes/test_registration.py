@@ -20,9 +20,10 @@ from client.resources import (
     CUSTOM_RESOURCE_DEFINITIONS,
     VALIDATING_WEBHOOKS,
 )
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.published import LABELS, webhook
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -102,7 +103,7 @@ async def bundle_of(plane: ControlPlane, path: str) -> list[str]:
 
 
 async def test_whatever_is_labelled_gets_the_ca_and_keeps_it(plane: ControlPlane) -> None:
-    published = await eventually(lambda: plane.json(CA), "the ConfigMap is there")
+    published = await eventually(lambda: plane.json(CA), "the ConfigMap is there", ignoring=API_ERRORS)
     bundle = base64.b64encode(published["data"]["ca.crt"].encode()).decode()
     labelled, foreign = VALIDATING_WEBHOOKS.path("labelled"), VALIDATING_WEBHOOKS.path("foreign")
     things = CUSTOM_RESOURCE_DEFINITIONS.path("things.example.com")
@@ -112,7 +113,7 @@ async def test_whatever_is_labelled_gets_the_ca_and_keeps_it(plane: ControlPlane
     async def complete() -> bool:
         return {path: await bundle_of(plane, path) for path in expected} == expected
 
-    await eventually(complete, "everything has the CA", SOON)
+    await eventually(complete, "everything has the CA", timeout=SOON, ignoring=API_ERRORS)
     assert await bundle_of(plane, foreign) == ["", ""]
 
     # Somebody empties them, and says something else in the same write.
@@ -122,14 +123,16 @@ async def test_whatever_is_labelled_gets_the_ca_and_keeps_it(plane: ControlPlane
     await plane.kube.patch(labelled, {**note, "webhooks": [{**hook, "timeoutSeconds": 7} for hook in hooks]})
     empty = {"webhook": {"clientConfig": {"caBundle": None}}}
     await plane.kube.patch(things, {**note, "spec": {"conversion": empty}})
-    await eventually(complete, "everything has the CA again", SOON)
+    await eventually(complete, "everything has the CA again", timeout=SOON, ignoring=API_ERRORS)
     for path in expected:
         assert (await plane.json(path))["metadata"]["annotations"]["note"] == "mine"
     assert (await plane.json(STATS))["spec"]["versionPriority"] == 77
     assert [hook["timeoutSeconds"] for hook in (await plane.json(labelled))["webhooks"]] == [7, 7]
 
     await plane.kube.delete(CA)
-    again = await eventually(lambda: plane.json(CA), "the ConfigMap is made again", SOON)
+    again = await eventually(
+        lambda: plane.json(CA), "the ConfigMap is made again", timeout=SOON, ignoring=API_ERRORS
+    )
     assert again["data"] == published["data"]
     assert again["metadata"]["labels"]["app"] == "antrea"
     await plane.kube.patch(CA, {"data": {"ca.crt": "nonsense", "other": "kept"}})
@@ -137,7 +140,7 @@ async def test_whatever_is_labelled_gets_the_ca_and_keeps_it(plane: ControlPlane
     async def mended() -> bool:
         return bool((await plane.json(CA))["data"] == {**published["data"], "other": "kept"})
 
-    await eventually(mended, "the ConfigMap is mended", SOON)
+    await eventually(mended, "the ConfigMap is mended", timeout=SOON, ignoring=API_ERRORS)
 
 
 async def test_a_missing_api_service_is_reported_and_not_made(plane: ControlPlane) -> None:
@@ -160,15 +163,22 @@ async def test_a_missing_api_service_is_reported_and_not_made(plane: ControlPlan
         return found if found["status"] == status else None
 
     assert await line() == "[+]apiservices ok"
-    assert await eventually(lambda: healthy("True"), "all is well") == {
+    assert await eventually(lambda: healthy("True"), "all is well", ignoring=API_ERRORS) == {
         "type": "ControllerHealthy",
         "status": "True",
     }
     was = await plane.json(STATS)
     await plane.kube.delete(STATS)
-    await eventually(lambda: says("[+]apiservices ok: missing"), "the API service is missed", SOON)
+    await eventually(
+        lambda: says("[+]apiservices ok: missing"),
+        "the API service is missed",
+        timeout=SOON,
+        ignoring=API_ERRORS,
+    )
     assert "APIService v1alpha1.stats.antrea.io;" in await line()
-    found = await eventually(lambda: healthy("False"), "the condition says so", SOON)
+    found = await eventually(
+        lambda: healthy("False"), "the condition says so", timeout=SOON, ignoring=API_ERRORS
+    )
     assert found["reason"] == "APIServiceMissing"
     assert "v1alpha1.stats.antrea.io" in found["message"]
 
@@ -184,6 +194,6 @@ async def test_a_missing_api_service_is_reported_and_not_made(plane: ControlPlan
     keep = {key: was["metadata"][key] for key in ("name", "labels")}
     spec = {key: value for key, value in was["spec"].items() if key != "caBundle"}
     await plane.create({"apiVersion": was["apiVersion"], "kind": was["kind"], "metadata": keep, "spec": spec})
-    await eventually(lambda: bundle_of(plane, STATS), "it has the CA", SOON)
-    await eventually(lambda: healthy("True"), "all is well again", SOON)
+    await eventually(lambda: bundle_of(plane, STATS), "it has the CA", timeout=SOON, ignoring=API_ERRORS)
+    await eventually(lambda: healthy("True"), "all is well again", timeout=SOON, ignoring=API_ERRORS)
     assert await line() == "[+]apiservices ok"

@@ -11,12 +11,12 @@ from apis.antrea.tiers import RESTRICTED_LABEL
 from apis.kubernetes.enforcement import ANNOTATION, AUDIT
 from client.resources import CLUSTER_POLICIES, POLICIES, TIERS
 from tests.controller.admission import end_to_end
-from tests.controller.control_plane import eventually
 from tests.docs.pages import code
 from tests.docs.reader import Reader
 from tests.kubernetes import binaries
 from tests.kubernetes.accounts import ALLOWED, account, attempt, kubernetes_api, namespace
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
 
@@ -50,7 +50,7 @@ async def test_a_restricted_tier_requires_the_verb_use(cluster: Cluster, tmp_pat
             async def check() -> bool:
                 return expected in await create(tier, space)
 
-            await eventually(check, f"a policy in {tier!r} gets {expected!r}")
+            await eventually(check, f"a policy in {tier!r} gets {expected!r}", ignoring=API_ERRORS)
 
         await becomes(ALLOWED, "emergency")
         await plane.create(policy("emergency", "shop", "early"), policy("application", "shop", "late"))

@@ -31,9 +31,10 @@ from client.resources import (
 from client.rest import RestClient
 from client.watch import watch
 from controller.certificates.rotation import contains, split
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.published import LABELS, webhook
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(400)]
 
@@ -53,9 +54,13 @@ async def plane(cluster: Cluster, tmp_path: Path) -> AsyncIterator[ControlPlane]
         cluster.kubectl(
             "wait", "apiservice", *OUR_API_SERVICES, "--for=condition=Available", "--timeout=60s",
         )  # fmt: skip
-        await eventually(lambda: started.kube.get(CP_ADDRESS_GROUPS.path()), "the groups are listed")
+        await eventually(
+            lambda: started.kube.get(CP_ADDRESS_GROUPS.path()), "the groups are listed", ignoring=API_ERRORS
+        )
         certificate = await served(started)
-        await eventually(lambda: everywhere(started, certificate), "the certificate is published")
+        await eventually(
+            lambda: everywhere(started, certificate), "the certificate is published", ignoring=API_ERRORS
+        )
         yield started
 
 
@@ -102,7 +107,7 @@ async def rotated(plane: ControlPlane, before: bytes) -> bytes:
             assert contains(bundle, [present]), f"{place} does not hold the certificate that is served"
         return present if present != before else None
 
-    return bytes(await eventually(other, "another certificate is served"))
+    return bytes(await eventually(other, "another certificate is served", ignoring=API_ERRORS))
 
 
 class Load:
@@ -178,7 +183,9 @@ async def load(plane: ControlPlane, cluster: Cluster) -> AsyncIterator[Load]:
 async def test_five_rotations_disturb_nobody(plane: ControlPlane, cluster: Cluster) -> None:
     await plane.create(webhook("labelled", LABELS))
     certificate = await served(plane)
-    await eventually(lambda: everywhere(plane, certificate), "the certificate is published everywhere")
+    await eventually(
+        lambda: everywhere(plane, certificate), "the certificate is published everywhere", ignoring=API_ERRORS
+    )
     async with load(plane, cluster) as users:
         for _ in range(5):
             plane.signal("controller", signal.SIGHUP)
@@ -199,7 +206,7 @@ async def test_a_controller_that_dies_in_the_middle_goes_on_where_it_was(
     async def prepared() -> bytes:
         return base64.b64decode((await plane.json(SECRET))["data"].get("next.crt", ""))
 
-    coming = bytes(await eventually(prepared, "the next certificate is in the Secret"))
+    coming = bytes(await eventually(prepared, "the next certificate is in the Secret", ignoring=API_ERRORS))
     await plane.kill("controller")
     assert await prepared() == coming
     await plane.start_controller()
@@ -219,10 +226,12 @@ async def test_two_replicas_share_one_certificate_and_rotate_as_one(cluster: Clu
             await plane.start_api()
         await first.bootstrap()
         await asyncio.gather(first.start_controller(), second.start_controller())
-        certificate = await eventually(lambda: same(first, second), "both serve one certificate")
+        certificate = await eventually(
+            lambda: same(first, second), "both serve one certificate", ignoring=API_ERRORS
+        )
         secret = base64.b64decode((await first.json(SECRET))["data"]["tls.crt"])
         assert split(secret)[0] == certificate
-        await eventually(lambda: everywhere(first, certificate), "it is published")
+        await eventually(lambda: everywhere(first, certificate), "it is published", ignoring=API_ERRORS)
 
         for plane in (first, second):  # at once: only one of them makes another certificate
             plane.signal("controller", signal.SIGHUP)
@@ -230,7 +239,7 @@ async def test_two_replicas_share_one_certificate_and_rotate_as_one(cluster: Clu
         assert await rotated(second, certificate) == following
 
         await first.kube.delete(SECRET)
-        back = await eventually(lambda: first.json(SECRET), "the Secret is back")
+        back = await eventually(lambda: first.json(SECRET), "the Secret is back", ignoring=API_ERRORS)
         assert split(base64.b64decode(back["data"]["tls.crt"]))[0] == following
     finally:
         await first.end()
@@ -251,6 +260,8 @@ async def test_a_certificate_that_somebody_else_puts_into_the_secret_is_adopted(
     encoded: dict[str, Any] = {key: base64.b64encode(value).decode() for key, value in data.items()}
     await plane.kube.patch(SECRET, {"data": encoded})
     assert await rotated(plane, before) == split(theirs.certificate)[0]
-    await eventually(lambda: plane.kube.get(CP_ADDRESS_GROUPS.path()), "aggregation trusts it")
+    await eventually(
+        lambda: plane.kube.get(CP_ADDRESS_GROUPS.path()), "aggregation trusts it", ignoring=API_ERRORS
+    )
     listed = cluster.kubectl("get", "addressgroups.controlplane.antrea.io", "-o", "json").stdout
     assert json.loads(listed)["items"] == []

@@ -17,8 +17,9 @@ from lab import pods
 from tests.agent.pipeline.nodes import NODE1, NODE2
 from tests.agent.traceflow.test_traces import CLIENT, WEB, Agent
 from tests.agent.traceflow.test_traces import running as following
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -63,12 +64,20 @@ async def test_a_trace_from_kubectl_to_kubectl(cluster: Cluster, tmp_path: Path)
                     found = (await cluster.get(TRACEFLOWS.path("live"))).get("status", {})
                     return found if all(name in found for name in names) else {}
 
-                tag = (await eventually(lambda: status("dataplaneTag"), "it runs"))["dataplaneTag"]
+                tag = (await eventually(lambda: status("dataplaneTag"), "it runs", ignoring=API_ERRORS))[
+                    "dataplaneTag"
+                ]
                 owner = f"traceflow/{tag}"
-                await eventually(lambda: near.switch.flows(owner) and far.switch.flows(owner), "agents look")
+                await eventually(
+                    lambda: near.switch.flows(owner) and far.switch.flows(owner),
+                    "agents look",
+                    ignoring=API_ERRORS,
+                )
                 near.show(NODE1.tunnel_ofport, CLIENT.ofport, tag=tag)
                 far.show(WEB.ofport, NODE2.tunnel_ofport, tag=tag)
-                ended = await eventually(lambda: status("reason", "results"), "it has ended")
+                ended = await eventually(
+                    lambda: status("reason", "results"), "it has ended", ignoring=API_ERRORS
+                )
     assert (ended["phase"], ended["reason"]) == ("Succeeded", "Delivered to Pod shop/web on Node up2")
     assert ended["capturedPacket"] == {
         "srcIP": "10.77.1.9",
@@ -97,9 +106,15 @@ async def team_traces_and_counts(cluster: Cluster, plane: ControlPlane) -> None:
         return done.stdout + done.stderr
 
     async with RestClient(await kubeconfig.load(str(config))) as team:
-        await eventually(lambda: team.get(LOCAL_TRACEFLOWS.path(namespace="shop")), "view is aggregated")
+        await eventually(
+            lambda: team.get(LOCAL_TRACEFLOWS.path(namespace="shop")),
+            "view is aggregated",
+            ignoring=API_ERRORS,
+        )
         statistics = "/apis/stats.antrea.io/v1alpha1/namespaces/{0}/networkpolicystats/of-{0}"
-        await eventually(lambda: team.get(statistics.format("shop")), "the policy is counted")
+        await eventually(
+            lambda: team.get(statistics.format("shop")), "the policy is counted", ignoring=API_ERRORS
+        )
         for path in statistics.format("bank"), LOCAL_TRACEFLOWS.path(namespace="bank"), TRACEFLOWS.path():
             with pytest.raises(ApiError, match="is forbidden"):
                 await team.get(path)

@@ -22,9 +22,10 @@ from controller.whatif import reviews
 from controller.whatif.scheduler import Scheduler
 from lab.apply import apply_all
 from runtime.manifestfiles import Document, parse
-from tests.controller.control_plane import ControlPlane, eventually, running
+from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes import binaries
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import API_ERRORS, eventually
 from tests.support.whatif import antrea_policy, connections, deployment, manifest, pod, policy
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
@@ -72,12 +73,16 @@ async def users(shared_cluster: Cluster, plane: ControlPlane) -> dict[str, Path]
     cluster = shared_cluster
     for name in ("shop", "bank"):
         await apply_all(cluster.kube, parse(manifest("v1", "Namespace", name, "", ""), "test"))
-        await eventually(partial(cluster.get, SERVICE_ACCOUNTS.path("default", name)), "a default account")
+        await eventually(
+            partial(cluster.get, SERVICE_ACCOUNTS.path("default", name)),
+            "a default account",
+            ignoring=API_ERRORS,
+        )
     accounts = "".join(ACCOUNT.replace("ROLE", role) for role in ("view", "edit"))
     cluster.kubectl("apply", "--validate=false", "-f", "-", input=OWN + OTHERS + accounts)
     configs = {role: await cluster.account(role, "shop") for role in ("view", "edit")}
     for role, config in configs.items():
-        await eventually(partial(post, config, {}), f"the role {role} is aggregated")
+        await eventually(partial(post, config, {}), f"the role {role} is aggregated", ignoring=API_ERRORS)
     return {**configs, "admin": cluster.kubeconfig}
 
 

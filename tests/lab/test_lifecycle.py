@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -23,6 +23,7 @@ from lab.nodes import netns
 from lab.probing import Prober
 from tests.support.lab import command, lab_of_checkout, running_lab
 from tests.support.patience import stretched
+from tests.support.waiting import eventually, wait_until
 
 pytestmark = pytest.mark.lab
 
@@ -35,13 +36,6 @@ def lab() -> Iterator[Lab]:
 
 def namespaces_of(lab: Lab) -> list[str]:
     return sorted(path.name for path in netns.DIRECTORY.iterdir() if path.name.startswith(f"{lab.name}-"))
-
-
-def until(condition: Callable[[], bool], timeout: float = 20.0) -> None:
-    deadline = time.monotonic() + timeout
-    while not condition():
-        assert time.monotonic() < deadline, "it did not come about in time"
-        time.sleep(0.02)
 
 
 def cli(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
@@ -75,9 +69,9 @@ async def test_pods_come_answer_and_go(lab: Lab) -> None:
         assert "allowed (as 172.31.0.1)" in cli("probe", "--name", lab.name, "life/a", "outside:80").stdout
         for pod in running:
             await applier_delete(client, pod.namespace, pod.name)
-        until(lambda: not [name for name in namespaces_of(lab) if "-pod-" in name])
+        wait_until(lambda: not [name for name in namespaces_of(lab) if "-pod-" in name])
         records = lab.directory.node("node-1").kubelet / "sandboxes"
-        until(lambda: not list(records.iterdir()))  # each goes when all that it stands for is gone
+        wait_until(lambda: not list(records.iterdir()))  # each goes when all that it stands for is gone
 
 
 async def applier_delete(client: object, namespace: str, name: str) -> None:
@@ -96,7 +90,7 @@ async def test_a_node_loses_its_power_and_gets_it_back(lab: Lab) -> None:
         assert {state for name, state in states.items() if name.startswith("node-1/")} == {"stopped"}
         cli("node", "power-on", "--name", lab.name, "node-1")
         asking = ("probe", "--name", lab.name, "life/power", "outside:80")
-        until(lambda: cli(*asking, check=False).returncode == 0, 60)
+        wait_until(lambda: cli(*asking, check=False).returncode == 0)
         await applier_delete(client, "life", "power")
 
 
@@ -139,11 +133,11 @@ async def test_a_pod_outlives_its_kubelet_and_is_restarted_when_it_dies(lab: Lab
         first = responder()
         assert first
         killed = lab.kill("node-1/kubelet")
-        until(lambda: lab.process("node-1/kubelet")["pid"] not in (None, killed))
+        wait_until(lambda: lab.process("node-1/kubelet")["pid"] not in (None, killed))
         await asyncio.sleep(1.0)
         assert responder() == first
         os.kill(first, signal.SIGKILL)
-        until(lambda: responder() not in (None, first))
+        wait_until(lambda: responder() not in (None, first))
         path = "/api/v1/namespaces/life/pods/tough"
 
         async def restarts() -> int:
@@ -173,7 +167,7 @@ async def test_a_node_stays_ready_while_its_agent_is_down(lab: Lab) -> None:
             assert await ready() == before
         finally:
             lab.start_process("node-1/antrea-agent")
-        await asyncio.to_thread(until, (lab.directory.node("node-1").run / "cni.sock").exists)
+        await eventually((lab.directory.node("node-1").run / "cni.sock").exists, in_thread=True)
 
 
 def test_a_second_supervisor_is_refused_and_disturbs_nothing(lab: Lab) -> None:
@@ -202,7 +196,7 @@ def test_everything_that_dies_comes_back(lab: Lab) -> None:
     }
     for name in names:
         killed = lab.kill(name)
-        until(lambda name=name, killed=killed: lab.process(name)["pid"] not in (None, killed))  # type: ignore[misc]
+        wait_until(lambda name=name, killed=killed: lab.process(name)["pid"] not in (None, killed))  # type: ignore[misc]
     assert cli("status", "--name", lab.name).stdout.count("SIGKILL") == len(names)
 
 
@@ -219,7 +213,7 @@ def test_a_process_of_another_installation_takes_its_place(lab: Lab, tmp_path: P
         return bool(pid) and b"ANOTHER=version" in Path(f"/proc/{pid}/environ").read_bytes()
 
     cli(*restart, str(tmp_path))
-    until(is_other)
+    wait_until(is_other)
     assert "is not executable: name a virtual environment" in cli(*restart, "/nowhere", check=False).stderr
     cli(*restart, str(own.parents[1]))
     assert not is_other()
@@ -317,7 +311,7 @@ def test_what_a_killed_supervisor_leaves_is_removed() -> None:
     with running_lab("end", nodes=1) as lab:
         token = lab.directory.facts().token
         os.kill(lab.status()["pid"], signal.SIGKILL)
-        until(lambda: not lab_answers(lab))
+        wait_until(lambda: not lab_answers(lab))
         assert len(list(processes.of_lab(token))) > 4
         assert "supervisor does not run" in cli("status", "--name", lab.name, check=False).stderr
         said = cli("down", "--name", lab.name).stderr
@@ -337,7 +331,7 @@ def test_up_after_a_crash_clears_first() -> None:
     with running_lab("end", nodes=1) as lab:
         first = lab.directory.facts().token
         os.kill(lab.status()["pid"], signal.SIGKILL)
-        until(lambda: not lab_answers(lab))
+        wait_until(lambda: not lab_answers(lab))
         said: list[str] = []
         lab.up(1, say=said.append)
         assert "supervisor is gone" in said[0]
@@ -351,7 +345,7 @@ def test_a_supervisor_that_is_killed_while_it_comes_up_leaves_nothing(seconds: f
     argv = [command("antrea-lab"), "up", "--name", lab.name, "--nodes", "2"]
     starting = subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
-        until(lambda: lab.directory.exists)
+        wait_until(lambda: lab.directory.exists)
         token = lab.directory.facts().token
         time.sleep(seconds)
         for process in processes.of_lab(token):

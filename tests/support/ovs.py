@@ -12,14 +12,16 @@ import itertools
 import os
 import signal
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from types import TracebackType
 
+from tests.support.waiting import wait_until
+
 SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
 PATIENCE = 60.0  # timeout in seconds for daemon startup and commands
+COMMAND_ERRORS = (AssertionError, subprocess.TimeoutExpired)
 
 _numbers = itertools.count(1)
 
@@ -112,15 +114,19 @@ class OpenVSwitch:
             f"--remote=punix:{self.db_socket}",
             f"--unixctl={self.run_dir / 'ovsdb-server.ctl'}",
         )
-        self._await(
-            lambda: run("ovs-vsctl", f"--db=unix:{self.db_socket}", "--no-wait", "--timeout=1", "show")
+        wait_until(
+            lambda: (
+                run("ovs-vsctl", f"--db=unix:{self.db_socket}", "--no-wait", "--timeout=1", "show")
+                is not None
+            ),
+            ignoring=COMMAND_ERRORS,
         )
 
     def start_vswitchd(self) -> None:
         self._vswitchd = self._start(
             "ovs-vswitchd", f"unix:{self.db_socket}", f"--unixctl={self.vswitchd_control}", "--pidfile"
         )
-        self._await(lambda: self.appctl("version"))
+        wait_until(lambda: self.appctl("version"), ignoring=COMMAND_ERRORS)
         # vswitchd responds before its bridges exist. ovs-vsctl waits for this change, applied after them.
         self.vsctl("set", "Open_vSwitch", ".", f"external_ids:started={self._vswitchd.pid}")
 
@@ -177,15 +183,3 @@ class OpenVSwitch:
         if process is not None:
             process.send_signal(signal.SIGKILL)
             process.wait()
-
-    @staticmethod
-    def _await(attempt: object) -> None:
-        deadline = time.monotonic() + PATIENCE
-        while True:
-            try:
-                attempt()  # type: ignore[operator]
-                return
-            except (AssertionError, subprocess.TimeoutExpired):
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.02)

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable
-
 import msgspec
 
 from client.resources import LEASES
@@ -35,12 +32,3 @@ def listens_to(lab: Lab, node: str) -> set[str]:
     command = ["ss", "-Htn", "state", "established", f"dport = :{CONTROLLER_PORT}"]
     lines = lab.run_on_node(node, command).stdout.splitlines()
     return {PROCESSES[line.split()[-1].rpartition(":")[0]] for line in lines}
-
-
-def wait(condition: Callable[[], object], what: str, patience: float = 30.0) -> float:
-    """Wait until ``condition`` is true and return the elapsed seconds."""
-    began = time.monotonic()
-    while not condition():
-        assert time.monotonic() < began + patience, f"after {patience:g} s it is still not so that {what}"
-        time.sleep(0.005)
-    return time.monotonic() - began

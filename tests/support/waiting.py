@@ -9,11 +9,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from client.errors import ApiError, ConnectionFailed
 from tests.support.patience import stretched
 
 TIMEOUT = 60.0
 MIN_INTERVAL, MAX_INTERVAL = 0.005, 0.3
 ANY_TRUE_VALUE = object()
+API_ERRORS = (ApiError, ConnectionFailed)  # for ``ignoring``, while a server or an object may be missing
 
 Description = str | Callable[[], object]
 Errors = type[Exception] | tuple[type[Exception], ...]
@@ -59,8 +61,12 @@ async def eventually(
     timeout: float = TIMEOUT,
     interval: float | None = None,
     ignoring: Errors = (),
+    in_thread: bool = False,
 ) -> Any:
-    """Like ``wait_until``, on the event loop's clock. If ``probe`` returns a coroutine, it is awaited."""
+    """Like ``wait_until``, on the event loop's clock. If ``probe`` returns a coroutine, it is awaited.
+
+    Set ``in_thread`` for a blocking probe, so that the event loop keeps running.
+    """
     __tracebackhide__ = True
     wait = _Wait(what, equals, timeout, interval)
     clock = asyncio.get_running_loop().time
@@ -68,7 +74,7 @@ async def eventually(
     while True:
         elapsed = clock() - began
         try:
-            last = probe()
+            last = await asyncio.to_thread(probe) if in_thread else probe()
             if inspect.iscoroutine(last):
                 last = await last
         except ignoring as error:

@@ -10,7 +10,8 @@ from collections import Counter
 from contextlib import AsyncExitStack
 
 from tests.controller import objects
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 from tests.watchcheck.model import KINDS, NAMESPACES, NODES, Model, Violation
 from tests.watchcheck.watchers import RESOURCES, Watcher, value_of
 from tests.watchcheck.workload import Barrier, Workload
@@ -75,7 +76,10 @@ class Checker:
 
         for replica in self._serving:
             await eventually(
-                lambda replica=replica: lists_the_model(replica), "lists equal the model", PATIENCE
+                lambda replica=replica: lists_the_model(replica),
+                "lists equal the model",
+                timeout=PATIENCE,
+                ignoring=API_ERRORS,
             )
 
     async def _disturb_watchers(self):
@@ -106,7 +110,10 @@ class Checker:
 
         for watcher in self.watchers:
             await eventually(
-                lambda watcher=watcher: is_current(watcher), f"{watcher} has all events", PATIENCE
+                lambda watcher=watcher: is_current(watcher),
+                f"{watcher} has all events",
+                timeout=PATIENCE,
+                ignoring=API_ERRORS,
             )
             expected = {
                 key: value

@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 from agent.core.cni import conflist
+from tests.support.waiting import eventually
 
 
 class Node:
@@ -20,12 +21,10 @@ class Node:
         self.looks += 1
         return self.problem
 
-    async def until(self, condition):
-        """An agent runs that long."""
-        async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
+    async def run_agent_until(self, condition):
+        async with asyncio.TaskGroup() as tasks:
             agent = tasks.create_task(conflist.publish_while_well(self.staged, self.published, self.look))
-            while not condition():
-                await asyncio.sleep(0.001)
+            await eventually(condition, interval=0.001)
             agent.cancel()
 
 
@@ -36,19 +35,21 @@ def node(tmp_path, monkeypatch):
 
 
 async def test_it_comes_when_the_problem_is_gone(node):
-    await node.until(lambda: node.looks > 5)
+    await node.run_agent_until(lambda: node.looks > 5)
     assert not node.published.exists()
     node.problem = None
-    await node.until(node.published.exists)
+    await node.run_agent_until(node.published.exists)
     assert (node.published.read_text(), node.published.stat().st_mode & 0o777) == ("{}", 0o600)
 
 
 async def test_it_outlasts_a_short_problem_and_goes_with_a_long_one(node, monkeypatch, caplog):
     node.published.write_text("{}")
-    await node.until(lambda: node.looks > 5)
+    await node.run_agent_until(lambda: node.looks > 5)
     assert node.published.exists()
     monkeypatch.setattr(conflist, "GRACE", 0.01)
-    await node.until(lambda: "not ready until packets can reach other nodes: eth0 is gone" in caplog.text)
+    await node.run_agent_until(
+        lambda: "not ready until packets can reach other nodes: eth0 is gone" in caplog.text
+    )
     assert not node.published.exists()
 
 
@@ -60,7 +61,7 @@ async def test_it_comes_back_when_it_is_removed(node):
             removed.append(node.published.unlink())
         return len(removed) == 2
 
-    await node.until(removed_twice)
+    await node.run_agent_until(removed_twice)
 
 
 async def test_a_write_that_fails_leaves_nothing_behind(node, tmp_path):

@@ -11,8 +11,7 @@ import signal
 import socket
 import subprocess
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -26,6 +25,7 @@ from agent.core.cni.server import SERVICE
 from tests.support.forked import MINI_AGENT, Forked
 from tests.support.ovs import Namespace, OpenVSwitch, run, unique
 from tests.support.patience import end_within, stretched
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.lab
 
@@ -353,7 +353,7 @@ def test_policy_comes_before_traffic(node: Node) -> None:
     with ThreadPoolExecutor(1) as executor:
         adding = executor.submit(node.add, "web-0")
         name = host_interface_name("web-0", node.container("web-0"))
-        await_true(
+        wait_until(
             lambda: (
                 name in node.ports() and node.ovs.vsctl("get", "interface", name, "ofport").strip() != "[]"
             )
@@ -407,19 +407,12 @@ def test_sigterm_ends_the_agent_with_a_request_under_way(node: Node) -> None:
     node.start_agent("--gate", "30")
     with ThreadPoolExecutor(1) as executor:
         adding = executor.submit(node.cni, "ADD", "web-0")
-        await_true(lambda: node.ports())
+        wait_until(lambda: node.ports())
         assert node.agent is not None
         node.agent.terminate()
         end_within(node.agent, 5)
         status, error = adding.result(10)
     assert (status, error["code"]) == (1, 11)
-
-
-def await_true(condition: Callable[[], Any]) -> None:
-    deadline = time.monotonic() + 10
-    while not condition():
-        assert time.monotonic() < deadline, "it did not come about within 10 s"
-        time.sleep(0.02)
 
 
 ADD_STEPS = ["allocate", "create_pair", "configure", "add_pod_port", "add", "install_pod", "commit"]

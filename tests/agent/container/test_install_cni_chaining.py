@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from agent.container.install_cni_chaining import Chaining, chain
+from tests.support.waiting import wait_until
 
 ROOT = Path(__file__).parents[3]
 PTP = {"type": "ptp", "ipam": {"type": "host-local"}}
@@ -88,18 +87,11 @@ def test_the_copy_is_repaired_until_the_end(tmp_path: Path) -> None:
     ]
     process = subprocess.Popen(command, cwd=ROOT, stderr=subprocess.DEVNULL)
     try:
-        until(lambda: copy.exists() and json.loads(copy.read_text())["plugins"] == [PTP, ANTREA])
+        wait_until(lambda: copy.exists() and json.loads(copy.read_text())["plugins"] == [PTP, ANTREA])
         primary.write_text(json.dumps({"plugins": [PTP, {"type": "bandwidth"}]}))  # an update of theirs
-        until(lambda: len(json.loads(copy.read_text())["plugins"]) == 3)
+        wait_until(lambda: len(json.loads(copy.read_text())["plugins"]) == 3)
         copy.unlink()
-        until(copy.exists)
+        wait_until(copy.exists)
     finally:
         process.terminate()
         assert process.wait(10) == 0
-
-
-def until(holds: Callable[[], bool], timeout: float = 20.0) -> None:
-    deadline = time.monotonic() + timeout
-    while not holds():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)

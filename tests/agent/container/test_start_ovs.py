@@ -7,12 +7,13 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support.patience import stretched
+from tests.support.waiting import wait_until
 
 ROOT = Path(__file__).parents[3]
 pytestmark = pytest.mark.lab
@@ -32,7 +33,7 @@ class Container:
             ],
             cwd=ROOT,
         )  # fmt: skip
-        eventually(self.alive, "both daemons answer")
+        wait_until(self.alive, "both daemons answer", timeout=30)
 
     def alive(self) -> bool:
         return self.probe().returncode == 0
@@ -69,13 +70,6 @@ class Container:
         return time.monotonic() - began
 
 
-def eventually(check: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + 30
-    while not check():
-        assert time.monotonic() < deadline, f"it is still not so that {what}"
-        time.sleep(0.05)
-
-
 @pytest.fixture
 def container(tmp_path: Path) -> Iterator[Container]:
     made = Container(tmp_path)
@@ -91,8 +85,10 @@ def test_daemons_that_are_killed_come_back_and_wait_for_the_flows(container: Con
     for daemon in ("ovs-vswitchd", "ovsdb-server"):
         killed = container.pid(daemon)
         os.kill(killed, signal.SIGKILL)
-        eventually(
-            lambda d=daemon, k=killed: container.alive() and container.pid(d) != k, f"{daemon} is back"
+        wait_until(
+            lambda d=daemon, k=killed: container.alive() and container.pid(d) != k,
+            f"{daemon} is back",
+            timeout=30,
         )
     assert container.get("other_config:flow-restore-wait") == '"true"'
 
@@ -107,7 +103,9 @@ def test_a_daemon_that_hangs_is_not_alive(container: Container) -> None:
 
 def test_the_switch_keeps_its_identity_and_ends_in_order(container: Container) -> None:
     container.start()
-    eventually(lambda: bool(container.get("external_ids:system-id")), "the switch has an identity")
+    wait_until(
+        lambda: bool(container.get("external_ids:system-id")), "the switch has an identity", timeout=30
+    )
     first = container.get("external_ids:system-id")
     assert len(first.strip('"')) == 36
     daemons = [container.pid(name) for name in ("ovs-vswitchd", "ovsdb-server")]
@@ -116,7 +114,9 @@ def test_the_switch_keeps_its_identity_and_ends_in_order(container: Container) -
     assert "ovsdb-server does not answer" in container.probe().stderr
 
     container.start()
-    eventually(lambda: bool(container.get("external_ids:system-id")), "the switch has an identity")
+    wait_until(
+        lambda: bool(container.get("external_ids:system-id")), "the switch has an identity", timeout=30
+    )
     assert container.get("external_ids:system-id") == first
 
 
@@ -135,7 +135,7 @@ def test_the_next_container_waits_for_the_last_one_and_goes_on_at_once(tmp_path:
     try:
         following.start()  # returns, since the daemons of the last one answer
         last.stop()
-        eventually(following.alive, "the next one runs them")
+        wait_until(following.alive, "the next one runs them", timeout=30)
     finally:
         for container in (last, following):
             if container.process is not None:
@@ -147,4 +147,4 @@ def test_who_does_not_wait_for_turns_gets_the_node(container: Container) -> None
     container.start()
     served = container.pid("ovsdb-server")
     (container.run / "db.sock").unlink()
-    eventually(lambda: not Path(f"/proc/{served}").exists(), "the database is free")
+    wait_until(lambda: not Path(f"/proc/{served}").exists(), "the database is free", timeout=30)

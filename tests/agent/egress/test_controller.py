@@ -15,6 +15,7 @@ from agent.core.nodes.objects import EGRESS_LIMIT_ANNOTATION, REFUSED_ANNOTATION
 from agent.features.egress import unassignable_ips
 from agent.features.egress.model import Bandwidth, Subnet
 from tests.agent.egress.world import LOST, NAMES, OWN, World
+from tests.support.waiting import eventually
 
 POOLED = {"egressIP": "1.1.1.1", "externalIPPool": "pool"}  # node1 has it, else node2
 EVERYWHERE = {"node1": "pod1", "node2": "pod2", "node3": "pod3"}
@@ -487,12 +488,6 @@ async def test_a_failed_pass_does_not_cost_the_announcement_against_a_rival() ->
 # The task.
 
 
-async def until(condition: Any) -> None:
-    async with asyncio.timeout(60):
-        while not condition():
-            await asyncio.sleep(0.01)
-
-
 async def test_nothing_is_touched_before_everything_is_known_and_gossip_has_joined() -> None:
     world = World(joining=30.0)
     controller, host = world.controllers["node1"], world.hosts["node1"]
@@ -523,7 +518,7 @@ async def test_nothing_is_touched_before_everything_is_known_and_gossip_has_join
         assert host.steps == []
         host.own = own  # HostAddresses has looked at the kernel
         host.listeners[0]()
-        await until(controller.synced.is_set)
+        await eventually(controller.synced.is_set)
         assert host.steps
     finally:
         task.cancel()
@@ -569,7 +564,7 @@ async def test_who_stays_alone_begins_all_the_same_and_a_failure_is_repaired() -
     controller, host = world.controllers["node1"], world.hosts["node1"]
     task = asyncio.create_task(controller.run())
     try:
-        await until(controller.synced.is_set)
+        await eventually(controller.synced.is_set)
         host.broken = True
         await world.egress("e", POOLED, node1="pod1")
         assert not await controller.caught_up(0.05)

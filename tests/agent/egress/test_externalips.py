@@ -31,7 +31,7 @@ from runtime.tasks import Supervisor
 from tests.agent.egress.world import Adapter, Addresses, Flows, Gossip, World
 from tests.agent.pipeline.nodes import NODE1
 from tests.lab.api.process import LabApi
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 ROOT = Path(__file__).parents[3]
 MANIFESTS = (ROOT / "openapi" / "crds", ROOT / "deploy" / "base" / "access-agent.yaml")
@@ -138,12 +138,6 @@ class Agent:
     nodes: NodeController
     supervisor: Supervisor = field(default_factory=Supervisor)
 
-    async def until(self, condition: Any) -> Any:
-        async with asyncio.timeout(stretched(15)):
-            while not (value := await asyncio.to_thread(condition)):
-                await asyncio.sleep(0.02)
-        return value
-
     def egress(self, name: str) -> dict[str, Any]:
         return self.api.get(EGRESSES.path(name)).json
 
@@ -203,7 +197,11 @@ async def test_only_the_agent_of_a_drained_node_says_goodbye(agent: Agent, cordo
         return list((agent.nodes.known or {}).values())
 
     agent.api.merge(NODES.path("node1"), {"spec": {"unschedulable": cordoned}})
-    await agent.until(lambda: [node.cordoned for node in known() if node.name == "node1"] == [cordoned])
+    await eventually(
+        lambda: [node.cordoned for node in known() if node.name == "node1"] == [cordoned],
+        timeout=15,
+        in_thread=True,
+    )
     await agent.supervisor.close()
     assert agent.gossip.left is cordoned
 
@@ -211,9 +209,9 @@ async def test_only_the_agent_of_a_drained_node_says_goodbye(agent: Agent, cordo
 async def test_gossip_is_urgent_while_there_is_a_pool(agent: Agent) -> None:
     pool = agent.api.get(EXTERNAL_IP_POOLS.path("pool")).json
     agent.api.delete(EXTERNAL_IP_POOLS.path("pool"))
-    await agent.until(lambda: not agent.gossip.urgent)
+    await eventually(lambda: not agent.gossip.urgent, timeout=15, in_thread=True)
     agent.api.create(EXTERNAL_IP_POOLS.path(), manifest("ExternalIPPool", "pool", pool["spec"]))
-    await agent.until(lambda: agent.gossip.urgent)
+    await eventually(lambda: agent.gossip.urgent, timeout=15, in_thread=True)
 
 
 async def test_an_egress_gets_its_status_and_an_event(agent: Agent) -> None:
@@ -223,8 +221,10 @@ async def test_an_egress_gets_its_status_and_an_event(agent: Agent) -> None:
     allocated["lastTransitionTime"] = "2026-01-01T00:00:00Z"
     agent.api.merge(EGRESSES.path("e", subresource="status"), {"status": {"conditions": [allocated]}})
 
-    found = await agent.until(
-        lambda: (agent.egress("e").get("status") or {}).get("egressNode") and agent.egress("e")
+    found = await eventually(
+        lambda: (agent.egress("e").get("status") or {}).get("egressNode") and agent.egress("e"),
+        timeout=15,
+        in_thread=True,
     )
     assert (found["status"]["egressNode"], found["status"]["egressIP"]) == ("node1", "1.1.1.1")
     assigned, other = found["status"]["conditions"]
@@ -235,16 +235,22 @@ async def test_an_egress_gets_its_status_and_an_event(agent: Agent) -> None:
     assert {name: str(ip) for name, ip in agent.gossip.peers.items()} == {"node2": "192.0.2.2"}
 
     path = GROUP_EVENTS.path(namespace="default")
-    [event] = await agent.until(lambda: agent.api.get(path).json["items"])
+    [event] = await eventually(lambda: agent.api.get(path).json["items"], timeout=15, in_thread=True)
     assert event["note"] == "Assigned Egress e with IP 1.1.1.1 on Node node1"
     assert (event["reason"], event["action"], event["type"]) == ("IPAssigned", "NodeAssignment", "Normal")
     assert event["regarding"]["uid"] == found["metadata"]["uid"]
 
     # Somebody else's word on the same is put right, and then nothing is written any more.
     agent.api.merge(EGRESSES.path("e", subresource="status"), {"status": {"egressNode": "node9"}})
-    found = await agent.until(lambda: (now := agent.egress("e"))["status"]["egressNode"] == "node1" and now)
+    found = await eventually(
+        lambda: (now := agent.egress("e"))["status"]["egressNode"] == "node1" and now,
+        timeout=15,
+        in_thread=True,
+    )
     agent.api.create(EGRESSES.path(), manifest("Egress", "later", {**spec, "egressIP": "1.1.1.21"}))
-    await agent.until(lambda: (agent.egress("later").get("status") or {}).get("egressNode"))
+    await eventually(
+        lambda: (agent.egress("later").get("status") or {}).get("egressNode"), timeout=15, in_thread=True
+    )
     assert agent.egress("e") == found
 
 
@@ -266,7 +272,9 @@ async def test_a_service_is_answered_for(agent: Agent) -> None:
         )
         ingress = {"status": {"loadBalancer": {"ingress": [{"ip": address}]}}}
         assert agent.api.merge(f"{services}/{name}/status", ingress).status == 200
-    await agent.until(lambda: agent.addresses.answered == {ip_address("1.1.1.21")})  # l has no endpoints yet
+    await eventually(
+        lambda: agent.addresses.answered == {ip_address("1.1.1.21")}, timeout=15, in_thread=True
+    )  # l has no endpoints yet
 
     slices = "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices"
     part = {
@@ -275,10 +283,10 @@ async def test_a_service_is_answered_for(agent: Agent) -> None:
         "endpoints": [{"addresses": ["10.0.0.1"], "nodeName": "node1", "conditions": {"ready": True}}],
     }
     agent.api.create(slices, part)
-    await agent.until(lambda: len(agent.addresses.answered) == 2)
+    await eventually(lambda: len(agent.addresses.answered) == 2, timeout=15, in_thread=True)
     part["endpoints"][0]["nodeName"] = "node2"  # type: ignore[index]
     agent.api.merge(f"{slices}/l-1", part)
-    await agent.until(lambda: agent.addresses.answered == {ip_address("1.1.1.21")})
+    await eventually(lambda: agent.addresses.answered == {ip_address("1.1.1.21")}, timeout=15, in_thread=True)
 
     rows = agent.external_ips.answers["/serviceexternalip"]
     common = {"namespace": "shop", "externalIPPool": "pool"}
@@ -297,7 +305,7 @@ async def test_a_service_is_answered_for(agent: Agent) -> None:
 
 async def test_the_members(agent: Agent) -> None:
     answer = agent.external_ips.answers["/memberlist"]
-    await agent.until(lambda: len(agent.gossip.alive) == 2)
+    await eventually(lambda: len(agent.gossip.alive) == 2, timeout=15, in_thread=True)
     assert await answer({}) == [
         {"nodeName": "node1", "ip": "192.0.2.1", "status": "Alive"},
         {"nodeName": "node2", "ip": "192.0.2.2", "status": "Alive"},
@@ -307,7 +315,7 @@ async def test_the_members(agent: Agent) -> None:
 
 async def test_a_pod_waits_for_its_egress(agent: Agent) -> None:
     assert agent.external_ips.egress is not None
-    await agent.until(agent.external_ips.egress.synced.is_set)
+    await eventually(agent.external_ips.egress.synced.is_set, timeout=15, in_thread=True)
     agent.world.pod("node1", "new")
     before = len(agent.world.hosts["node1"].steps)
     await agent.external_ips.before_traffic("uid")
@@ -320,14 +328,14 @@ async def test_without_the_kubernetes_api_addresses_stay_and_move(mortal_api: La
             spec = {"appliedTo": {"podSelector": {}}, "egressIP": address, "externalIPPool": "pool"}
             mortal_api.create(EGRESSES.path(), manifest("Egress", name, spec))
         host = agent.world.hosts["node1"]
-        await agent.until(lambda: agent.egress("mine").get("status"))
+        await eventually(lambda: agent.egress("mine").get("status"), timeout=15, in_thread=True)
         assert [str(ip) for ip in host.links] == ["1.1.1.1"]
         mortal_api.stop()
         agent.gossip.alive = frozenset({"node1"})
         for listener in agent.gossip.listeners:
             listener()
-        await agent.until(lambda: len(host.links) == 2)
+        await eventually(lambda: len(host.links) == 2, timeout=15, in_thread=True)
         agent.gossip.alive = frozenset({"node1", "node2"})
         for listener in agent.gossip.listeners:
             listener()
-        await agent.until(lambda: [str(ip) for ip in host.links] == ["1.1.1.1"])
+        await eventually(lambda: [str(ip) for ip in host.links] == ["1.1.1.1"], timeout=15, in_thread=True)

@@ -27,10 +27,11 @@ from agent.features.egress.memberlist.exchange import LARGEST
 from agent.features.egress.memberlist.sealing import OVERHEAD
 from agent.features.egress.placement import Claim, choose_standbys, place
 from agent.features.egress.ring import Ring
-from tests.agent.memberlist.nodes import nodes, until
+from tests.agent.memberlist.nodes import nodes
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 IP, OTHER_IP, NODE_IP, POD, SERVER = map(
     ip_address, ("192.0.2.100", "192.0.2.101", "192.0.2.2", "10.77.2.5", "198.51.100.1")
@@ -295,7 +296,9 @@ async def test_requests_need_the_key_and_the_address_of_a_node() -> None:
         cluster.start("node-4", verify=(False, True))
         for name in ("node-1", "node-4"):
             cluster[name].serve(greet)
-        await until(lambda: cluster["node-2"].alive >= {"node-1", "node-4"}, "gossip runs")
+        await eventually(
+            lambda: cluster["node-2"].alive >= {"node-1", "node-4"}, "gossip runs", timeout=20, interval=0.002
+        )
         assert await cluster["node-2"].request("node-1", b"hello ") == b"hello node-2"
         assert await cluster["node-1"].request("node-2", b"") is None  # no handler, like an older agent
         assert await cluster["node-3"].request("node-1", b"") is None

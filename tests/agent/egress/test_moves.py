@@ -12,6 +12,7 @@ import pytest
 
 from tests.agent.egress.cluster import OUTSIDE, PORT, Cluster, EgressNode, ask
 from tests.support.patience import stretched
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.lab
 
@@ -85,13 +86,6 @@ def leave_to_others(node: EgressNode, ip: str) -> None:
     node.leave({f"web-{node.number}": ip})
 
 
-def until(condition: object, limit: float = 10) -> None:
-    deadline = time.monotonic() + limit
-    while not condition():  # type: ignore[operator]
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
-
-
 def test_nobody_is_seen_with_a_nodes_address(made: Cluster, version: int) -> None:
     """There and back, twice: once both nodes have the address for a moment, once neither has. Connections
     over which the pod speaks next outlive all of it, with the same address and port."""
@@ -102,20 +96,20 @@ def test_nobody_is_seen_with_a_nodes_address(made: Cluster, version: int) -> Non
         connections[-1].settimeout(stretched(5))
         connections[-1].connect((OUTSIDE[version], PORT))
     with Watch(made, version) as watch:
-        until(lambda: watch.heard_from_all(0))
+        wait_until(lambda: watch.heard_from_all(0), timeout=10)
         for old, new in ((first, second), (second, first)):
             take(new, ip)
             leave_to_others(old, ip)
             old.has(ip, False)
             moved = time.monotonic()
-            until(lambda moved=moved: watch.heard_from_all(moved))  # type: ignore[misc]
+            wait_until(lambda moved=moved: watch.heard_from_all(moved), timeout=10)  # type: ignore[misc]
             assert [ask(connection) for connection in connections] == [ip] * 3
         for old, new in ((first, second), (second, first)):
             leave_to_others(old, ip)
             old.has(ip, False)
             take(new, ip)
             moved = time.monotonic()
-            until(lambda moved=moved: watch.heard_from_all(moved))  # type: ignore[misc]
+            wait_until(lambda moved=moved: watch.heard_from_all(moved), timeout=10)  # type: ignore[misc]
             assert [ask(connection) for connection in connections] == [ip] * 3
     assert {source for _, _, source in watch.seen} == {ip}
     for connection in connections:

@@ -18,10 +18,10 @@ from agent.features.encryption.feature import Encryption
 from agent.host.netlink import Netlink
 from client.watch import WatchFrame
 from tests.agent.nodes.test_controller import controller, event
-from tests.agent.nodes.test_host_state import until
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -56,7 +56,7 @@ async def guarding(host: Namespace, directory: Path) -> AsyncIterator[NodeContro
     running = asyncio.create_task(Keyless(agent)._guard_loop.run())
     try:
         await netlink.watch.start()
-        await until(lambda: FIRST in rules(host))
+        await eventually(lambda: FIRST in rules(host), timeout=15)
         yield nodes
     finally:
         running.cancel()
@@ -74,9 +74,9 @@ async def test_a_new_node_is_guarded_at_once_and_flushed_rules_come_back(
     monkeypatch.setattr(feature, "COUNTING", 3600.0)
     async with guarding(host, tmp_path) as nodes:
         await nodes.events([event("new", SECOND)])
-        await until(lambda: SECOND in rules(host))
+        await eventually(lambda: SECOND in rules(host), timeout=15)
         host.run("nft", "flush", "ruleset")
-        await until(lambda: SECOND in rules(host))
+        await eventually(lambda: SECOND in rules(host), timeout=15)
 
 
 async def test_the_pods_of_a_node_that_has_left_are_forgotten_without_another_event(
@@ -86,4 +86,4 @@ async def test_the_pods_of_a_node_that_has_left_are_forgotten_without_another_ev
     monkeypatch.setattr(guard, "REMEMBERED", 0.3)
     async with guarding(host, tmp_path) as nodes:
         await nodes.events([WatchFrame("DELETED", event("other", FIRST).object)])
-        await until(lambda: FIRST not in rules(host))
+        await eventually(lambda: FIRST not in rules(host), timeout=15)

@@ -27,8 +27,9 @@ from lab.api.pki import ClusterKeys
 from runtime.metrics import REGISTRY
 from runtime.tasks import Supervisor
 from tests.agent.flowexport.parts import Parts, dropped
-from tests.aggregator.collector import Collector, collecting, until
+from tests.aggregator.collector import Collector, collecting
 from tests.lab.api.process import LabApi
+from tests.support.waiting import eventually
 
 TLS = {
     "caConfigMap": {"namespace": "default", "name": "ca"},
@@ -127,7 +128,7 @@ async def test_grpc_with_a_client_certificate(api: LabApi, keys: ClusterKeys) ->
     await server.start()
     try:
         async with exporting(api, port, "grpc", tlsConfig={**TLS, "serverName": "flows.test"}):
-            assert (await until(lambda: flows))[0].source_pod_namespace == "shop"
+            assert (await eventually(lambda: flows))[0].source_pod_namespace == "shop"
     finally:
         await server.stop(0)
 
@@ -149,7 +150,7 @@ async def test_tls(api: LabApi, keys: ClusterKeys, spec: dict[str, Any], problem
         collecting(tls=context) as collector,
         exporting(api, collector.port, "tls", **spec) as (_, destination),
     ):
-        await until(lambda: ports(collector) or destination.problem)
+        await eventually(lambda: ports(collector) or destination.problem)
         assert problem in destination.problem
         assert ports(collector) == ([] if problem else [1])
 
@@ -162,24 +163,24 @@ async def test_a_collector_that_was_away_gets_what_there_was_room_for(
         held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         held.bind(("127.0.0.1", 0))
         async with exporting(api, held.getsockname()[1]) as (parts, destination):
-            await until(lambda: "cannot be reached" in destination.problem)
+            await eventually(lambda: "cannot be reached" in destination.problem)
             for port in range(2, 11):
                 parts.tracker.end(parts.open(port))
             parts.losses.log_pending()
             assert "has dropped 7 records" in caplog.text
             async with collecting(held.getsockname()[1]) as collector:
-                await until(lambda: ports(collector) == [1, 2, 3] and not destination.problem)
+                await eventually(lambda: ports(collector) == [1, 2, 3] and not destination.problem)
 
 
 async def test_one_that_closes_between_records_loses_none(api: LabApi) -> None:
     again = functools.partial(REGISTRY.get_sample_value, "antrea_agent_flow_collector_reconnection_count")
     async with collecting() as collector, exporting(api, collector.port) as (parts, destination):
-        await until(lambda: ports(collector))
+        await eventually(lambda: ports(collector))
         before = again()
         collector.hang_up()
-        await until(lambda: destination.problem)
+        await eventually(lambda: destination.problem)
         parts.open(2)
-        await until(lambda: ports(collector) == [2])
+        await eventually(lambda: ports(collector) == [2])
         assert again() == before + 1
 
 
@@ -196,5 +197,5 @@ async def test_one_that_stalls_and_closes_within_a_record_costs_one_batch(api: L
             parts.open(9999)
             collector.reading = True
             collector.hang_up()
-            await until(lambda: 9999 in ports(collector))
+            await eventually(lambda: 9999 in ports(collector))
             assert 0 < dropped("send") - before <= backlog.BATCH

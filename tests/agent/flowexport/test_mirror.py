@@ -15,8 +15,8 @@ from agent.datapath.pipeline.programmer import FlowProgrammer, ProgrammerError
 from agent.features.flowexport.http.mirror import ANNOTATION, Mirror
 from client.watch import WatchFrame
 from runtime.tasks import Supervisor
-from tests.agent.nodes.test_host_state import until
 from tests.agent.pipeline.nodes import NODE1, WEB0
+from tests.support.waiting import eventually
 
 
 async def test_flows_that_could_not_be_sent_are_tried_again(
@@ -32,7 +32,7 @@ async def test_flows_that_could_not_be_sent_are_tried_again(
     await mirror.namespaces.events([WatchFrame("ADDED", namespace.encode())])
     running = Supervisor().start("mirror", mirror.run)
     try:
-        await until(lambda: commit.await_count == 2)
+        await eventually(lambda: commit.await_count == 2, timeout=15)
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)

@@ -11,7 +11,7 @@ import ipaddress
 import json
 import socket
 import time
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from types import TracebackType
 from typing import Any
@@ -104,13 +104,6 @@ def ip(text: str) -> IPAddress:
 
 def wanted(*ips: str, subnet: Subnet | None = None) -> Mapping[IPAddress, Subnet | None]:
     return {ip(each): subnet for each in ips}
-
-
-async def eventually(condition: Callable[[], Any], patience: float = PATIENCE) -> None:
-    deadline = time.monotonic() + patience
-    while not await asyncio.to_thread(condition):
-        assert time.monotonic() < deadline, "it did not come to that"
-        await asyncio.sleep(0.02)
 
 
 async def reaches(client: Namespace, address: str, patience: int = 5) -> bool:

@@ -23,7 +23,6 @@ from tests.agent.hostips.segment import (
     Ear,
     Segment,
     addresses_of,
-    eventually,
     ip,
     mac_of,
     neighbour,
@@ -36,6 +35,7 @@ from tests.agent.hostips.test_routes import routes_in, rules
 from tests.agent.packets.test_neighbors import ARP_REQUEST
 from tests.support.ovs import Namespace
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -95,14 +95,14 @@ async def test_an_address_moves_and_neighbours_hear_of_it_again_and_again(hosts:
             await a.apply({})
             assert await b.apply(wanted(V4, V6)) == {ip(V4), ip(V6)}
             frames = [announcement(mac_of(hosts.b), ip(address).packed) for address in (V4, V6)]
-            await eventually(lambda: min(map(ear.count, frames)) >= 4)
+            await eventually(lambda: min(map(ear.count, frames)) >= 4, in_thread=True)
             for address in (V4, V6):
                 assert neighbour(hosts.client, address) == mac_of(hosts.b)
                 assert await reaches(hosts.client, address)
 
             before = ear.count(frames[0])
             await b.apply(wanted(V4, V6), announce=[ip(V4)])  # as if the status named another node
-            await eventually(lambda: ear.count(frames[0]) >= before + 3)
+            await eventually(lambda: ear.count(frames[0]) >= before + 3, in_thread=True)
     assert on_links(hosts.a) == {"eth0": OWN}
 
 
@@ -120,19 +120,21 @@ async def test_neighbours_know_in_the_end_who_has_an_address_now(hosts: Hosts, s
             late = open_device("eth0")
         with Ear(hosts.client) as ear, late:
             frames = [announcement(mac_of(hosts.b), each.packed) for each in addresses]
-            await eventually(lambda: min(map(ear.count, frames)) >= 3)
+            await eventually(lambda: min(map(ear.count, frames)) >= 3, in_thread=True)
             for each in addresses:
                 await reaches(hosts.client, str(each), patience=1)  # now it remembers somebody
                 late.send(announcement(mac_of(hosts.a), each.packed))
             await eventually(
-                lambda: {neighbour(hosts.client, str(each)) for each in addresses} == {mac_of(hosts.b)}
+                lambda: {neighbour(hosts.client, str(each)) for each in addresses} == {mac_of(hosts.b)},
+                in_thread=True,
             )
 
             await a.answer_for([])
             before = [ear.count(frame) for frame in frames]
             b.insist()  # as when another node is alive again
             await eventually(
-                lambda: all(ear.count(frame) >= n + 3 for frame, n in zip(frames, before, strict=True))
+                lambda: all(ear.count(frame) >= n + 3 for frame, n in zip(frames, before, strict=True)),
+                in_thread=True,
             )
 
 
@@ -141,11 +143,11 @@ async def test_who_lost_an_address_does_not_go_on_announcing_it(hosts: Hosts) ->
         with Ear(hosts.client) as ear:
             await host.apply(wanted(V4), announce=[ip(V4)])
             frame = announcement(mac_of(hosts.a), ip(V4).packed)
-            await eventually(lambda: ear.count(frame) >= 1)
+            await eventually(lambda: ear.count(frame) >= 1, in_thread=True)
             await host.apply(wanted("192.0.2.101"))
             sent = ear.count(frame)  # on a busy machine, a repeat can precede the change
             other = announcement(mac_of(hosts.a), ip("192.0.2.101").packed)
-            await eventually(lambda: ear.count(other) == 3)
+            await eventually(lambda: ear.count(other) == 3, in_thread=True)
             assert ear.count(frame) == sent
 
 
@@ -179,7 +181,7 @@ async def test_a_lease_is_renewed_in_time_whenever_the_last_look_was(
         await host.apply(wanted(V4), lent=[ip(V4)])
         times = ("valid_lft", "3002", "preferred_lft", "3002")
         hosts.a.run("ip", "addr", "change", f"{V4}/32", "dev", "antrea-egress0", *times)
-        await eventually(lambda: left() > 3002)
+        await eventually(lambda: left() > 3002, in_thread=True)
 
 
 async def test_a_gateway_keeps_its_address(hosts: Hosts) -> None:
@@ -194,7 +196,7 @@ async def test_a_gateway_keeps_its_address(hosts: Hosts) -> None:
             own, service, gateway = (
                 announcement(mac_of(hosts.a), ip(each).packed) for each in (V4, "192.0.2.80", gateways[0])
             )
-            await eventually(lambda: (ear.count(own), ear.count(service)) == (3, 3))
+            await eventually(lambda: (ear.count(own), ear.count(service)) == (3, 3), in_thread=True)
             assert ear.count(gateway) == 0
         assert on_links(hosts.a)["antrea-egress0"] == {f"{V4}/32"}
 
@@ -208,10 +210,10 @@ async def test_of_an_agent_that_falls_silent_those_addresses_stay_that_nobody_el
         async with addresses_of(hosts.a, node_config(1), lease=2) as host:
             await host.apply(wanted(V4, V6, alone), lent=[ip(V4), ip(V6)])
             later = time.monotonic() + 3
-            await eventually(lambda: time.monotonic() > later)
+            await eventually(lambda: time.monotonic() > later, in_thread=True)
             assert len(on_links(hosts.a)["antrea-egress0"]) == 3
             assert ear.count(frame) <= 5  # it has not been away meanwhile
-        await eventually(lambda: on_links(hosts.a)["antrea-egress0"] == {f"{alone}/32"})
+        await eventually(lambda: on_links(hosts.a)["antrea-egress0"] == {f"{alone}/32"}, in_thread=True)
 
     async with addresses_of(hosts.a, node_config(1), lease=60) as host:
         await host.apply(wanted(V4), lent=[ip(V4)])
@@ -229,12 +231,12 @@ async def test_a_restart_keeps_what_is_wanted_and_removes_the_rest(hosts: Hosts)
     assert len(before["antrea-egress0"]) == 4  # they stay while no agent runs
 
     async with addresses_of(hosts.a, node_config(1)) as host:
-        await eventually(lambda: ip(V4) in host.local)
+        await eventually(lambda: ip(V4) in host.local, in_thread=True)
         assert on_links(hosts.a) == before  # nobody has said yet what is wanted
         with Ear(hosts.client) as ear:
             assert await host.apply(wanted(V4, V6)) == frozenset()
             frame = announcement(mac_of(hosts.a), ip(V4).packed)
-            await eventually(lambda: ear.count(frame) == 3)
+            await eventually(lambda: ear.count(frame) == 3, in_thread=True)
         before["antrea-egress0"] = {f"{V4}/32", f"{V6}/128"}
         assert on_links(hosts.a) == before
 
@@ -265,12 +267,14 @@ async def test_what_somebody_takes_away_comes_back(hosts: Hosts) -> None:
         await host.apply(wanted(V4, V6))
         before = on_links(hosts.a)
         hosts.a.run("ip", "addr", "flush", "dev", "antrea-egress0")
-        await eventually(lambda: on_links(hosts.a) == before)
+        await eventually(lambda: on_links(hosts.a) == before, in_thread=True)
         hosts.a.run("ip", "link", "del", "antrea-egress0")
-        await eventually(lambda: on_links(hosts.a) == before)
+        await eventually(lambda: on_links(hosts.a) == before, in_thread=True)
         hosts.a.run("ip", "link", "set", "antrea-egress0", "up")
-        await eventually(lambda: "state DOWN" in hosts.a.run("ip", "link", "show", "antrea-egress0"))
-        await eventually(lambda: on_links(hosts.a) == before)
+        await eventually(
+            lambda: "state DOWN" in hosts.a.run("ip", "link", "show", "antrea-egress0"), in_thread=True
+        )
+        await eventually(lambda: on_links(hosts.a) == before, in_thread=True)
 
 
 async def test_addresses_that_an_administrator_gives_the_host_are_local(hosts: Hosts) -> None:
@@ -279,13 +283,13 @@ async def test_addresses_that_an_administrator_gives_the_host_are_local(hosts: H
         changes: list[frozenset[object]] = []
         host.on_change(lambda: changes.append(host.local))
         own = {ip("192.0.2.1"), ip("2001:db8::1")}
-        await eventually(lambda: host.local == own)
+        await eventually(lambda: host.local == own, in_thread=True)
         hosts.a.run("ip", "link", "add", "kube-ipvs0", "type", "bridge")
         hosts.a.run("ip", "addr", "add", "198.51.100.1/32", "dev", "kube-ipvs0")
         hosts.a.run("ip", "addr", "add", "192.0.2.104/24", "dev", "eth0")
-        await eventually(lambda: host.local == {*own, ip("192.0.2.104")})
+        await eventually(lambda: host.local == {*own, ip("192.0.2.104")}, in_thread=True)
         hosts.a.run("ip", "addr", "del", "192.0.2.104/24", "dev", "eth0")
-        await eventually(lambda: host.local == own)
+        await eventually(lambda: host.local == own, in_thread=True)
         assert changes == [own, {*own, ip("192.0.2.104")}, own]
 
 
@@ -313,7 +317,7 @@ async def test_many_questions_are_answered_bit_by_bit(hosts: Hosts) -> None:
         with Ear(hosts.client) as ear, sock:
             for _ in range(questions):
                 sock.send(asking)
-            await eventually(lambda: sum(map(is_answer, ear.listen())) == questions)
+            await eventually(lambda: sum(map(is_answer, ear.listen())) == questions, in_thread=True)
 
 
 async def test_services_addresses_are_answered_for_and_on_no_link(hosts: Hosts) -> None:
@@ -321,7 +325,7 @@ async def test_services_addresses_are_answered_for_and_on_no_link(hosts: Hosts) 
         with Ear(hosts.client) as ear:
             await host.answer_for([ip(V4), ip(V6)])
             frames = [announcement(mac_of(hosts.a), ip(address).packed) for address in (V4, V6)]
-            await eventually(lambda: [ear.count(frame) for frame in frames] == [3, 3])
+            await eventually(lambda: [ear.count(frame) for frame in frames] == [3, 3], in_thread=True)
         assert on_links(hosts.a) == {"eth0": OWN}
         for address in (V4, V6):
             # Nothing in this host takes the packet: only the MAC counts.
@@ -350,10 +354,14 @@ async def test_a_multicast_group_that_could_not_be_joined_is_tried_again(
     monkeypatch.setattr(host_module, "RESYNC", 3600.0)
     async with addresses_of(hosts.a, node_config(1)) as host:
         monkeypatch.setattr(host._watch, "matters", lambda *_: False)
-        await eventually(lambda: host.local)
+        await eventually(lambda: host.local, in_thread=True)
         await host.answer_for([ip(V6)])
         assert not refusals
-        await eventually(lambda: "ff02::1:ff00:100" in hosts.a.run("ip", "-6", "maddr", "show", "eth0"), 20)
+        await eventually(
+            lambda: "ff02::1:ff00:100" in hosts.a.run("ip", "-6", "maddr", "show", "eth0"),
+            timeout=20,
+            in_thread=True,
+        )
 
 
 async def test_nobody_else_can_take_an_ipv6_address(hosts: Hosts) -> None:
@@ -361,7 +369,9 @@ async def test_nobody_else_can_take_an_ipv6_address(hosts: Hosts) -> None:
     async with addresses_of(hosts.a, node_config(1)) as host:
         await host.apply(wanted(V6))
         hosts.client.run("ip", "addr", "add", f"{V6}/64", "dev", "eth0")
-        await eventually(lambda: "dadfailed" in hosts.client.run("ip", "addr", "show", "eth0"))
+        await eventually(
+            lambda: "dadfailed" in hosts.client.run("ip", "addr", "show", "eth0"), in_thread=True
+        )
 
 
 async def test_a_new_mac_address_of_the_transport_device_is_announced_and_answered_with(hosts: Hosts) -> None:
@@ -371,7 +381,7 @@ async def test_a_new_mac_address_of_the_transport_device_is_announced_and_answer
         with Ear(hosts.client) as ear:
             hosts.a.run("ip", "link", "set", "eth0", "address", new)
             frames = [announcement(mac_of(hosts.a), ip(address).packed) for address in (V4, V6)]
-            await eventually(lambda: [ear.count(frame) for frame in frames] == [3, 3])
+            await eventually(lambda: [ear.count(frame) for frame in frames] == [3, 3], in_thread=True)
         hosts.client.run("ip", "neigh", "flush", "dev", "eth0")
         assert await reaches(hosts.client, V6)
         assert neighbour(hosts.client, V6) == mac_of(hosts.a)
@@ -421,7 +431,7 @@ async def test_on_the_userspace_datapath_the_link_has_the_transport_devices_mac(
         await host.apply(wanted(V4))
         assert mac_of(hosts.a, "antrea-egress0") == mac_of(hosts.a)
         hosts.a.run("ip", "link", "set", "eth0", "address", "02:00:00:00:00:77")
-        await eventually(lambda: mac_of(hosts.a, "antrea-egress0") == mac_of(hosts.a))
+        await eventually(lambda: mac_of(hosts.a, "antrea-egress0") == mac_of(hosts.a), in_thread=True)
 
 
 def is_answer(frame: bytes) -> bool:

@@ -16,10 +16,10 @@ from agent.datapath.ovs.bridge import OVSBridge
 from agent.datapath.ovs.database import Database
 from agent.features.encryption.ipsec.feature import IPsec
 from agent.features.encryption.ipsec.ports import NODE_NAME, port_name
-from tests.agent.packets.test_resolver import until
 from tests.agent.pipeline.nodes import NODE1
 from tests.agent.wireguard.test_peers import node
 from tests.support.ovs import OpenVSwitch, unique
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -63,14 +63,14 @@ async def test_each_other_node_has_a_port_and_its_flow(bridge: OVSBridge, tmp_pa
 
     running = asyncio.create_task(IPsec(agent)._loop.run())
     try:
-        await until(lambda: ends() == {"n2": "192.0.2.2", "n3": "192.0.2.3"})
+        await eventually(lambda: ends() == {"n2": "192.0.2.2", "n3": "192.0.2.3"})
         del known["n3"]
         known["n2"] = replace(node(9, ""), name="n2")
         for listener in listeners:
             listener()
-        await until(lambda: ends() == {"n2": "192.0.2.9"})
+        await eventually(lambda: ends() == {"n2": "192.0.2.9"})
         removed = (bridge.database.find("Port", port_name("n2")) or {})["_uuid"]
         await bridge.delete_port(port_name("n2"))
-        await until(lambda: not bridge.database.row("Port", removed) and ends() == {"n2": "192.0.2.9"})
+        await eventually(lambda: not bridge.database.row("Port", removed) and ends() == {"n2": "192.0.2.9"})
     finally:
         running.cancel()

@@ -5,29 +5,19 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 import random
-import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 from agent.features.egress.memberlist.client import Memberlist
 from agent.net.model import IPAddress
+from tests.support.waiting import eventually
 
-PATIENCE = 20.0  # seconds; this machine may have much else to do
 KEY = bytes(range(32))
 
 
 def address(name: str) -> IPAddress:
     return ipaddress.ip_address(f"127.0.1.{name.rsplit('-', 1)[1]}")
-
-
-async def until(condition: Callable[[], object], what: str) -> float:
-    """The seconds that it took."""
-    began = time.monotonic()
-    while not condition():
-        assert time.monotonic() < began + PATIENCE, f"after {PATIENCE:g} s it is still not so that {what}"
-        await asyncio.sleep(0.002)
-    return time.monotonic() - began
 
 
 class Nodes:
@@ -59,14 +49,15 @@ class Nodes:
             task.result()  # it has ended by itself, and says why
         await asyncio.gather(task, return_exceptions=True)
 
-    async def agree(self, *names: str) -> float:
-        """Until each has exactly these on its list; without names: all that run here."""
-        wanted = frozenset(names or self.running)
-        try:
-            return await until(lambda: {member.alive for member, _ in self.running.values()} == {wanted}, "")
-        except AssertionError:
-            lists = {name: sorted(member.alive) for name, (member, _) in self.running.items()}
-            raise AssertionError(f"not everybody has {sorted(wanted)} on its list: {lists}") from None
+    async def agree(self, *names: str) -> None:
+        """Wait until every member lists exactly these names, by default those of the running members."""
+        await eventually(
+            lambda: {member.alive for member, _ in self.running.values()},
+            lambda: {name: sorted(member.alive) for name, (member, _) in self.running.items()},
+            equals={frozenset(names or self.running)},
+            timeout=20,
+            interval=0.002,
+        )
 
 
 @asynccontextmanager

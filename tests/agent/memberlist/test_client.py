@@ -14,7 +14,8 @@ from agent.features.egress.memberlist import sealing, streams, timing
 from agent.features.egress.memberlist.client import Member
 from agent.features.egress.memberlist.losses import DROPPED
 from agent.features.egress.memberlist.messages import Dead, encode
-from tests.agent.memberlist.nodes import KEY, Nodes, address, nodes, until
+from tests.agent.memberlist.nodes import KEY, Nodes, address, nodes
+from tests.support.waiting import eventually
 
 
 def dropped(reason: str) -> float:
@@ -54,8 +55,12 @@ async def test_without_a_key_nobody_is_alive(short_absence: None) -> None:
             ours[name].set_key(KEY)
         await ours.agree()
         ours["node-1"].set_key(None)
-        await until(lambda: not ours["node-1"].alive, "node-1 has nobody on its list")
-        await until(lambda: ours["node-2"].alive == {"node-2"}, "node-2 misses it")
+        await eventually(
+            lambda: not ours["node-1"].alive, "node-1 has nobody on its list", timeout=20, interval=0.002
+        )
+        await eventually(
+            lambda: ours["node-2"].alive == {"node-2"}, "node-2 misses it", timeout=20, interval=0.002
+        )
         ours["node-1"].set_key(KEY)
         await ours.agree()
 
@@ -83,7 +88,12 @@ async def test_who_has_not_the_key_is_not_heard() -> None:
         with closing(socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) as stranger:
             for packet in (encode(Dead(0xFFFFFFF0, "node-2", "node-1")), b"", b"\x01" + bytes(60), bytes(60)):
                 stranger.sendto(packet, (str(address("node-1")), ours.port))
-        await until(lambda: dropped("unreadable") == before + 4, "four packets are dropped")
+        await eventually(
+            lambda: dropped("unreadable") == before + 4,
+            "four packets are dropped",
+            timeout=20,
+            interval=0.002,
+        )
 
         reader, writer = await asyncio.open_connection(str(address("node-1")), ours.port)
         writer.write(b"\x06\x81\xa5Nodes\x00")
@@ -126,7 +136,9 @@ async def test_agents_that_are_restarted_together_have_each_other_from_the_start
         for name in names[:2]:
             ours.start(name)
             ours[name].on_change(lambda name=name: changes.append(ours[name].alive))
-            await until(lambda name=name: ours[name].alive, f"{name} knows who is alive")
+            await eventually(
+                lambda name=name: ours[name].alive, f"{name} knows who is alive", timeout=20, interval=0.002
+            )
         assert changes == [frozenset(names)] * 2
 
 

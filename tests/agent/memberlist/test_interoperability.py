@@ -10,8 +10,9 @@ from typing import Any
 
 import pytest
 
-from tests.agent.memberlist.nodes import KEY, Nodes, address, nodes, until
+from tests.agent.memberlist.nodes import KEY, Nodes, address, nodes
 from tests.kubernetes import binaries, clients
+from tests.support.waiting import eventually
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -43,7 +44,12 @@ class Upstream:
     async def said(self, wanted: Callable[[Line], object], what: str) -> Line:
         """The first such line that was not asked for before."""
         try:
-            await until(lambda: any(map(wanted, self.lines)), f"the other member says {what}")
+            await eventually(
+                lambda: any(map(wanted, self.lines)),
+                f"the other member says {what}",
+                timeout=20,
+                interval=0.002,
+            )
         except AssertionError as error:
             raise AssertionError(f"{error}: {self.lines}\n{''.join(self.log[-30:])}") from None
         found = next(filter(wanted, self.lines))

@@ -31,6 +31,7 @@ from tests.agent.nodepolicies.test_packets import (  # noqa: F401
 )
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 # ruff: noqa: F811
 pytestmark = pytest.mark.lab
@@ -48,12 +49,6 @@ def run_dir(tmp_path_factory):
     return tmp_path_factory.mktemp("run")  # short enough for a socket's path
 
 
-async def wait_until(condition):
-    async with asyncio.timeout(stretched(60)):
-        while not condition():
-            await asyncio.sleep(0.1)
-
-
 def accepts(path):
     with socket.socket(socket.AF_UNIX) as client:
         return client.connect_ex(str(path)) == 0
@@ -67,7 +62,7 @@ def start_owner(policies, run_dir):
         command = [sys.executable, "-m", nft_owner.__name__, "--run-dir", run_dir]
         process = stack.enter_context(subprocess.Popen(command))  # noqa: ASYNC220
         stack.callback(process.kill)
-        await wait_until(lambda: accepts(run_dir / nft_owner.SOCKET))
+        await eventually(lambda: accepts(run_dir / nft_owner.SOCKET))
         return process
 
     with ExitStack() as stack:
@@ -114,7 +109,7 @@ async def test_the_rules_outlive_the_agent_and_the_owner(hosts, policies, superv
     await enforce(policies, into("deny", 0, Action.REJECT))
     await supervisor.close(60)
     owner.kill()
-    await wait_until(lambda: nft("list tables") == "table inet antrea-policies\n")
+    await eventually(lambda: nft("list tables") == "table inet antrea-policies\n")
     assert connect(hosts, "other", "node", 80) == "refused"
 
 
@@ -205,7 +200,7 @@ async def test_an_agent_without_protection_releases_the_copies(policies, supervi
     await asyncio.sleep(2.5)  # longer than a release takes
     assert "antrea-policies-protected" in nft("list tables")
     with socket.create_server(str(run_dir / "cni.sock"), family=socket.AF_UNIX):
-        await wait_until(lambda: nft("list tables") == "table inet antrea-policies\n")
+        await eventually(lambda: nft("list tables") == "table inet antrea-policies\n")
     async with protecting(run_dir):
         await enforce(policies, into("deny", 0, Action.DROP))
     assert "antrea-policies-protected" in nft("list tables")
@@ -307,7 +302,7 @@ async def test_a_packet_is_duplicated_once(hosts, owner, nft, remaining):
         nft("flush ruleset")
     elif remaining == "the original":
         owner.kill()
-        await wait_until(lambda: "protected" not in nft("list tables"))
+        await eventually(lambda: "protected" not in nft("list tables"))
     counter = Table("ip counter-of-test")
     nft(
         "table ip counter-of-test { chain out { type filter hook postrouting priority 0 ; "

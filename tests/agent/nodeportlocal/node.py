@@ -10,7 +10,7 @@ import json
 import socket
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
@@ -91,12 +91,6 @@ class World:
         metadata = self.api.get(PODS.path(name, "default")).json["metadata"]
         text = metadata.get("annotations", {}).get(KEY)
         return json.loads(text) if text is not None else None
-
-    async def until(self, condition: Callable[[], Any]) -> Any:
-        async with asyncio.timeout(stretched(15)):
-            while not (value := await asyncio.to_thread(condition)):
-                await asyncio.sleep(0.02)
-        return value
 
     def rules(self) -> str:
         return self.node.ovs.namespace.run("nft", "list", "ruleset")

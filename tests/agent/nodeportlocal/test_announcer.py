@@ -15,7 +15,7 @@ from client.endpoint import Endpoint, bearer
 from client.resources import PODS
 from client.rest import RestClient
 from tests.lab.api.process import LabApi
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 ENTRIES = (Entry(61000, "IPv4", 80, "192.0.2.1", "tcp"),)
 PATH = PODS.path("web", "default")
@@ -68,43 +68,37 @@ def annotations(api: LabApi) -> dict[str, str]:
     return dict(api.get(PATH).json["metadata"].get("annotations", {}))
 
 
-async def until(api: LabApi, expected: dict[str, str]) -> None:
-    async with asyncio.timeout(stretched(15)):
-        while await asyncio.to_thread(annotations, api) != expected:
-            await asyncio.sleep(0.01)
-
-
 async def test_others_annotations_stay_and_nothing_is_written_twice(api: LabApi, kube: Counting) -> None:
-    await until(api, {KEY: write(ENTRIES)})
+    await eventually(lambda: annotations(api), equals={KEY: write(ENTRIES)}, in_thread=True)
     for number in range(20):
         api.merge(PATH, {"metadata": {"annotations": {"others": str(number)}}})
-    await until(api, {KEY: write(ENTRIES), "others": "19"})
+    await eventually(lambda: annotations(api), equals={KEY: write(ENTRIES), "others": "19"}, in_thread=True)
     assert kube.writes == 1
 
 
 @pytest.mark.parametrize("text", ["no list", "[]", write((*ENTRIES, *ENTRIES)), None])
 async def test_who_contradicts_is_contradicted(api: LabApi, kube: Counting, text: str | None) -> None:
-    await until(api, {KEY: write(ENTRIES)})
+    await eventually(lambda: annotations(api), equals={KEY: write(ENTRIES)}, in_thread=True)
     api.merge(PATH, {"metadata": {"annotations": {KEY: text}}})
-    await until(api, {KEY: write(ENTRIES)})
+    await eventually(lambda: annotations(api), equals={KEY: write(ENTRIES)}, in_thread=True)
 
 
 async def test_a_quarrel_slows_down(api: LabApi, kube: Counting) -> None:
     """Somebody changes it as soon as the agent has said it, for two seconds."""
-    await until(api, {KEY: write(ENTRIES)})
+    await eventually(lambda: annotations(api), equals={KEY: write(ENTRIES)}, in_thread=True)
     with pytest.raises(TimeoutError):
         async with asyncio.timeout(2):
             while True:
                 api.merge(PATH, {"metadata": {"annotations": {KEY: "mine"}}})
-                await until(api, {KEY: write(ENTRIES)})
+                await eventually(lambda: annotations(api), equals={KEY: write(ENTRIES)}, in_thread=True)
     assert kube.writes <= 5
 
 
 async def test_the_next_pod_of_the_name_is_told_anew(api: LabApi, kube: Counting) -> None:
-    await until(api, {KEY: write(ENTRIES)})
+    await eventually(lambda: annotations(api), equals={KEY: write(ENTRIES)}, in_thread=True)
     delete(api)
     kube.announcer.want({create(api): ENTRIES})
-    await until(api, {KEY: write(ENTRIES)})
+    await eventually(lambda: annotations(api), equals={KEY: write(ENTRIES)}, in_thread=True)
 
 
 async def test_a_write_never_meets_another_pod_of_the_name(api: LabApi) -> None:

@@ -14,6 +14,7 @@ from agent.features.nodeportlocal import controller
 from agent.host.nft import Table
 from client.resources import SERVICES
 from tests.agent.nodeportlocal.node import World, ask, opened, world
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -47,7 +48,7 @@ def test_a_selected_pod_is_reached_at_its_node_by_everybody(made: World) -> None
         # Also a pod whose own packets leave with an address of their own.
         made.node.leave({"web": "192.0.2.100"}, {"192.0.2.100": 1})
         async with made.agent():
-            said = await made.until(lambda: made.said("web"))
+            said = await eventually(lambda: made.said("web"), timeout=15, in_thread=True)
             assert {(protocol, ip) for protocol, ip, _ in places(said)} == {
                 (protocol, ip) for protocol in KINDS for ip in NODE.values()
             }
@@ -69,7 +70,7 @@ def test_a_selected_pod_is_reached_at_its_node_by_everybody(made: World) -> None
 def test_connections_and_ports_outlive_an_agent(made: World) -> None:
     async def scenario() -> None:
         async with made.agent():
-            said = await made.until(lambda: made.said("web"))
+            said = await eventually(lambda: made.said("web"), timeout=15, in_thread=True)
             port = port_of(said, "tcp")
         with opened(made.outside.namespace.path, NODE["IPv4"], port) as connection:
             assert await asyncio.to_thread(ask, connection) == "web", "no agent is needed"
@@ -80,7 +81,9 @@ def test_connections_and_ports_outlive_an_agent(made: World) -> None:
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as thief:
                 thief.bind(("", moved))
                 async with made.agent():
-                    now = await made.until(lambda: (now := made.said("web")) != said and now)
+                    now = await eventually(
+                        lambda: (now := made.said("web")) != said and now, timeout=15, in_thread=True
+                    )
                     assert places(said) - places(now) == {("udp", NODE["IPv4"], moved)}
                     assert await asyncio.to_thread(ask, connection) == "web"
 
@@ -99,8 +102,8 @@ def test_rules_that_are_flushed_as_soon_as_they_are_written_come_back(
 
     async def scenario() -> None:
         async with made.agent():
-            port = port_of(await made.until(lambda: made.said("web")), "tcp")
-            await made.until(lambda: flushed and f"{port} : " in made.rules())
+            port = port_of(await eventually(lambda: made.said("web"), timeout=15, in_thread=True), "tcp")
+            await eventually(lambda: flushed and f"{port} : " in made.rules(), timeout=15, in_thread=True)
 
     monkeypatch.setattr(Table, "change", change_and_flush)
     asyncio.run(scenario())
@@ -111,9 +114,9 @@ def test_rules_that_somebody_flushes_come_back(made: World, monkeypatch: pytest.
 
     async def scenario() -> None:
         async with made.agent():
-            port = port_of(await made.until(lambda: made.said("web")), "tcp")
+            port = port_of(await eventually(lambda: made.said("web"), timeout=15, in_thread=True), "tcp")
             made.node.ovs.namespace.run("nft", "flush", *TABLE.split())
-            await made.until(lambda: f"{port} : " in made.rules())
+            await eventually(lambda: f"{port} : " in made.rules(), timeout=15, in_thread=True)
             place = made.outside.namespace.path
             assert await asyncio.to_thread(made.answer, place, NODE["IPv4"], port) == "web"
 
@@ -123,10 +126,10 @@ def test_rules_that_somebody_flushes_come_back(made: World, monkeypatch: pytest.
 def test_what_is_off_leaves_nothing(made: World) -> None:
     async def scenario() -> None:
         async with made.agent():
-            await made.until(lambda: made.said("web"))
+            await eventually(lambda: made.said("web"), timeout=15, in_thread=True)
         assert TABLE in made.rules()
         async with made.agent("nodePortLocal: {enable: false}"):
-            await made.until(lambda: made.said("web") is None)
+            await eventually(lambda: made.said("web") is None, timeout=15, in_thread=True)
         assert TABLE not in made.rules()
 
     asyncio.run(scenario())
@@ -153,12 +156,12 @@ def test_a_udp_client_follows_the_port_from_pod_to_pod(made: World) -> None:
         setting = "nodePortLocal: {enable: true, portRange: 62000-62001}"
         assert reach("")  # this leaves entries without NAT
         async with made.agent(setting):
-            await made.until(lambda: reach("web"))
+            await eventually(lambda: reach("web"), timeout=15, in_thread=True)
             select("client")
-            await made.until(lambda: reach("client"))
+            await eventually(lambda: reach("client"), timeout=15, in_thread=True)
         select("none")  # while no agent runs
         async with made.agent(setting):
-            await made.until(lambda: reach(""))
+            await eventually(lambda: reach(""), timeout=15, in_thread=True)
 
     with ExitStack() as stack:
         stack.callback(select, "web")

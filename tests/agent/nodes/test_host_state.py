@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -24,6 +24,7 @@ from tests.agent.pipeline.nodes import DUAL, NODE1, network
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -85,12 +86,6 @@ def routes(host: Namespace) -> set[str]:
 
 def masquerades(host: Namespace) -> bool:
     return "masquerade" in host.run("nft", "list", "ruleset")
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(stretched(15)):
-        while not condition():
-            await asyncio.sleep(0.02)
 
 
 async def test_a_node_that_has_left_its_address_to_this_one_keeps_no_other_from_its_route(
@@ -162,7 +157,7 @@ async def test_rules_that_could_not_be_set_are_tried_again(
 
     monkeypatch.setattr(nft.Table, "change", failing)
     async with following(NODE1, [], tmp_path):
-        await until(lambda: masquerades(host))
+        await eventually(lambda: masquerades(host), timeout=15)
 
 
 async def test_flows_that_could_not_be_sent_are_tried_again(
@@ -172,6 +167,6 @@ async def test_flows_that_could_not_be_sent_are_tried_again(
     commit = AsyncMock(side_effect=[ProgrammerError("the switch refused a bundle as a whole"), None])
     monkeypatch.setattr(FlowProgrammer, "commit", commit)
     async with following(NODE1, [node(2, "10.77.2.0/24")], tmp_path) as nodes:
-        await until(lambda: commit.await_count == 2)
+        await eventually(lambda: commit.await_count == 2, timeout=15)
         await nodes.reconcile()
         assert commit.await_count == 2

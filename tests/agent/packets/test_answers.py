@@ -14,6 +14,7 @@ from agent.datapath.openflow.codec import messages as m
 from agent.net import dns
 from tests.agent.packets.dnsserver import record, reply
 from tests.agent.packets.events import packet_in, ping, tcp, udp
+from tests.support.waiting import eventually
 
 ANSWER = reply("www.example.com", [record(b"\xc0\x0c", 1, bytes((192, 0, 2, 1)))])
 ADDRESSES = {ipaddress.ip_address("192.0.2.1"): 60}
@@ -43,10 +44,8 @@ class Agent:
     def receive(self, frame: bytes, mark: bytes) -> None:
         self.answers.handle(replace(packet_in(frame, {}), properties=mark))
 
-    async def until(self, count: int) -> list[bytes]:
-        async with asyncio.timeout(60):
-            while len(self.resumed) + self.answers.dropped < count:
-                await asyncio.sleep(0)
+    async def wait_for_answers(self, count: int) -> list[bytes]:
+        await eventually(lambda: len(self.resumed) + self.answers.dropped >= count, interval=0)
         return self.resumed
 
 
@@ -68,7 +67,7 @@ async def test_answers_wait_for_the_rules(agent: Agent) -> None:
         ("www.example.com", ADDRESSES)
     ] * 2
     agent.realized.set()
-    assert await agent.until(2) == [b"one", b"two"]
+    assert await agent.wait_for_answers(2) == [b"one", b"two"]
     assert m.resume(0, b"one")[16:] == b"one"
 
 
@@ -91,7 +90,7 @@ async def test_rules_that_cannot_be_realized_cost_the_answer(
     """The pod must not be told of an address that it cannot reach yet: it would not ask again."""
     monkeypatch.setattr(dns_interceptor, "PATIENCE", 0.05)
     agent.receive(udp("10.0.0.9", 53, "10.0.0.2", 4000, ANSWER), b"lost")
-    assert await agent.until(1) == []
+    assert await agent.wait_for_answers(1) == []
     assert agent.answers.dropped == 1
 
 
@@ -105,5 +104,5 @@ async def test_the_start_of_a_response_counts_on_a_connection_that_is_older_than
     )
     agent.realized.set()
     agent.receive(whole, b"first")
-    assert await agent.until(1) == [b"first"]
+    assert await agent.wait_for_answers(1) == [b"first"]
     assert agent.learned[0].addresses == ADDRESSES

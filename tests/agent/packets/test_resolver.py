@@ -13,14 +13,9 @@ from agent.core.packets.resolver import Resolver
 from agent.core.policies.fqdn_cache import FQDNCache
 from agent.net import dns
 from tests.agent.packets import dnsserver
+from tests.support.waiting import eventually
 
 ip = ipaddress.ip_address
-
-
-async def until(condition: object) -> None:
-    async with asyncio.timeout(60):
-        while not condition():  # type: ignore[operator]
-            await asyncio.sleep(0.01)
 
 
 async def test_names_are_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -37,10 +32,10 @@ async def test_names_are_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
     running = asyncio.create_task(Resolver(names, learn, ("127.0.0.1", port), frozenset((4, 6))).run())
     try:
         names.select("rule", ["WWW.example.com", "long.example.com", "gone.example.com", "*.example.com"])
-        await until(lambda: len(names.addresses(["*.example.com"])) == 3)
+        await eventually(lambda: len(names.addresses(["*.example.com"])) == 3)
         assert names.addresses(["www.example.com"]) == {ip("192.0.2.1"), ip("2001:db8::1")}
         zone["www.example.com"] = ["192.0.2.9"]
-        await until(lambda: names.addresses(["www.example.com"]) == {ip("192.0.2.9")})
+        await eventually(lambda: names.addresses(["www.example.com"]) == {ip("192.0.2.9")})
     finally:
         running.cancel()
         server.close()
@@ -74,7 +69,7 @@ async def test_names_that_nobody_answers_for_hold_up_no_other(monkeypatch: pytes
     try:
         await asyncio.sleep(0)
         names.select("rule", ["www.example.com"])
-        await until(lambda: names.addresses(["www.example.com"]))
+        await eventually(lambda: names.addresses(["www.example.com"]))
     finally:
         running.cancel()
         server.close()
@@ -103,7 +98,7 @@ async def test_an_ended_address_of_a_family_that_the_node_lacks_costs_one_questi
 
     running = asyncio.create_task(Resolver(names, learn, ("127.0.0.1", port), frozenset((4,))).run())
     try:
-        await until(lambda: answered.count("clock.test") > 3)
+        await eventually(lambda: answered.count("clock.test") > 3)
         assert answered.count("www.example.com") == 1
         assert names.addresses(["www.example.com"]) == {ip("192.0.2.1")}
     finally:
@@ -117,7 +112,7 @@ async def test_a_name_that_no_resolver_takes_stops_nothing(monkeypatch: pytest.M
     names.select("rule", ["a..b", "localhost"])
     learned: list[dns.Answer] = []
     running = asyncio.create_task(Resolver(names, learned.append, None, frozenset((4,))).run())
-    await until(lambda: running.done() or len(learned) > 1)
+    await eventually(lambda: running.done() or len(learned) > 1)
     assert {answer.name for answer in learned} == {"localhost"}
     assert running.cancel()
 

@@ -13,8 +13,8 @@ from agent.core.policies.controller import PolicyController
 from agent.core.policies.objects import Kind
 from agent.net.model import OFPort
 from runtime.tasks import Supervisor
-from tests.agent.nodes.test_host_state import until
 from tests.agent.policies.support import Datapath, group_message, pod_interface, policy_message, store_of
+from tests.support.waiting import eventually
 
 
 async def no_controller() -> NoReturn:
@@ -131,5 +131,7 @@ async def test_a_rule_that_found_no_room_is_retried_without_another_event(tmp_pa
     await node.round()
     node.cache.remove(Kind.NETWORK_POLICY, "a1")
     node.controller.start_reconciling(supervisor)
-    await until(lambda: [bool(rule.action) for rule in node.datapath.committed.values()] == [True])
+    await eventually(
+        lambda: [bool(rule.action) for rule in node.datapath.committed.values()] == [True], timeout=15
+    )
     await supervisor.close()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import msgspec
@@ -37,6 +37,7 @@ from tests.agent.policies.support import (
     pod_interface,
     policy_message,
 )
+from tests.support.waiting import eventually
 
 AG, ATG, NP = Kind.ADDRESS_GROUP, Kind.APPLIED_TO_GROUP, Kind.NETWORK_POLICY
 EG = Kind.EGRESS_GROUP
@@ -147,13 +148,6 @@ class Agent:
         return {rule.policy.name.removesuffix("-source") for rule in self.datapath.committed.values()}
 
 
-async def until(condition: Callable[[], object], what: str = "") -> None:
-    """Wait until something holds; the test fails by its own time-out of ten seconds."""
-    async with asyncio.timeout(60):
-        while not condition():
-            await asyncio.sleep(0.005)
-
-
 @pytest.fixture
 async def server() -> AsyncIterator[FakeController]:
     made = FakeController()
@@ -185,7 +179,7 @@ def groups() -> bytes:
 async def test_the_state_is_programmed_and_reported(server: FakeController, agent: Agent) -> None:
     server.first[MUX] = [groups() + policy("p1") + policy("p2", generation=7) + bookmark("100")]
     await agent.start()
-    await until(lambda: len(server.reports) == 2)
+    await eventually(lambda: len(server.reports) == 2)
     assert agent.names == {"p1", "p2"}
     assert agent.datapath.commits == 1  # the whole snapshot is one commit
     assert server.requests == [(MUX, {"nodeName": "n1"})]
@@ -198,12 +192,12 @@ async def test_the_state_is_programmed_and_reported(server: FakeController, agen
 async def test_a_large_patch_keeps_its_place_among_the_events(server: FakeController, agent: Agent) -> None:
     server.first[MUX] = [groups() + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.policies.synced.is_set() and server.open.get(MUX))
+    await eventually(lambda: agent.policies.synced.is_set() and server.open.get(MUX))
     ((name, before),) = agent.policies.cache.address_groups.items()
     many = [{"pod": ("ns", f"pod-{at}"), "ips": [f"10.9.{at // 256}.{at % 256}"]} for at in range(2000)]
     patches = (patch_message(name, many), patch_message(name, removed=many[:1]))
     server.send(MUX, b"".join(frame("MODIFIED", "AddressGroupPatch", each) for each in patches) + policy("p"))
-    await until(lambda: agent.names)
+    await eventually(lambda: agent.names)
     (rule,) = agent.datapath.committed.values()
     assert len(rule.sources) == len(before.members) + 1999
 
@@ -211,11 +205,11 @@ async def test_a_large_patch_keeps_its_place_among_the_events(server: FakeContro
 async def test_events_that_come_together_are_one_commit(server: FakeController, agent: Agent) -> None:
     server.first[MUX] = [groups() + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.policies.synced.is_set())
-    await until(lambda: server.open.get(MUX))
+    await eventually(lambda: agent.policies.synced.is_set())
+    await eventually(lambda: server.open.get(MUX))
     commits = agent.datapath.commits
     server.send(MUX, b"".join(policy(f"p{number}") for number in range(50)))
-    await until(lambda: len(agent.names) == 50)
+    await eventually(lambda: len(agent.names) == 50)
     assert agent.datapath.commits - commits <= 2
 
 
@@ -225,12 +219,12 @@ async def test_a_group_patch_touches_the_rules_that_use_the_group_only(
     other = added(NP, policy_message("p2", [{"direction": "In", "blocks": [("10.9.0.0/16", [])]}], ["t"]))
     server.first[MUX] = [groups() + policy("p1") + other + bookmark("100")]
     await agent.start()
-    await until(lambda: len(agent.names) == 2)
+    await eventually(lambda: len(agent.names) == 2)
     operations = agent.datapath.operations
     server.send(
         MUX, frame("MODIFIED", "AddressGroupPatch", patch_message("g", [{**PEER, "ips": ["10.0.0.3"]}]))
     )
-    await until(lambda: agent.datapath.operations > operations)
+    await eventually(lambda: agent.datapath.operations > operations)
     await asyncio.sleep(0.05)
     assert agent.datapath.operations == operations + 1
 
@@ -238,13 +232,13 @@ async def test_a_group_patch_touches_the_rules_that_use_the_group_only(
 async def test_a_stream_that_ends_is_resumed_where_it_was(server: FakeController, agent: Agent) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.names == {"p1"})
+    await eventually(lambda: agent.names == {"p1"})
     server.send(MUX, policy("p2", version="101"), None)
-    await until(lambda: len(server.requests) == 2)
+    await eventually(lambda: len(server.requests) == 2, interval=0.005)
     assert server.requests[1] == (MUX, {"nodeName": "n1", "resourceVersion": "101"})
-    await until(lambda: server.open.get(MUX))
+    await eventually(lambda: server.open.get(MUX))
     server.send(MUX, deleted(NP, "p1", "102"))
-    await until(lambda: agent.names == {"p2"})
+    await eventually(lambda: agent.names == {"p2"})
 
 
 @pytest.mark.parametrize(
@@ -263,20 +257,20 @@ async def test_a_stream_that_cannot_be_trusted_is_started_over(
 ) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.names == {"p1"})
+    await eventually(lambda: agent.names == {"p1"})
     server.first[MUX] = [groups() + policy("p2") + bookmark("200")]
     server.send(MUX, trouble)
-    await until(lambda: agent.names == {"p2"})
+    await eventually(lambda: agent.names == {"p2"})
     assert server.requests[-1] == (MUX, {"nodeName": "n1"})
 
 
 async def test_410_on_opening_asks_for_the_full_state(server: FakeController, agent: Agent) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.names == {"p1"})
+    await eventually(lambda: agent.names == {"p1"})
     server.answers = [410]
     server.send(MUX, None)
-    await until(lambda: len(server.requests) == 3)
+    await eventually(lambda: len(server.requests) == 3, interval=0.005)
     assert ["resourceVersion" in query for _, query in server.requests] == [False, True, False]
 
 
@@ -284,10 +278,10 @@ async def test_a_controller_that_is_not_ready_changes_nothing(server: FakeContro
     """503 says nothing about the version: the agent goes on with what it has and resumes."""
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.names == {"p1"})
+    await eventually(lambda: agent.names == {"p1"})
     server.answers = [503, 500]
     server.send(MUX, None)
-    await until(lambda: len(server.requests) == 4)
+    await eventually(lambda: len(server.requests) == 4, interval=0.005)
     assert server.requests[-1][1].get("resourceVersion") == "100"
     assert agent.names == {"p1"}
 
@@ -297,15 +291,15 @@ async def test_a_restarted_controller_with_the_same_state_costs_nothing(
 ) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await until(lambda: len(server.reports) == 1)
+    await eventually(lambda: len(server.reports) == 1)
     operations = agent.datapath.operations
     await server.stop()
-    await until(lambda: not agent.policies.connected)
+    await eventually(lambda: not agent.policies.connected, interval=0.005)
     server.first[MUX] = [groups() + policy("p1", version="9") + bookmark("900")]
     server.answers = [410]
     await server.start()
     # The new process does not know what this node has realized: it is told again.
-    await until(lambda: len(server.reports) == 2)
+    await eventually(lambda: len(server.reports) == 2)
     assert agent.datapath.operations == operations
 
 
@@ -314,12 +308,12 @@ async def test_egress_groups_come_the_same_way(server: FakeController, agent: Ag
     agent.policies.on_egress_groups(lambda: seen.append(dict(agent.policies.egress_groups)))
     server.first[MUX] = [added(EG, group_message(EG, "out", [TARGET])) + bookmark("100")]
     await agent.start()
-    await until(lambda: seen)
+    await eventually(lambda: seen)
     assert seen == [{"out": {("ns", "a")}}]
 
     patch = patch_message("out", [{"pod": ("ns", "b")}], [TARGET])
     server.send(MUX, frame("MODIFIED", "EgressGroupPatch", patch))
-    await until(lambda: len(seen) == 2)
+    await eventually(lambda: len(seen) == 2)
     assert seen[1] == {"out": {("ns", "b")}}
 
     again = Agent(server, tmp_path)
@@ -328,7 +322,7 @@ async def test_egress_groups_come_the_same_way(server: FakeController, agent: Ag
     await again.stop()
 
     server.send(MUX, deleted(EG, "out"))
-    await until(lambda: len(seen) == 3)
+    await eventually(lambda: len(seen) == 3)
     assert seen[2] == {}
 
 
@@ -344,8 +338,8 @@ async def test_a_controller_that_refuses_egress_groups_is_followed_for_its_polic
         f"{base}/addressgroups": [added(AG, group_message(AG, "g", [PEER])) + bookmark("1", AG)],
     }
     await agent.start()
-    await until(lambda: agent.names == {"p1"})
-    await until(lambda: agent.policies.synced.is_set())
+    await eventually(lambda: agent.names == {"p1"})
+    await eventually(lambda: agent.policies.synced.is_set())
     assert agent.policies.connected
     assert len(server.requests) == 1 + len(Kind), "no watch was opened again"
 
@@ -361,23 +355,25 @@ async def test_upstreams_controller_is_followed_by_a_watch_for_each_kind(
         f"{base}/addressgroups": [],
     }
     await agent.start()
-    await until(lambda: len(server.requests) == 5)
+    await eventually(lambda: len(server.requests) == 5, interval=0.005)
     assert {(path, query.get("fieldSelector")) for path, query in server.requests[1:]} == {
         (f"{base}/{kind.value}", "nodeName=n1") for kind in Kind
     }
-    await until(lambda: "p1" in agent.policies.cache.policies)
+    await eventually(lambda: "p1" in agent.policies.cache.policies)
     await asyncio.sleep(0.05)
     # Effective, but its address group is still on its way: it waits.
     assert not agent.datapath.committed
     assert not agent.policies.synced.is_set()
-    await until(lambda: server.open.get(f"{base}/addressgroups"))
+    await eventually(lambda: server.open.get(f"{base}/addressgroups"))
     server.send(f"{base}/addressgroups", added(AG, group_message(AG, "g", [PEER])) + bookmark("1", AG))
-    await until(lambda: agent.names == {"p1"})
-    await until(lambda: agent.policies.synced.is_set())
+    await eventually(lambda: agent.names == {"p1"})
+    await eventually(lambda: agent.policies.synced.is_set())
     # One of them ends and comes back, with nothing lost.
     server.first[f"{base}/addressgroups"] = [added(AG, group_message(AG, "g", [PEER])) + bookmark("2", AG)]
     server.send(f"{base}/addressgroups", None)
-    await until(lambda: [path for path, _ in server.requests].count(f"{base}/addressgroups") == 2)
+    await eventually(
+        lambda: [path for path, _ in server.requests].count(f"{base}/addressgroups") == 2, interval=0.005
+    )
     assert agent.names == {"p1"}
     assert not server.reports  # upstream would take them for reports on Antrea policies
 
@@ -388,18 +384,18 @@ async def test_an_edited_policy_keeps_its_old_rules_until_the_new_ones_have_all_
     """Between separate watches the policy may come before its groups: no moment without isolation."""
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.names == {"p1"} and server.reports)
+    await eventually(lambda: agent.names == {"p1"} and server.reports)
     (before,) = agent.datapath.committed
     rule = {"direction": "In", "groups": ["later"]}
     server.send(MUX, frame("MODIFIED", "NetworkPolicy", policy_message("p1", [rule], ["t"], generation=2)))
-    await until(lambda: agent.policies.cache.policies["p1"].generation == 2)
-    await until(lambda: bool(server.reports))
+    await eventually(lambda: agent.policies.cache.policies["p1"].generation == 2)
+    await eventually(lambda: bool(server.reports))
     assert set(agent.datapath.committed) == {before}
     assert [report.nodes[0].generation for report in server.reports] == [1]
     server.send(MUX, added(AG, group_message(AG, "later", [PEER])))
-    await until(lambda: before not in agent.datapath.committed)
+    await eventually(lambda: before not in agent.datapath.committed)
     assert len(agent.datapath.committed) == 1
-    await until(lambda: [report.nodes[0].generation for report in server.reports] == [1, 2])
+    await eventually(lambda: [report.nodes[0].generation for report in server.reports] == [1, 2])
 
 
 async def test_a_policy_that_is_not_enforced_is_reported_as_such(
@@ -407,7 +403,7 @@ async def test_a_policy_that_is_not_enforced_is_reported_as_such(
 ) -> None:
     server.first[MUX] = [groups() + policy("acnp", type="AntreaClusterNetworkPolicy") + bookmark("1")]
     await agent.start()
-    await until(lambda: server.reports)
+    await eventually(lambda: server.reports)
     (node,) = server.reports[0].nodes
     assert node.realizationFailure
     assert "AntreaClusterNetworkPolicy are not enforced" in node.message
@@ -419,7 +415,7 @@ async def test_a_rule_that_cannot_be_carried_is_reported_and_holds_up_no_other(
     agent.datapath.impossible = "p1"
     server.first[MUX] = [groups() + policy("p1") + policy("p2") + bookmark("100")]
     await agent.start()
-    await until(lambda: len(server.reports) == 2)
+    await eventually(lambda: len(server.reports) == 2)
     assert agent.names == {"p2"}
     nodes = {report.metadata.name: report.nodes[0] for report in server.reports}
     assert nodes["p1"].realizationFailure
@@ -433,22 +429,22 @@ async def test_what_the_switch_refuses_for_a_while_is_tried_again(
     agent.datapath.fail_next = 2
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.names == {"p1"})
-    await until(lambda: len(server.reports) == 1)
+    await eventually(lambda: agent.names == {"p1"})
+    await eventually(lambda: len(server.reports) == 1)
 
 
 async def test_without_a_controller_the_disk_speaks(server: FakeController, tmp_path: Path) -> None:
     first = Agent(server, tmp_path)
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await first.start()
-    await until(lambda: first.names == {"p1"})
+    await eventually(lambda: first.names == {"p1"})
     await first.stop()
     await server.stop()
     second = Agent(server, tmp_path)
     try:
         await second.start()
         assert await second.policies.wait_for_state(0.1)
-        await until(lambda: second.names == {"p1"})
+        await eventually(lambda: second.names == {"p1"})
         assert set(second.datapath.committed) == set(first.datapath.committed)
         assert not second.policies.connected
         second.interfaces.add(pod_interface("ns", "new", 5, "10.0.0.5"))
@@ -463,7 +459,7 @@ async def test_a_pod_waits_for_its_marker_and_for_what_came_before_it(
 ) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await until(lambda: agent.names == {"p1"})
+    await eventually(lambda: agent.names == {"p1"})
     agent.interfaces.add(pod_interface("ns", "new", 5, "10.0.0.5"))
     assert await agent.policies.readiness.wait("uid-new", 0.1) is Readiness.TIMED_OUT
     waiting = asyncio.create_task(agent.policies.readiness.wait("uid-new", 5))
@@ -492,7 +488,7 @@ async def test_a_group_of_many_members_arrives_whole(server: FakeController, age
         + bookmark("100")
     ]
     await agent.start()
-    await until(lambda: agent.names == {"p1"})
+    await eventually(lambda: agent.names == {"p1"})
     (rule,) = agent.datapath.committed.values()
     assert len(rule.sources) == 20_000
 
@@ -500,9 +496,9 @@ async def test_a_group_of_many_members_arrives_whole(server: FakeController, age
 async def test_nothing_stays_open_at_the_end(server: FakeController, agent: Agent) -> None:
     server.first[MUX] = [bookmark("100")]
     await agent.start()
-    await until(lambda: agent.policies.connected)
+    await eventually(lambda: agent.policies.connected)
     await agent.stop()
-    await until(lambda: not server.open[MUX])
+    await eventually(lambda: not server.open[MUX], interval=0.005)
     assert not agent.policies.connected
 
 
@@ -524,13 +520,13 @@ async def test_reports_go_together_and_only_what_is_new(server: FakeController, 
     server.takes_lists = True
     for generation in range(1, 30):
         reporter.put([Realization("p", generation)])
-    await until(lambda: reporter.reported)
+    await eventually(lambda: reporter.reported)
     reporter.put([Realization("p", 29), Realization("q", 1, "no room"), Realization("r", 1)])
-    await until(lambda: len(server.lists) == 2)
+    await eventually(lambda: len(server.lists) == 2)
     assert server.lists == [[PolicyReport("p", 29)], [PolicyReport("q", 1, "no room"), PolicyReport("r", 1)]]
     many = [Realization(f"policy-{number}", 1) for number in range(1000)]
     reporter.put(many)
-    await until(lambda: reporter.reported == 1003)
+    await eventually(lambda: reporter.reported == 1003)
     assert [len(some) for some in server.lists[2:]] == [500, 500]
 
 
@@ -540,7 +536,7 @@ async def test_a_controller_that_takes_no_lists_is_told_of_one_policy_at_a_time(
 ) -> None:
     server.unknown = answer
     reporter.put([Realization("p", 3), Realization("q", 1, "no room")])
-    await until(lambda: len(server.reports) == 2)
+    await eventually(lambda: len(server.reports) == 2)
     assert {status.metadata.name: status.nodes[0].message for status in server.reports} == {
         "p": "",
         "q": "no room",
@@ -548,7 +544,7 @@ async def test_a_controller_that_takes_no_lists_is_told_of_one_policy_at_a_time(
     server.takes_lists = True  # it has been replaced, and tells its full state
     reporter.reset()
     reporter.put([Realization("p", 3)])
-    await until(lambda: server.lists)
+    await eventually(lambda: server.lists)
     assert server.lists == [[PolicyReport("p", 3)]]
 
 
@@ -572,7 +568,7 @@ async def test_a_controller_that_falls_silent_is_left_for_another(
     watcher = Watcher("n1", connect, ignore, avoid=lambda: left.append(1), several=lambda: True)
     task = asyncio.create_task(watcher.run())
     try:
-        await until(lambda: living.open.get(MUX))
+        await eventually(lambda: living.open.get(MUX))
         for _ in range(10):
             living.send(MUX, bookmark("8"))
             await asyncio.sleep(0.1)
@@ -616,7 +612,7 @@ async def test_the_watch_resumes_with_fewer_heartbeats_once_many_nodes_are_liste
     watcher = Watcher("n1", agent.connect, list_nodes, several=lambda: True, cluster_size=lambda: nodes)
     task = asyncio.create_task(watcher.run())
     try:
-        await until(lambda: len(server.requests) == 2)
+        await eventually(lambda: len(server.requests) == 2, interval=0.005)
     finally:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import subprocess
 import sys
 from collections.abc import Collection, Iterator
@@ -18,6 +17,7 @@ from agent.net.frame import frame
 from runtime.tasks import Supervisor
 from tests.support.ovs import Namespace, OpenVSwitch, unique
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 DNS, OTHER = PortKey("n", "dns", "", 4), PortKey("n", "other", "", 4)
 
@@ -61,12 +61,6 @@ class Tracker:
         return [f"{each.destination[0]} {int(each.endpoint[0]) & 0xFF}" for each in self.connections]
 
 
-async def until(condition: Any) -> None:
-    async with asyncio.timeout(stretched(20)):
-        while not condition():
-            await asyncio.sleep(0.01)
-
-
 @pytest.fixture
 async def supervisor() -> Any:
     supervisor = Supervisor()
@@ -82,16 +76,16 @@ async def test_connections_end_with_their_endpoint(supervisor: Supervisor) -> No
     stale = StaleConnections(tracker)
     supervisor.start("stale", stale.run)
     stale.apply({DNS: port("10.96.0.1", 1, 2)})
-    await until(lambda: tracker.looks == 2)  # both IP versions
+    await eventually(lambda: tracker.looks == 2, timeout=20, interval=0.01)  # both IP versions
     assert tracker.left == ["10.96.0.1 1", "10.96.0.1 2", "192.0.2.1 2"]
     stale.apply({DNS: port("10.96.0.1", 1, 3), OTHER: port("10.96.0.2", protocol="TCP")})
-    await until(lambda: tracker.left == ["10.96.0.1 1"])
+    await eventually(lambda: tracker.left == ["10.96.0.1 1"], timeout=20)
     # More endpoints, and changes of TCP, are no reason to look.
     looks = tracker.looks
     stale.apply({DNS: port("10.96.0.1", 1, 3, 4), OTHER: None})
     tracker.broken = True
     stale.apply({DNS: None})
-    await until(lambda: tracker.left == [])
+    await eventually(lambda: tracker.left == [], timeout=20)
     assert tracker.looks == looks + 1
 
 
@@ -100,7 +94,7 @@ async def test_without_the_gate_only_endpoints_count(supervisor: Supervisor) -> 
     stale = StaleConnections(tracker, of_ended_services=False)
     supervisor.start("stale", stale.run)
     stale.apply({DNS: port("10.96.0.1", 1)})
-    await until(lambda: tracker.left == ["10.96.0.1 1", "10.96.0.9 1"])
+    await eventually(lambda: tracker.left == ["10.96.0.1 1", "10.96.0.9 1"], timeout=20)
 
 
 async def test_a_new_endpoint_may_answer_before_its_commit_has_returned(supervisor: Supervisor) -> None:
@@ -114,7 +108,7 @@ async def test_a_new_endpoint_may_answer_before_its_commit_has_returned(supervis
     tracker.meanwhile = commit
     supervisor.start("stale", stale.run)
     stale.apply({DNS: port("10.96.0.1", 3)})
-    await until(lambda: tracker.looks == 2)
+    await eventually(lambda: tracker.looks == 2, timeout=20, interval=0.01)
     assert set(tracker.left) == {"10.96.0.1 2"}
 
 
@@ -127,12 +121,12 @@ async def test_what_a_failed_commit_wanted_may_have_been_in_force(
     stale = StaleConnections(tracker)
     supervisor.start("stale", stale.run)
     stale.apply({DNS: before})
-    await until(lambda: tracker.looks == 2)
+    await eventually(lambda: tracker.looks == 2, timeout=20, interval=0.01)
     stale.expect({DNS: port("10.96.0.1", 1, 2)})
     tracker.connections.append(connection("10.96.0.1", 2))
     stale.expect({DNS: before})
     stale.apply({DNS: before})
-    await until(lambda: tracker.left == [])
+    await eventually(lambda: tracker.left == [], timeout=20)
 
 
 # The real ones. Of three clients one was balanced to an endpoint that is gone; others are not the proxy's.

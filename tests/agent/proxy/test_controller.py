@@ -21,7 +21,7 @@ from agent.features.proxy.options import Options
 from runtime.pace import Pace
 from runtime.tasks import Supervisor
 from tests.agent.proxy.world import World, raw
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 ALL = Options(proxy_all=True)
 
@@ -126,12 +126,6 @@ async def test_affinity_has_a_limit(caplog: pytest.LogCaptureFixture) -> None:
 # The task.
 
 
-async def until(condition: Any) -> None:
-    async with asyncio.timeout(stretched(20)):
-        while not condition():
-            await asyncio.sleep(0.01)
-
-
 async def test_nothing_happens_before_everything_is_known() -> None:
     world = World()
     supervisor = Supervisor()
@@ -144,9 +138,9 @@ async def test_nothing_happens_before_everything_is_known() -> None:
             await handler.list_page([raw({"metadata": {"namespace": "n", "name": "s"}, "spec": spec})])
         await handler.list_finished()
         if handler is not world.endpoints:
-            await until(lambda: not world.proxy._loop._due)  # it has had a look
+            await eventually(lambda: not world.proxy._loop._due, interval=0.01)  # it has had a look
             assert not world.switch.applied
-    await until(world.proxy.synced.is_set)
+    await eventually(world.proxy.synced.is_set)
     assert world.written() == {"s": "10.96.0.1:80 ->"}
     await supervisor.close()
 
@@ -177,16 +171,16 @@ async def test_what_fails_is_tried_again() -> None:
     supervisor.start("proxy", world.proxy.run)
     await world.begin()
     await world.service("s", clusterIPs=["10.96.0.1"])
-    await until(lambda: world.written())
+    await eventually(lambda: world.written())
     assert not host.told  # packets come once there are flows for them
     assert host.expected  # and load balancers hear of it where that takes too long
     world.switch.away = False
-    await until(lambda: len(host.told) == 2)
+    await eventually(lambda: len(host.told) == 2)
     assert host.told[1] == world.proxy.ports
 
     commits = world.switch.commits
     host.changed()  # the node has another address: pods reach NodePorts there, too
-    await until(lambda: world.switch.commits > commits)
+    await eventually(lambda: world.switch.commits > commits)
     assert world.switch.node_addresses == host.addresses
     await supervisor.close()
 

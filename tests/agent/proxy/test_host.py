@@ -8,7 +8,6 @@ import pytest
 
 from agent.features.proxy.model import Changes, Frontend, FrontendType
 from agent.net.model import IPAddress
-from tests.agent.hostips.segment import eventually
 from tests.agent.proxy.hostworld import (
     CLIENT_IP,
     EXTERNAL_IP,
@@ -23,6 +22,7 @@ from tests.agent.proxy.hostworld import (
     world,
 )
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -62,8 +62,8 @@ async def test_what_somebody_takes_away_comes_back(there: World) -> None:
         ):
             assert works(stretched(3)), f"before {command}"
             node.run("sh", "-c", command)
-            await eventually(lambda: (there.routes(4), there.routes(6)) == before)
-            await eventually(works)
+            await eventually(lambda: (there.routes(4), there.routes(6)) == before, in_thread=True)
+            await eventually(works, in_thread=True)
 
 
 async def test_a_change_among_thousands_touches_nothing_else(there: World) -> None:
@@ -91,7 +91,7 @@ async def test_a_change_among_thousands_touches_nothing_else(there: World) -> No
         assert numbered() == before
         # What the kernel had to tell of so many changes has not deafened the agent.
         there.node.run("nft", "flush", "ruleset")
-        await eventually(lambda: connect(there.client, NODE_IP[4], NODE_PORT, timeout=0.3))
+        await eventually(lambda: connect(there.client, NODE_IP[4], NODE_PORT, timeout=0.3), in_thread=True)
 
 
 def test_external_addresses_stay_as_long_as_somebody_needs_them(there: World) -> None:
@@ -127,8 +127,8 @@ async def test_node_ports_are_at_all_addresses_without_another_purpose(there: Wo
             there.node.run("ip", "link", "add", name, "type", "bridge")
             there.node.run("ip", "addr", "add", address, "dev", name)
         try:
-            await eventually(lambda: connect(there.client, NODE_IP[4], NODE_PORT))
-            await eventually(lambda: "203.0.113.5" in there.rules())
+            await eventually(lambda: connect(there.client, NODE_IP[4], NODE_PORT), in_thread=True)
+            await eventually(lambda: "203.0.113.5" in there.rules(), in_thread=True)
             assert agent.apply({}) == [NODE_IP[4], NODE_IP[6], "203.0.113.5"]
         finally:
             for name in links:

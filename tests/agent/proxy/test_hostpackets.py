@@ -11,7 +11,6 @@ import pytest
 
 from agent.features.proxy.model import Frontend, FrontendType
 from agent.net.wellknown import VIRTUAL_IP, VIRTUAL_NODE_IP
-from tests.agent.hostips.segment import eventually
 from tests.agent.proxy.hostworld import (
     CLIENT_IP,
     CLUSTER_IP,
@@ -30,6 +29,7 @@ from tests.agent.proxy.hostworld import (
 )
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -104,7 +104,7 @@ async def test_datagrams_that_came_before_the_service_find_it(served: World) -> 
             except BlockingIOError:
                 return False
 
-        await eventually(heard)
+        await eventually(heard, in_thread=True)
 
 
 def test_a_kube_proxy_that_still_runs_comes_second(served: World) -> None:

@@ -11,7 +11,6 @@ from dataclasses import replace
 import pytest
 
 from agent.features.proxy.model import Frontend, FrontendType
-from tests.agent.hostips.segment import eventually
 from tests.agent.proxy.hostworld import (
     EXTERNAL_IP,
     NODE,
@@ -25,6 +24,7 @@ from tests.agent.proxy.hostworld import (
     world,
 )
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -66,7 +66,7 @@ async def who_gets(there: World, address: str, port: int) -> str:
             sock = socket.socket(family, socket.SOCK_RAW, socket.IPPROTO_SCTP)
         with sock:
             sock.sendto(init(port), (address, 0))
-            await eventually(lambda: any(counted()))
+            await eventually(lambda: any(counted()), in_thread=True)
         return "kube-proxy" if counted()[0] else "the bridge"
     finally:
         there.node.run("nft", "delete", "table", "inet", "kube-proxy")

@@ -16,10 +16,10 @@ from agent.host import hostwatch, nft
 from agent.host.netlink import Netlink
 from runtime.pace import Pace
 from runtime.tasks import Supervisor
-from tests.agent.hostips.segment import eventually
 from tests.agent.proxy.hostworld import NODE, World, service, world
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -133,10 +133,12 @@ async def test_a_table_that_could_not_be_put_back_is_tried_again(node: Node) -> 
 
     node.host._look = counted  # type: ignore[method-assign]
     node.supervisor.start("host", node.host.run)
-    await eventually(lambda: looked >= 2)  # at its start, and because nobody was watching until then
+    await eventually(
+        lambda: looked >= 2, in_thread=True
+    )  # at its start, and because nobody was watching until then
     node.failures = 1
     node.there.node.run("nft", "flush", "ruleset")
-    await eventually(lambda: "tcp . 30001" in node.there.rules())
+    await eventually(lambda: "tcp . 30001" in node.there.rules(), in_thread=True)
     assert not node.failures
 
 
@@ -152,7 +154,7 @@ async def test_a_table_of_which_the_kernel_tells_nothing_is_put_back_in_time(
     node.supervisor.start("host", node.host.run)
     for _ in range(2):
         node.there.node.run("nft", "flush", "ruleset")
-        await eventually(lambda: "tcp . 30001" in node.there.rules(), 20)
+        await eventually(lambda: "tcp . 30001" in node.there.rules(), timeout=20, in_thread=True)
 
 
 async def test_a_table_that_is_watched_is_not_replaced_without_a_reason(node: Node) -> None:
@@ -173,7 +175,7 @@ async def test_a_change_that_succeeds_does_not_cancel_the_next_try(node: Node) -
     node.supervisor.start("host", node.host.run)
     await node.called.wait()
     await node.host.apply(node_port("other", 30002))
-    await eventually(lambda: node.localnet() == "1")
+    await eventually(lambda: node.localnet() == "1", in_thread=True)
 
 
 async def test_a_look_at_the_host_does_not_hide_that_flows_are_overdue(node: Node) -> None:

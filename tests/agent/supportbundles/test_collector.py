@@ -24,8 +24,9 @@ from client.endpoint import Endpoint, bearer, tls_context
 from client.resources import SUPPORT_BUNDLE_COLLECTIONS as COLLECTIONS
 from client.rest import RestClient
 from runtime.backoff import Backoff
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.support.fileserver import FileServer, documented, file_server
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -102,7 +103,7 @@ async def says(plane: ControlPlane, name: str, condition: str, status: str = "Tr
         conditions = {each["type"]: each for each in found.get("conditions", ())}
         return conditions.get(condition, {}).get("status") == status and {**found, "conditions": conditions}
 
-    return dict(await eventually(look, f"{condition} of {name} is {status}"))
+    return dict(await eventually(look, f"{condition} of {name} is {status}", ignoring=API_ERRORS))
 
 
 async def test_the_secret_is_closed_until_somebody_opens_it(plane: ControlPlane, tmp_path: Path) -> None:
@@ -164,5 +165,5 @@ async def test_the_next_controller_is_told_and_asks_for_nothing_twice(
         async def told() -> bool:
             return (await plane.json(COLLECTIONS.path("long")))["status"]["collectedNodes"] == 1
 
-        await eventually(told, "the new controller knows of the bundle")
+        await eventually(told, "the new controller knows of the bundle", ignoring=API_ERRORS)
     assert len(agent.made) == 1

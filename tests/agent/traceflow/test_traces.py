@@ -30,7 +30,8 @@ from tests.agent.packets.events import tcp
 from tests.agent.pipeline.nodes import NODE1, NODE2, WEB0
 from tests.agent.policies.support import pod_interface
 from tests.agent.traceflow.test_observations import Policies
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 TAG = 11
@@ -131,7 +132,10 @@ async def results(plane: ControlPlane, count: int) -> list[str]:
         found = (await status(plane)).get("results") or []
         return found if len(found) == count else []
 
-    return [f"{one['node']} {one['role']}" for one in await eventually(told, f"{count} nodes have told")]
+    return [
+        f"{one['node']} {one['role']}"
+        for one in await eventually(told, f"{count} nodes have told", ignoring=API_ERRORS)
+    ]
 
 
 async def test_both_nodes_tell_in_the_order_of_the_way(plane: ControlPlane, tmp_path: Path) -> None:
@@ -197,7 +201,7 @@ async def test_why_there_is_no_packet(plane: ControlPlane, tmp_path: Path) -> No
     agent = Agent(plane.kube, NODE1, tmp_path, CLIENT)
     async with running(agent):
         await begin(plane, {"namespace": "shop", "pod": "nobody"})
-        ended = await eventually(lambda: over(plane), "it has failed")
+        ended = await eventually(lambda: over(plane), "it has failed", ignoring=API_ERRORS)
         assert ended == {
             "phase": "Failed",
             "reason": 'Node: up1, error: failed to get the destination Pod: pods "nobody" not found',

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from tests.agent.test_process import Node, node  # noqa: F401
-from tests.controller.control_plane import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 

@@ -23,7 +23,8 @@ from runtime.errors import ConfigurationError
 from tests.aggregator.processes import children
 from tests.aggregator.sinks import servers
 from tests.aggregator.sinks.servers import ClickHouse
-from tests.aggregator.store.shop import HTTP, NASTY, NOW, decided, flow, put, until
+from tests.aggregator.store.shop import HTTP, NASTY, NOW, decided, flow, put
+from tests.support.waiting import eventually
 
 pytestmark = servers.needs_servers
 SHIPPED = Path(__file__).parents[3] / "deploy/clickhouse"
@@ -145,7 +146,7 @@ async def test_a_sink_that_cannot_end_in_time_says_what_is_at_stake(
         await asyncio.sleep(0)
         sink.take([flow()])
         task.cancel()
-        await until(lambda: "3 records may be lost" in caplog.text)
+        await eventually(lambda: "3 records may be lost" in caplog.text, timeout=120)
     await asyncio.wait([task])
 
 

@@ -16,7 +16,8 @@ from aggregator.sinks import logfile
 from aggregator.sinks.batching import json_lines
 from aggregator.sinks.logfile import LogSink
 from apis.flow import csvtext
-from tests.aggregator.store.shop import NOW, decided, flow, put, until
+from tests.aggregator.store.shop import NOW, decided, flow, put
+from tests.support.waiting import eventually
 
 
 def ports(path: Path) -> list[int]:
@@ -69,9 +70,9 @@ async def test_the_newest_wait_and_the_rest_is_counted(tmp_path: Path, caplog: A
     task = asyncio.create_task(sink.run())
     for port in range(100):
         sink.take([flow(port=port)])
-    await until(lambda: "cannot be written" in sink.problem)
+    await eventually(lambda: "cannot be written" in sink.problem, timeout=120)
     path.rmdir()
-    await until(lambda: not sink.problem)
+    await eventually(lambda: not sink.problem, timeout=120)
     task.cancel()
     await asyncio.wait([task])
     assert 50 < sink.dropped == 100 - sink.sent < 100
@@ -83,7 +84,7 @@ async def test_what_waits_when_a_sink_is_ended_is_counted(tmp_path: Path) -> Non
     sink = LogSink(config.FlowLogger(path=str(tmp_path)))
     sink.take([flow(), flow()])
     task = asyncio.create_task(sink.run())
-    await until(lambda: sink.problem)
+    await eventually(lambda: sink.problem, timeout=120)
     task.cancel()
     await asyncio.wait([task])
     assert sink.dropped == 2

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import itertools
 import zlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -63,12 +62,6 @@ def decided(side: str, action: int, policy: str = "", kind: int = 1, rule: str =
 async def put(sink: BatchingSink, *flows: Flow) -> None:
     sink.take(flows)
     assert await sink.flush(), sink.problem
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(120):
-        while not condition():
-            await asyncio.sleep(0.02)
 
 
 @dataclass

@@ -19,7 +19,8 @@ from client.endpoint import Endpoint
 from client.errors import ApiError
 from client.flows import follow_flows, list_flows
 from client.rest import RestClient
-from tests.aggregator.store.shop import Served, decided, flow, put, serving, until
+from tests.aggregator.store.shop import Served, decided, flow, put, serving
+from tests.support.waiting import eventually
 
 FLOWS = [
     flow(
@@ -154,11 +155,11 @@ async def test_a_follower_gets_each_record_once_also_over_a_restart(tmp_path: Pa
         await put(served.store, flow(port=9999))
         task = asyncio.create_task(follow(served.url, (await served.store.ask(FlowQuery())).newest))
         await put(served.store, flow("a/b", "c/d"), *(flow(port=port) for port in range(2500)))
-        await until(lambda: len(seen) >= 2500)
-    await until(lambda: told)
+        await eventually(lambda: len(seen) >= 2500, timeout=120)
+    await eventually(lambda: told, timeout=120)
     async with serving(tmp_path, served.port) as served:
         await put(served.store, flow(port=2500))
-        await until(lambda: len(seen) > 2500)
+        await eventually(lambda: len(seen) > 2500, timeout=120)
         task.cancel()
         await asyncio.wait([task])
     assert seen == list(range(2501))

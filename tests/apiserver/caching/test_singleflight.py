@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 from apiserver.caching.singleflight import SingleFlight
+from tests.support.waiting import eventually
 
 
 class Oracle:
@@ -26,9 +27,7 @@ class Oracle:
 
 
 async def until_asked(oracle: Oracle, times: int = 1) -> None:
-    async with asyncio.timeout(60):
-        while oracle.asked < times:
-            await asyncio.sleep(0)
+    await eventually(lambda: oracle.asked >= times, interval=0)
 
 
 async def test_a_question_ends_with_the_last_who_waits_for_it() -> None:

@@ -13,7 +13,7 @@ from aiohttp import web
 
 from apiserver.connections.limits import Connections, source
 from apiserver.listener import HttpListener, Limits
-from tests.controller.control_plane import eventually
+from tests.support.waiting import API_ERRORS, eventually
 
 
 def connections(starts: int) -> Connections:
@@ -92,6 +92,6 @@ async def test_a_connection_that_is_evicted_before_its_handshake_starts_is_close
         closed = select.poll()
         for client in clients:
             closed.register(client, select.POLLIN)
-        await eventually(lambda: closed.poll(0), "the evicted connection is closed")
+        await eventually(lambda: closed.poll(0), "the evicted connection is closed", ignoring=API_ERRORS)
         assert listener.connections.evicted == 1
     await listener.close()

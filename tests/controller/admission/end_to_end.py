@@ -29,11 +29,12 @@ from client.resources import (
 from controller.admission.unbuilt import remark
 from lab import apply
 from tests.controller.admission.replay import Case, recording
-from tests.controller.control_plane import PROJECT, ControlPlane, eventually
+from tests.controller.control_plane import PROJECT, ControlPlane
 from tests.kubernetes import binaries
 from tests.kubernetes.cluster import Cluster
 from tests.openapi.recorded import Api, check
 from tests.support.patience import stretched
+from tests.support.waiting import API_ERRORS, eventually
 
 RECORDED_PORT = "42010"  # of the controller, in the messages
 WEBHOOKS = PROJECT / "deploy" / "base" / "webhooks.yaml"
@@ -102,13 +103,13 @@ async def start(plane: ControlPlane, **gates: bool) -> None:
             clients.append(spec["conversion"]["webhook"]["clientConfig"])
         return all(client.get("caBundle") for client in clients)
 
-    await eventually(published, "webhooks and conversions have the CA")
+    await eventually(published, "webhooks and conversions have the CA", ignoring=API_ERRORS)
 
     async def tiers() -> bool:
         items = (await plane.json(TIERS.path()))["items"]
         return {item["metadata"]["name"] for item in items} == set(BUILT_IN)
 
-    await eventually(tiers, "the built-in Tiers are there")
+    await eventually(tiers, "the built-in Tiers are there", ignoring=API_ERRORS)
 
 
 async def stop(plane: ControlPlane) -> None:

@@ -12,7 +12,8 @@ from client.rest import RestClient
 from controller.antreapolicy.built_in_tiers import BuiltInTiers
 from lab import apply
 from runtime.backoff import Backoff
-from tests.controller.control_plane import PROJECT, ControlPlane, eventually
+from tests.controller.control_plane import PROJECT, ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 
 async def with_definition(bare: ControlPlane) -> None:
@@ -73,7 +74,7 @@ async def test_without_the_definition_it_waits_and_is_no_problem(bare: ControlPl
 
     await with_definition(bare)
     await asyncio.wait_for(running, 30)
-    await eventually(lambda: present(bare.kube), "the Tiers are there")
+    await eventually(lambda: present(bare.kube), "the Tiers are there", ignoring=API_ERRORS)
     assert len(await present(bare.kube)) == 6
 
 

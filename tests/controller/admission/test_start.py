@@ -5,7 +5,8 @@ from __future__ import annotations
 from client.resources import TIERS
 from lab import apply
 from lab.bootstrap import MANIFESTS
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 
 async def test_custom_resources_may_come_after_the_controller(bare: ControlPlane) -> None:
@@ -27,4 +28,4 @@ async def test_custom_resources_may_come_after_the_controller(bare: ControlPlane
     async def tiers() -> bool:
         return len((await bare.json(TIERS.path()))["items"]) == 6
 
-    await eventually(tiers, "the built-in Tiers are made")
+    await eventually(tiers, "the built-in Tiers are made", ignoring=API_ERRORS)

@@ -22,7 +22,7 @@ from controller.certificates import serving as module
 from controller.certificates.files import ProvidedFiles
 from controller.certificates.rotation import Identity, RotationState, contains, joined, split
 from controller.certificates.serving import Certificates, usable
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 NAMES = ["antrea.kube-system.svc"]
 
@@ -181,13 +181,6 @@ def serving(controller: Certificates) -> bytes:
     return controller._tls.pair.certificate
 
 
-async def until(check: Any, what: str) -> None:
-    async with asyncio.timeout(stretched(20)):
-        while not check():
-            await asyncio.sleep(0.01)
-    assert check(), what
-
-
 async def test_of_two_that_start_at_once_both_have_one_certificate(world: World) -> None:
     for _ in range(5):
         world.api.document = None
@@ -205,9 +198,9 @@ async def test_a_rotation_takes_its_steps_and_drops_the_old_one_in_the_end(world
     old = serving(first)
     first.rotate()
     second.rotate()
-    await until(lambda: serving(first) == serving(second) != old, "both serve the new one")
+    await eventually(lambda: serving(first) == serving(second) != old, "both serve the new one")
     assert any(contains(bundle, [old, serving(first)]) for bundle in world.history)
-    await until(lambda: world.published == serving(first), "the old one is dropped")
+    await eventually(lambda: world.published == serving(first), "the old one is dropped")
     assert world.api.document is not None
     assert set(world.api.document["data"]) == {"tls.crt", "tls.key", "step-time"}
     assert world.api.writes == 4  # made, prepared, promoted, settled: each once
@@ -216,27 +209,27 @@ async def test_a_rotation_takes_its_steps_and_drops_the_old_one_in_the_end(world
 @pytest.mark.parametrize("when", [b"99999999999", b"nan", b"inf"])
 async def test_a_step_of_a_clock_that_was_set_back_ends_as_well(world: World, when: bytes) -> None:
     controller = await world.controller("a")
-    await until(lambda: world.published == serving(controller), "it is published")
+    await eventually(lambda: world.published == serving(controller), "it is published")
     assert world.api.document is not None
     old = create_authority("of before").certificate
     added = {"previous.crt": base64.b64encode(old).decode(), "step-time": base64.b64encode(when).decode()}
     document = world.api.document
     world.api._store({**document, "data": {**document["data"], **added}})
-    await until(lambda: contains(world.published, [old]), "the one before is published")
-    await until(lambda: world.published == serving(controller), "the one before is dropped")
+    await eventually(lambda: contains(world.published, [old]), "the one before is published")
+    await eventually(lambda: world.published == serving(controller), "the one before is dropped")
 
 
 async def test_what_cannot_be_published_is_not_served(world: World) -> None:
     controller = await world.controller("a")
-    await until(lambda: world.published, "it is published")
+    await eventually(lambda: world.published, "it is published")
     old = serving(controller)
     world.publishes = False
     controller.rotate()
-    await until(lambda: "next.crt" in (world.api.document or {})["data"], "it is prepared")
+    await eventually(lambda: "next.crt" in (world.api.document or {})["data"], "it is prepared")
     await asyncio.sleep(0.4)
     assert serving(controller) == old
     world.publishes = True
-    await until(lambda: serving(controller) != old, "now it is served")
+    await eventually(lambda: serving(controller) != old, "now it is served")
 
 
 async def test_a_certificate_about_to_end_is_replaced_though_not_all_is_published(
@@ -248,7 +241,7 @@ async def test_a_certificate_about_to_end_is_replaced_though_not_all_is_publishe
     world.published = old
     monkeypatch.setattr(module, "make", lambda namespace, key_type, profile: identity())
     world.publishes = False
-    await until(lambda: serving(controller) != old, "it is replaced")
+    await eventually(lambda: serving(controller) != old, "it is replaced")
     world.violations.clear()  # that is what this rule gives up
 
 
@@ -257,7 +250,7 @@ async def test_near_its_end_it_is_replaced_in_order(world: World, monkeypatch: p
     controller = await world.controller("a")
     old = serving(controller)
     monkeypatch.setattr(module, "make", lambda namespace, key_type, profile: identity())
-    await until(lambda: serving(controller) != old, "it is replaced")
+    await eventually(lambda: serving(controller) != old, "it is replaced")
 
 
 @pytest.mark.parametrize("step", ["next.crt", "previous.crt"])
@@ -265,12 +258,12 @@ async def test_one_that_dies_in_the_middle_is_followed_by_one_that_goes_on(world
     controller = await world.controller("a")
     old = serving(controller)
     controller.rotate()
-    await until(lambda: step in (world.api.document or {})["data"], "the step is taken")
+    await eventually(lambda: step in (world.api.document or {})["data"], "the step is taken")
     await world.close()
     again = await world.controller("again")
     assert contains(world.published, [serving(again)])
-    await until(lambda: serving(again) != old, "the new one is served")
-    await until(lambda: world.published == serving(again), "the old one is dropped")
+    await eventually(lambda: serving(again) != old, "the new one is served")
+    await eventually(lambda: world.published == serving(again), "the old one is dropped")
     assert world.api.writes == 4
 
 
@@ -286,19 +279,19 @@ async def test_without_the_api_one_is_served_and_the_secrets_later(world: World,
     await asyncio.sleep(0.1)
     assert serving(controller) == mine
     world.api.fails = None
-    await until(lambda: serving(controller) == serving(theirs), "that of the Secret is served")
+    await eventually(lambda: serving(controller) == serving(theirs), "that of the Secret is served")
 
 
 async def test_where_the_secret_is_forbidden_one_is_kept_in_memory(world: World) -> None:
     world.api.fails = ApiError(403, "Forbidden", "secrets is forbidden")
     controller = await world.controller("a")
     old = serving(controller)
-    await until(lambda: world.published == old, "it is published")
+    await eventually(lambda: world.published == old, "it is published")
     controller.rotate()
-    await until(lambda: serving(controller) != old, "it can be replaced")
-    await until(lambda: world.published == serving(controller), "the old one is dropped")
+    await eventually(lambda: serving(controller) != old, "it can be replaced")
+    await eventually(lambda: world.published == serving(controller), "the old one is dropped")
     world.api.fails = None
-    await until(lambda: world.api.document is not None, "it is kept once that is allowed")
+    await eventually(lambda: world.api.document is not None, "it is kept once that is allowed")
 
 
 # -- files of an administrator -------------------------------------------------------------------------------
@@ -328,11 +321,11 @@ async def test_mounted_files_are_taken_over_when_kubelet_swaps_them(world: World
     mount(directory, first, old.certificate, "..1")
     controller = await world.controller("a", self_signed=False)
     assert serving(controller) == first.certificate
-    await until(lambda: world.published == old.certificate, "the administrator's CA is published")
+    await eventually(lambda: world.published == old.certificate, "the administrator's CA is published")
     await asyncio.sleep(0.2)
 
     mount(directory, second, old.certificate, "..2")
-    await until(lambda: serving(controller) == second.certificate, "the new leaf is served")
+    await eventually(lambda: serving(controller) == second.certificate, "the new leaf is served")
     assert world.published == old.certificate
 
     bundles: set[bytes] = set()
@@ -341,7 +334,7 @@ async def test_mounted_files_are_taken_over_when_kubelet_swaps_them(world: World
         bundles.add(world.published)
         await asyncio.sleep(0.01)
     assert joined(old.certificate, new.certificate) in bundles
-    await until(lambda: world.published == new.certificate, "the old CA is dropped")
+    await eventually(lambda: world.published == new.certificate, "the old CA is dropped")
     assert world.api.document is None
 
 

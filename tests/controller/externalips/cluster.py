@@ -12,7 +12,8 @@ from client.rest import RestClient
 from controller.externalips.assignment import Assignment, Tables
 from controller.informers.watches import Watches
 from runtime.features import FeatureGates
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 API = "crd.antrea.io/v1beta1"
 ALLOCATED = ("True", "Allocated", "EgressIP is successfully allocated")
@@ -121,17 +122,7 @@ class Cluster:
 
     @staticmethod
     async def _so(look: Any, expected: Any, what: str) -> None:
-        found: list[Any] = [None]
-
-        async def check() -> bool:
-            found[0] = await look()
-            return bool(found[0] == expected)
-
-        try:
-            await eventually(check, f"{what} has {expected}", patience=10)
-        except AssertionError:
-            assert found[0] == expected, what
-            raise
+        await eventually(look, what, equals=expected, timeout=10, ignoring=API_ERRORS)
 
     async def clean(self) -> None:
         for resource, namespace in ((EGRESSES, ""), (EXTERNAL_IP_POOLS, ""), (SERVICES, "default")):

@@ -14,8 +14,8 @@ import pytest
 
 from client.errors import ApiError
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, SERVICES
-from tests.controller.control_plane import eventually
 from tests.controller.externalips.cluster import Cluster, assigning
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -126,7 +126,7 @@ async def settled(cluster: Cluster) -> None:
         return not found
 
     with suppress(AssertionError):  # of eventually; the next one says more
-        await eventually(right, "everything is settled", patience=20)
+        await eventually(right, "everything is settled", timeout=20, ignoring=API_ERRORS)
     assert found == []
 
 

@@ -9,8 +9,8 @@ import pytest
 from client.errors import ApiError
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS
 from client.rest import MERGE_PATCH, RestClient
-from tests.controller.control_plane import eventually
 from tests.controller.externalips.cluster import ALLOCATED, FULL, Cluster, assigning, refused
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -268,4 +268,4 @@ async def test_who_is_deleted_while_it_waits_is_not_remembered(cluster: Cluster)
         async def nobody_waits() -> bool:
             return not assignment._ledger._waiting
 
-        await eventually(nobody_waits, "nobody waits")
+        await eventually(nobody_waits, "nobody waits", ignoring=API_ERRORS)

@@ -13,7 +13,8 @@ import pytest
 
 from client.resources import SECRETS
 from controller.externalips.gossip_key import SECRET, GossipKey, gossip_key_error
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 NAMESPACE = "kube-system"
 PATH = SECRETS.path(SECRET, NAMESPACE)
@@ -43,7 +44,7 @@ async def looked_after(plane: ControlPlane) -> AsyncIterator[None]:
 
 async def content(plane: ControlPlane) -> bytes:
     """Of the field, once the Secret is there."""
-    document: Any = await eventually(lambda: plane.json(PATH), "the Secret is there")
+    document: Any = await eventually(lambda: plane.json(PATH), "the Secret is there", ignoring=API_ERRORS)
     return base64.b64decode(document["data"]["keys"])
 
 

@@ -10,8 +10,8 @@ import yaml
 from client.resources import SECRETS
 from lab import apply
 from tests.controller.admission.end_to_end import installed, start
-from tests.controller.control_plane import eventually
 from tests.controller.externalips.cluster import Cluster, refused
+from tests.support.waiting import API_ERRORS, eventually
 
 # On a busy machine, a write can time out or outlast the Lease. The controller then retries it.
 TIMEOUTS = ("no answer in time", "this replica does not lead for certain")
@@ -106,7 +106,7 @@ async def test_manifests_of_both_versions(tmp_path: Path) -> None:
         await cluster.usage("external-ip-pool", 10, 3)
 
         path = SECRETS.path("antrea-memberlist-keys", "kube-system")
-        await eventually(lambda: plane.json(path), "agents have a key")
+        await eventually(lambda: plane.json(path), "agents have a key", ignoring=API_ERRORS)
         failures = re.findall("Cannot write .*", plane.log("controller"))
         rejected = [line for line in failures if not line.endswith(TIMEOUTS)]
         assert not rejected, "\n".join(rejected)

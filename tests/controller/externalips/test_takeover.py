@@ -17,9 +17,9 @@ from controller.externalips.assignment import Assignment, Tables, egress_table
 from controller.externalips.cache_sync import caught_up
 from controller.informers.watches import Watches
 from runtime.features import FeatureGates
-from tests.controller.control_plane import eventually
 from tests.controller.externalips.cluster import Cluster, assigning
 from tests.support.patience import stretched
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -53,7 +53,7 @@ class Standby(RestClient):
         async def heard() -> bool:
             return self.tables.egresses is not None and ("", egress) in self.tables.egresses.heard
 
-        await eventually(heard, f"Egress {egress} is heard of")
+        await eventually(heard, f"Egress {egress} is heard of", ignoring=API_ERRORS)
 
 
 @asynccontextmanager
@@ -75,7 +75,7 @@ async def standby(cluster: Cluster, late: Resource) -> AsyncIterator[Standby]:
             asyncio.create_task(one.run()) for one in made.watches.reflectors(cluster.kube).values()
         ]
         try:
-            await eventually(listed, "everything is listed")
+            await eventually(listed, "everything is listed", ignoring=API_ERRORS)
             yield made
         finally:
             for task in made.tasks:

@@ -11,7 +11,8 @@ import pytest_asyncio
 from client.errors import ApiError
 from client.resources import EXTERNAL_ENTITIES, EXTERNAL_NODES, PODS
 from tests.controller.admission.test_unbuilt import asked
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -44,7 +45,7 @@ async def says(plane: ControlPlane, name: str, reason: str) -> str:
         status = (await plane.json(EXTERNAL_NODES.path(name, "default"))).get("status", {})
         return [each for each in status.get("conditions", ()) if each["reason"] == reason]
 
-    [condition] = await eventually(said, f"{name} says {reason}")
+    [condition] = await eventually(said, f"{name} says {reason}", ignoring=API_ERRORS)
     assert (condition["type"], condition["status"]) == ("Valid", str(reason == "EntityCreated"))
     return str(condition["message"])
 
@@ -59,7 +60,7 @@ async def has_entities(plane: ControlPlane, node: str, expected: dict[str, Any])
             if each["spec"].get("externalNode") == node
         }
 
-    await eventually(so, f"{node} has {expected}")
+    await eventually(so, f"{node} has {expected}", ignoring=API_ERRORS)
 
 
 async def test_the_entity_follows_its_node(plane: ControlPlane) -> None:

@@ -28,9 +28,9 @@ from controller.informers.markers import Markers
 from controller.informers.watches import Watches, name_of
 from runtime.backoff import Backoff
 from tests.client.kubernetes_api import serving
-from tests.controller.control_plane import eventually
 from tests.controller.informers.cluster import Cluster
 from tests.controller.objects import Object, allow_from, namespace, node, pod, policy
+from tests.support.waiting import API_ERRORS, eventually
 
 RESOURCES = (NAMESPACES, NODES, PODS, NETWORK_POLICIES, CLUSTER_POLICIES)
 NODE_NAMES = ("n1", "n2", "n3")
@@ -83,6 +83,7 @@ class Controller:
                 if resource in cluster.unserved
                 else (lambda each=reflector: each.version == str(cluster.version) and not each.missing),
                 f"{resource.plural} are up to date",
+                ignoring=API_ERRORS,
             )
         await eventually(lambda: self.pump.synced.is_set() and not self.watches.queue.operations, "it rests")
         await self.pump.ask(step for step in ())

@@ -16,7 +16,7 @@ from client.rest import RestClient
 from controller.informers.tables import Metadata, Table
 from controller.informers.watches import Watches
 from tests.client.kubernetes_api import ScriptedApi, serving
-from tests.controller.control_plane import eventually
+from tests.support.waiting import eventually
 
 THINGS = Resource("", "v1", "things")
 

@@ -28,8 +28,9 @@ from controller.ipsec.config import IPsecCSRSigner
 from controller.ipsec.signer import Signer
 from lab import apply, pods
 from lab.bootstrap import IPSEC_ACCESS, MANIFESTS
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
 from tests.kubernetes.cluster import running
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -21,7 +21,7 @@ from controller.replicas.peers import Peers
 from controller.replicas.replication import PATH, ReplicatedEntry, ReportReplicator
 from controller.statistics.counters import Statistics
 from controller.status.realization import REALIZED, Realization
-from tests.controller.control_plane import eventually
+from tests.support.waiting import eventually
 
 NODES = ("n1", "n2", "n3")
 POLICY = "p"

@@ -15,7 +15,8 @@ from client.resources import CONFIG_MAPS, LEASES
 from client.rest import RestClient
 from controller.replicas.leader_tasks import LeadersClient, LeaderTasks
 from controller.replicas.lease import LEASE, Leadership
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 NAMESPACE = "default"
 MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"generateName": "written-"}}
@@ -105,7 +106,9 @@ async def test_a_lease_that_somebody_deletes_is_made_again(plane: ControlPlane) 
     try:
         await eventually(lambda: one.working, "it leads")
         await plane.kube.delete(LEASES.path(LEASE, NAMESPACE))
-        lease = await eventually(lambda: plane.json(LEASES.path(LEASE, NAMESPACE)), "it is there again")
+        lease = await eventually(
+            lambda: plane.json(LEASES.path(LEASE, NAMESPACE)), "it is there again", ignoring=API_ERRORS
+        )
         assert lease["spec"]["holderIdentity"] == one.leadership.name
         assert one.working, "and the work goes on"
     finally:

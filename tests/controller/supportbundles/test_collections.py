@@ -23,7 +23,8 @@ from controller.status.writer import Statuses
 from controller.supportbundles import collections
 from controller.supportbundles.admission import SupportBundleCollections
 from controller.supportbundles.collections import Collections
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -95,7 +96,7 @@ class Run:
         )
 
     async def asked(self, name: str) -> set[str]:
-        await eventually(lambda: name in self.told.now, f"agents are told of {name}", 10)
+        await eventually(lambda: name in self.told.now, f"agents are told of {name}", timeout=10)
         return set(self.told.now[name].span)
 
     async def says(self, name: str, condition: str, status: str = "True") -> dict[str, Any]:
@@ -105,7 +106,9 @@ class Run:
             found = (await self._plane.json(COLLECTIONS.path(name))).get("status", {}).get("conditions", ())
             return [each for each in found if (each["type"], each["status"]) == (condition, status)]
 
-        return dict((await eventually(look, f"{condition} of {name} is {status}", 10))[0])
+        return dict(
+            (await eventually(look, f"{condition} of {name} is {status}", timeout=10, ignoring=API_ERRORS))[0]
+        )
 
     def report(self, name: str, *nodes: str, error: str = "") -> None:
         self.controller.report(
@@ -193,7 +196,7 @@ async def test_from_the_first_report_to_the_last(run: Run) -> None:
     failure = await run.says("x", "CollectionFailure")
     assert failure["message"] == 'Failed Agent count: 1, "the disk is full":[b]'
     assert await run.says("x", "Started") == started, "its time is that of the start"
-    await eventually(lambda: not run.told.now, "agents need not know of it any more", 10)
+    await eventually(lambda: not run.told.now, "agents need not know of it any more", timeout=10)
     run.report("x", "b")  # nobody is interested
 
 
@@ -213,7 +216,7 @@ async def test_a_collection_that_is_deleted_ends(run: Run, plane: ControlPlane) 
     await run.create("x", nodes={})
     await run.asked("x")
     await plane.kube.delete(COLLECTIONS.path("x"))
-    await eventually(lambda: not run.told.now, "agents are told", 10)
+    await eventually(lambda: not run.told.now, "agents are told", timeout=10)
 
 
 async def test_it_begins_once_its_secret_is_there(run: Run, plane: ControlPlane) -> None:
@@ -221,7 +224,9 @@ async def test_it_begins_once_its_secret_is_there(run: Run, plane: ControlPlane)
     await run.create("x", nodes={}, authentication=later)
     assert "Secret default/later does not exist" in (await run.says("x", "Started", "False"))["message"]
     await plane.create(secret("later", username="u"))
-    await eventually(lambda: _says(run, "has no key password"), "the key is missed", 10)
+    await eventually(
+        lambda: _says(run, "has no key password"), "the key is missed", timeout=10, ignoring=API_ERRORS
+    )
     await plane.create(secret("later", username="u", password="p"))
     await run.asked("x")
     await plane.kube.delete(SECRETS.path("later", "default"))
@@ -276,7 +281,7 @@ async def test_who_leads_next_does_not_reopen_what_has_ended(run: Run, plane: Co
         await follower.asked("x")
         run.report("x", "a")  # the leader's status reaches the follower before the agent's word does
         await run.says("x", "Completed")
-        await eventually(lambda: not follower.told.now, "the follower has heard of the end", 10)
+        await eventually(lambda: not follower.told.now, "the follower has heard of the end", timeout=10)
         assert not unwritten(follower)
 
 
@@ -285,7 +290,7 @@ async def test_a_collection_does_not_end_with_the_last_one_of_its_name(plane: Co
         await run.create("x", nodes={"nodeNames": ["a"]})
         await run.asked("x")
         run.report("x", "a")
-        await eventually(lambda: unwritten(run)[0].collected_nodes, "its end is due", 10)
+        await eventually(lambda: unwritten(run)[0].collected_nodes, "its end is due", timeout=10)
         again = await plane.json(COLLECTIONS.path("x"))
         again["metadata"]["uid"] = "another"
         # A new list does not tell of the deletion in between.

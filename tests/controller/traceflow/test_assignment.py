@@ -17,7 +17,8 @@ from client.resources import TRACEFLOWS
 from client.rest import RestClient
 from controller.informers.watches import Watches
 from controller.traceflow import assignment
-from tests.controller.control_plane import ControlPlane, eventually
+from tests.controller.control_plane import ControlPlane
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 DELIVERED = {
@@ -86,7 +87,9 @@ class Traces:
             found = await self.status(name)
             return found if check(found) else None
 
-        return dict(await eventually(look, f"Traceflow {name} is as expected", patience=20))
+        return dict(
+            await eventually(look, f"Traceflow {name} is as expected", timeout=20, ignoring=API_ERRORS)
+        )
 
     async def runs(self, name: str) -> int:
         return int((await self.until(name, lambda status: status.get("dataplaneTag")))["dataplaneTag"])

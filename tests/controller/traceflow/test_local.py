@@ -12,7 +12,8 @@ import pytest_asyncio
 
 from client.errors import ApiError
 from client.resources import LOCAL_TRACEFLOWS, TRACEFLOWS
-from tests.controller.control_plane import ControlPlane, eventually, watching
+from tests.controller.control_plane import ControlPlane, watching
+from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 Document = dict[str, Any]
@@ -30,7 +31,9 @@ async def started(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Con
         await plane.bootstrap()
         limits = {"traceflowTags": 1, "localTraceflows": 3, "policyStateWatches": 1}
         await plane.start_controller(namespaceLimits=limits)
-        await eventually(lambda: plane.direct.get(LOCAL_TRACEFLOWS.path()), "Traceflows are listed")
+        await eventually(
+            lambda: plane.direct.get(LOCAL_TRACEFLOWS.path()), "Traceflows are listed", ignoring=API_ERRORS
+        )
         yield plane
     finally:
         await plane.end()
@@ -56,7 +59,7 @@ async def status_with(plane: ControlPlane, text: str, name: str = "t", namespace
         status = (await plane.json(LOCAL_TRACEFLOWS.path(name, namespace), plane.direct))["status"]
         return status if text in json.dumps(status) else None
 
-    return dict(await eventually(check, f"the status of {name} has {text}"))
+    return dict(await eventually(check, f"the status of {name} has {text}", ignoring=API_ERRORS))
 
 
 async def report(plane: ControlPlane, *steps: Document, **status: Any) -> None:
@@ -174,7 +177,7 @@ async def test_an_old_trace_is_deleted(plane: ControlPlane) -> None:
     async def deleted() -> bool:
         return not (await plane.json(LOCAL_TRACEFLOWS.path(), plane.direct))["items"]
 
-    await eventually(deleted, "the trace is deleted")
+    await eventually(deleted, "the trace is deleted", ignoring=API_ERRORS)
 
 
 async def test_a_namespace_cannot_take_all_watches_of_policy_states(plane: ControlPlane) -> None:

@@ -15,9 +15,10 @@ from lab.inventory import LabPod
 from lab.probing import Outcome
 from tests.e2e.multicluster import traffic
 from tests.e2e.multicluster.gateways import deny, expect_backends, start_pods
-from tests.e2e.multicluster.testbed import Bed, eventually
+from tests.e2e.multicluster.testbed import Bed
 from tests.e2e.multicluster.traffic import NODES, PORT, Connection
 from tests.e2e.test_restarts import list_messages, wait_until_flows_settle
+from tests.support.waiting import eventually
 
 
 @asynccontextmanager
@@ -52,7 +53,7 @@ async def expect_next_hops(bed: Bed, cluster: int, node: str, addresses: Sequenc
         text = await traffic.flows(bed.lab(cluster), node, "table=234")
         return set(re.findall(r"set_field:([\d.]+)->tun_dst", text)) == set(addresses)
 
-    await eventually(chosen, f"{node} of cluster {cluster} to use {addresses}")
+    await eventually(chosen, f"{node} of cluster {cluster} to use {addresses}", timeout=90)
 
 
 async def gateway_ips(bed: Bed, cluster: int) -> dict[str, str]:
@@ -125,7 +126,7 @@ class TestFailures:
             await expect_next_hops(bed, 1, "node-1", list((await gateway_ips(bed, 2)).values()))
             before, offset = await reported_at(), log.stat().st_size
             list_messages(lab, "node-1")
-        await eventually(restarted, "the new agent's report")
+        await eventually(restarted, "the new agent's report", timeout=90)
         await pass_packets(100)
         received = log.read_bytes()[offset:].decode(errors="replace")
         assert "OFPT_PACKET_OUT" in received, "the log lists the agent's messages"
@@ -157,7 +158,7 @@ class TestFailures:
             name = document["metadata"]["name"]
             try:
                 await bed.clients[1].delete(f"{collection}/{name}")
-                await eventually(nothing_left, "the removal of all state")
+                await eventually(nothing_left, "the removal of all state", timeout=90)
                 assert not (await bed.probe(client, server)).passed
             finally:
                 again = {key: document[key] for key in ("apiVersion", "kind", "spec")}

@@ -18,8 +18,9 @@ from lab.nodes import netns
 from lab.probing import Outcome
 from tests.docs.reader import LabReader
 from tests.e2e.multicluster import traffic
-from tests.e2e.multicluster.testbed import Bed, eventually
+from tests.e2e.multicluster.testbed import Bed
 from tests.e2e.multicluster.traffic import NODES, PORT, Connection
+from tests.support.waiting import eventually
 
 CLUSTER_MAC, NODE_MAC = bytes.fromhex("aabbccddeef0"), bytes.fromhex("aabbccddeeff")
 GENEVE, GENEVE_PORT = bytes.fromhex("0000655800000000"), 6081
@@ -39,7 +40,7 @@ async def expect_backends(bed: Bed, client: LabPod, address: str, backends: list
             seen.add(((await bed.expect(client, address, protocol=protocol)).answer, protocol))
         return seen >= expected
 
-    await eventually(all_answered, f"answers from all of {expected}")
+    await eventually(all_answered, f"answers from all of {expected}", timeout=90)
     assert seen == expected
 
 

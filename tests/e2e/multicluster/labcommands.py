@@ -9,8 +9,9 @@ from lab import membership
 from lab.addressing import API_PORT, link_address, outside_address
 from lab.nodes import netns
 from lab.probing import Probe
-from tests.e2e.multicluster.testbed import Bed, eventually
+from tests.e2e.multicluster.testbed import Bed
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 
 class TestLabCommands:
@@ -28,10 +29,10 @@ class TestLabCommands:
         bed.cleanup.push_async_callback(membership.wait_connected, bed.clusterset.clusters)
         bed.cleanup.push_async_callback(bed.clusterset.reconnect, 2)
         await bed.clusterset.partition(2, "api")
-        await eventually(lambda: passes("nodes"), "traffic between nodes")
+        await eventually(lambda: passes("nodes"), "traffic between nodes", timeout=90)
         assert not await passes("api")
         assert (await bed.run("antrea-lab", "cluster", "partition", "cluster-2", "--only", "nodes"))[0] == 0
-        await eventually(lambda: passes("api"), "the leader's API")
+        await eventually(lambda: passes("api"), "the leader's API", timeout=90)
         assert not await passes("nodes")
         _, status = await bed.run("antrea-lab", "status")
         assert "cluster-1\n" in status

@@ -15,7 +15,8 @@ from lab import membership
 from lab.inventory import LabPod
 from lab.probing import Outcome
 from lab.supervisor.multicluster import MEMBER
-from tests.e2e.multicluster.testbed import Bed, eventually, probe_of
+from tests.e2e.multicluster.testbed import Bed, probe_of
+from tests.support.waiting import eventually
 
 IMPORTED = (
     resources.SERVICE_IMPORTS,
@@ -82,7 +83,7 @@ class TestOutages:
                 for each in cluster_set["status"]["conditions"]
             )
 
-        await eventually(disconnected, "the restarted member to report the outage")
+        await eventually(disconnected, "the restarted member to report the outage", timeout=90)
         assert {
             name for name in before if name.startswith(("gateways", "clusterinfo")) or bed.namespace in name
         } <= await _imported_objects(bed, 2)
@@ -129,7 +130,7 @@ class TestOutages:
 
         await antctl(2, "leave", f"--clusterset={membership.CLUSTERSET_ID}")
         try:
-            await eventually(clean, "the cleanup")
+            await eventually(clean, "the cleanup", timeout=90)
         finally:
             assert remaining == set()
         assert not (await bed.probe(traffic.client, traffic.server)).passed

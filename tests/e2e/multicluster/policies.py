@@ -20,7 +20,7 @@ from lab.apply import Document
 from lab.inventory import LabPod
 from lab.probing import Outcome
 from tests.docs.pages import code
-from tests.e2e.multicluster.testbed import Bed, eventually
+from tests.e2e.multicluster.testbed import Bed
 from tests.e2e.multicluster.traffic import (
     NODES,
     PORT,
@@ -30,6 +30,7 @@ from tests.e2e.multicluster.traffic import (
     udp_socket,
     use_one_gateway,
 )
+from tests.support.waiting import eventually
 
 PAGE = "multicluster-policies.md"
 SCOPE = {"scope": "ClusterSet"}
@@ -56,7 +57,7 @@ async def realized(bed: Bed, cluster: int, path: str) -> None:
             and status["observedGeneration"] == policy["metadata"]["generation"]
         )
 
-    await eventually(check, f"{path} to be realized")
+    await eventually(check, f"{path} to be realized", timeout=90)
 
 
 async def protect(bed: Bed, *rules: Document) -> None:
@@ -81,7 +82,7 @@ async def expect(
 async def identified(bed: Bed, namespace_labels: dict[str, str], pod_labels: dict[str, str]) -> None:
     """Wait until the labels have an identity, so that a later drop is not that of an unknown source."""
     label = normalized_label({NAMESPACE_NAME: bed.namespace, **namespace_labels}, pod_labels)
-    await eventually(lambda: bed.get(1, LABEL_IDENTITIES.path(label_hash(label))), label)
+    await eventually(lambda: bed.get(1, LABEL_IDENTITIES.path(label_hash(label))), label, timeout=90)
 
 
 async def antctl(bed: Bed, *arguments: str) -> Any:
@@ -185,7 +186,7 @@ class TestPolicies:
                 udp_socket(bed, pod.netns).sendto(pod.name.encode().ljust(3000), (server.ips[0], PORT))
             return {data.strip() for data in drain(receiver)}
 
-        assert await eventually(exchange_fragments, "a fragmented datagram") == {b"known"}
+        assert await eventually(exchange_fragments, "a fragmented datagram", timeout=90) == {b"known"}
 
         await bed.clusterset.stop_leader()
         try:
@@ -233,7 +234,9 @@ class TestPolicies:
             )
             return [each["node"] for each in trace["results"]] == ["node-2", "cluster-1/node-2"]
 
-        await eventually(traced_without_detour, "a trace from node-2 directly to cluster-1/node-2")
+        await eventually(
+            traced_without_detour, "a trace from node-2 directly to cluster-1/node-2", timeout=90
+        )
         trace = await antctl(bed, "traceflow", "other", "antrea-mc-web:80", "-t", "120s")
         assert trace["reason"] == f"In cluster cluster-1: Delivered to Pod {bed.namespace}/web on Node node-2"
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 import asyncio
 import os
 import secrets
-import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from apis.multicluster.names import MCS_SERVICE_NAME
 from client.errors import ApiError
@@ -22,8 +21,8 @@ from lab.inventory import LabPod
 from lab.probing import Outcome, Probe, Prober, Result
 from tests.support.lab import command, print_logs
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
-T = TypeVar("T")
 PORTS = (("TCP", 80), ("UDP", 80))
 
 
@@ -42,15 +41,6 @@ def running_clusterset(clusters: int = 2, nodes: int = 2, **options: Any) -> Ite
     finally:
         if first.exists:
             clusterset.down()
-
-
-async def eventually(check: Callable[[], Awaitable[T | None]], what: str, seconds: float = 90) -> T:
-    """Return the first true result of ``check``."""
-    began = time.monotonic()
-    while not (result := await check()):
-        assert time.monotonic() - began < stretched(seconds), f"timed out waiting for {what}"
-        await asyncio.sleep(0.2)
-    return result
 
 
 class Bed:
@@ -115,7 +105,7 @@ class Bed:
     async def imported(self, cluster: int, name: str) -> str:
         """Wait until a Service is imported, and return its address."""
         path = SERVICES.path(f"antrea-mc-{name}", self.namespace)
-        service = await eventually(lambda: self.get(cluster, path), f"the import of {name}")
+        service = await eventually(lambda: self.get(cluster, path), f"the import of {name}", timeout=90)
         return str(service["spec"]["clusterIP"])
 
     async def expect_endpoints(self, cluster: int, name: str, expected: Sequence[LabPod]) -> None:
@@ -131,7 +121,9 @@ class Bed:
                 if endpoint.get("conditions", {}).get("ready", True)
             }
 
-        await eventually(check, f"{[pod.name for pod in expected]} to back {name} in cluster {cluster}")
+        await eventually(
+            check, f"{[pod.name for pod in expected]} to back {name} in cluster {cluster}", timeout=90
+        )
 
     async def use_gateways(self, cluster: int, nodes: Sequence[str]) -> None:
         """Make only these nodes gateways until the test ends."""
@@ -144,7 +136,7 @@ class Bed:
             return {each["metadata"]["name"] for each in gateways} == set(nodes)
 
         await self.clusterset.set_gateways(cluster, nodes)
-        await eventually(check, f"the Gateways {nodes} in cluster {cluster}")
+        await eventually(check, f"the Gateways {nodes} in cluster {cluster}", timeout=90)
 
     async def probe(self, source: LabPod, target: LabPod | str, protocol: str = "TCP") -> Result:
         return await asyncio.to_thread(self.prober.probe, probe_of(source, target, protocol))
@@ -158,7 +150,7 @@ class Bed:
             result = await self.probe(source, target, protocol)
             return result if result.outcome is outcome else None
 
-        return await eventually(check, f"{probe_of(source, target, protocol)}: {outcome.value}")
+        return await eventually(check, f"{probe_of(source, target, protocol)}: {outcome.value}", timeout=90)
 
     async def run(self, program: str, *arguments: str) -> tuple[int, str]:
         """Run antctl or antrea-lab with the lab's kubeconfig. Return the exit status and all output."""

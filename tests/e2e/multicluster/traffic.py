@@ -15,9 +15,10 @@ from client.resources import CLUSTER_INFO_IMPORTS, GATEWAYS
 from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.supervisor.multicluster import MEMBER
-from tests.e2e.multicluster.testbed import Bed, eventually
+from tests.e2e.multicluster.testbed import Bed
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 PORT = 7000
 NODES = ("node-1", "node-2")
@@ -124,7 +125,7 @@ async def wait_connected(bed: Bed, counts: Sequence[int] = (2, 2)) -> None:
             for gateway in local
         )
 
-    await eventually(connected, "all gateways to reach each other")
+    await eventually(connected, "all gateways to reach each other", timeout=90)
 
 
 async def use_one_gateway(bed: Bed) -> None:
@@ -154,4 +155,4 @@ async def import_as_upstream(bed: Bed) -> None:
                     return False
         return True
 
-    await eventually(routed, "routes to the other cluster's Services")
+    await eventually(routed, "routes to the other cluster's Services", timeout=90)

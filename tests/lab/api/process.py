@@ -9,8 +9,7 @@ import pathlib
 import select
 import signal
 import ssl
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -18,6 +17,7 @@ from typing import Any
 import yaml
 
 from tests.support.forked import LAB_API, Forked
+from tests.support.waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 JSON = "application/json"
@@ -59,12 +59,9 @@ class LabApi:
         self.token = config["users"][0]["user"]["token"]
 
     def _wait_ready(self) -> None:
-        deadline = time.monotonic() + 30
-        while not (self.state / "ready").exists():
-            assert self.process is not None
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                raise AssertionError("the API did not start:\n" + (self.state / "log").read_text())
-            time.sleep(0.01)
+        ready, log = self.state / "ready", self.state / "log"
+        wait_until(lambda: ready.exists() or self.process.poll() is not None, log.read_text, interval=0.01)
+        assert ready.exists(), f"the API did not start:\n{log.read_text()}"
 
     @property
     def port(self) -> int:
@@ -150,7 +147,7 @@ class LabApi:
         An earlier test may have left one."""
         path = f"/api/v1/namespaces/{name}"
         if self.delete(path).status != 404:
-            eventually(lambda: self.get(path).status == 404, f"the end of {path}")
+            wait_until(lambda: self.get(path).status == 404, f"the end of {path}")
         self.create("/api/v1/namespaces", {"metadata": {"name": name}})
         return path
 
@@ -169,18 +166,6 @@ class LabApi:
                 yield event["type"], event["object"]
         finally:
             connection.close()
-
-
-def eventually(probe: Callable[[], Any], what: str = "", seconds: float = 60.0) -> Any:
-    """Waits until the probe returns something true, and returns it."""
-    deadline = time.monotonic() + seconds
-    while True:
-        value = probe()
-        if value:
-            return value
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {seconds} s: {what or probe}")
-        time.sleep(0.02)
 
 
 def alive(pid: int) -> bool:

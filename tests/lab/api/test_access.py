@@ -11,8 +11,9 @@ import yaml
 
 from lab.api import credentials
 from lab.api.access.rbac import Rbac, RequestAttributes, UserInfo, covers, rule_allows
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
 from tests.support.patience import stretched
+from tests.support.waiting import wait_until
 
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 
@@ -89,7 +90,7 @@ def test_bindings_hold_in_their_namespace_only() -> None:
 
 def account_token(api: LabApi, namespace: str, name: str = "default") -> str:
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}"
-    eventually(lambda: api.get(path).status == 200)
+    wait_until(lambda: api.get(path).status == 200)
     body = {
         "apiVersion": "authentication.k8s.io/v1",
         "kind": "TokenRequest",
@@ -190,7 +191,7 @@ def test_kubeconfigs_are_private(api: LabApi) -> None:
 
 
 def test_a_service_account_kubeconfig(api: LabApi) -> None:
-    account = eventually(
+    account = wait_until(
         lambda: api.get("/api/v1/namespaces/default/serviceaccounts/default").json.get("metadata")
     )
     path = api.state / "sa.kubeconfig"
@@ -225,9 +226,9 @@ def test_aggregated_roles(api: LabApi) -> None:
     label = {"rbac.authorization.k8s.io/aggregate-to-view": "true"}
     extra = rule("get", "example.com", "things")
     api.create(f"{RBAC}/clusterroles", {"metadata": {"name": "things", "labels": label}, "rules": [extra]})
-    eventually(lambda: extra in api.get(f"{RBAC}/clusterroles/admin").json["rules"])
+    wait_until(lambda: extra in api.get(f"{RBAC}/clusterroles/admin").json["rules"])
     api.delete(f"{RBAC}/clusterroles/things")
-    eventually(lambda: extra not in api.get(f"{RBAC}/clusterroles/admin").json["rules"])
+    wait_until(lambda: extra not in api.get(f"{RBAC}/clusterroles/admin").json["rules"])
 
 
 def test_impersonation(api: LabApi) -> None:

@@ -16,7 +16,8 @@ import pytest
 from aiohttp import web
 
 from lab.api.pki import Authority
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
+from tests.support.waiting import wait_until
 
 SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 RESOURCES = {
@@ -139,7 +140,7 @@ def far(api: LabApi, tmp_path: pathlib.Path) -> Iterator[FarServer]:
     spec = {"type": "ExternalName", "externalName": "localhost", "ports": [{"port": server.port}]}
     api.create("/api/v1/namespaces/default/services", {"metadata": {"name": "far"}, "spec": spec})
     api.create(SERVICES, api_service(server.port, server.authority.pem))
-    eventually(lambda: available(api)[0] == "True", str(available(api)))
+    wait_until(lambda: available(api)[0] == "True", str(available(api)))
     yield server
     api.delete(f"{SERVICES}/v1.far.example.com")
     api.delete("/api/v1/namespaces/default/services/far")
@@ -238,7 +239,7 @@ def test_groups_are_listed_in_the_order_of_their_priorities(api: LabApi, far: Fa
     def known(groups: Iterable[str]) -> list[str]:  # other tests may have left groups of theirs
         return [group for group in groups if group in expected]
 
-    eventually(lambda: known(group["name"] for group in api.get("/apis").json["groups"]) == expected)
+    wait_until(lambda: known(group["name"] for group in api.get("/apis").json["groups"]) == expected)
     accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
     items = api.get("/apis", headers={"Accept": accept}).json["items"]
     assert known(item["metadata"]["name"] for item in items) == expected
@@ -262,27 +263,27 @@ def test_the_index_of_descriptions_names_its_groups_and_no_others(api: LabApi, f
 
 def test_a_server_that_has_gone(api: LabApi, far: FarServer) -> None:
     far.stop()
-    eventually(lambda: api.get("/apis/far.example.com/v1/stars").status == 503)
+    wait_until(lambda: api.get("/apis/far.example.com/v1/stars").status == 503)
     answer = api.get("/apis/far.example.com/v1/stars")
     assert (answer.status, answer.json["reason"]) == (503, "ServiceUnavailable")
     assert "v1.far.example.com" in answer.json["message"]
-    eventually(lambda: available(api) == ("False", "FailedDiscoveryCheck"))
+    wait_until(lambda: available(api) == ("False", "FailedDiscoveryCheck"))
     far.__post_init__()
     far.start()
     other = Authority.ensure(far.folder, "other-ca", "other-ca")
     spec = {"service": {"port": far.port}, "caBundle": base64.b64encode(other.pem).decode()}
     api.merge(f"{SERVICES}/v1.far.example.com", {"spec": spec})
-    eventually(lambda: "certificate" in condition(api)["message"])  # the latest reason, not the first
+    wait_until(lambda: "certificate" in condition(api)["message"])  # the latest reason, not the first
     spec["caBundle"] = base64.b64encode(far.authority.pem).decode()
     api.merge(f"{SERVICES}/v1.far.example.com", {"spec": spec})
-    eventually(lambda: available(api)[0] == "True")
+    wait_until(lambda: available(api)[0] == "True")
     assert api.get("/apis/far.example.com/v1/stars").status == 200
 
 
 def test_a_server_that_hangs_holds_up_nobody_for_long(api: LabApi, far: FarServer) -> None:
     far.freeze()
     api.merge(f"{SERVICES}/v1.far.example.com", {"spec": {"versionPriority": 99}})  # asks it again
-    eventually(lambda: available(api) == ("False", "FailedDiscoveryCheck"), seconds=15)
+    wait_until(lambda: available(api) == ("False", "FailedDiscoveryCheck"), timeout=15)
     assert api.get("/apis/far.example.com/v1/stars").status == 503
     assert api.get("/api/v1/namespaces").status == 200
 
@@ -298,7 +299,7 @@ def test_a_certificate_of_others_is_not_believed(api: LabApi, far: FarServer, wh
         api.create("/api/v1/namespaces/default/services", {"metadata": {"name": "alias"}, "spec": external})
         spec = {"service": {"name": "alias"}}
     api.merge(f"{SERVICES}/v1.far.example.com", {"spec": spec})
-    eventually(lambda: available(api) == ("False", "FailedDiscoveryCheck"))
+    wait_until(lambda: available(api) == ("False", "FailedDiscoveryCheck"))
     assert api.get("/apis/far.example.com/v1/stars").status == 503
 
 
@@ -313,13 +314,13 @@ def test_reasons_why_a_service_cannot_be_called(api: LabApi) -> None:
         return str(conditions[0]["reason"]) if conditions else ""
 
     path = "/api/v1/namespaces/default"
-    eventually(lambda: reason() == "ServiceNotFound")
+    wait_until(lambda: reason() == "ServiceNotFound")
     api.create(f"{path}/services", {"metadata": {"name": "near"}, "spec": {"ports": [{"port": 444}]}})
-    eventually(lambda: reason() == "ServicePortError")
+    wait_until(lambda: reason() == "ServicePortError")
     api.merge(f"{path}/services/near", {"spec": {"ports": [{"port": 443}]}})
-    eventually(lambda: reason() == "EndpointsNotFound")
+    wait_until(lambda: reason() == "EndpointsNotFound")
     api.create(f"{path}/endpoints", {"metadata": {"name": "near"}})
-    eventually(lambda: reason() == "MissingEndpoints")
+    wait_until(lambda: reason() == "MissingEndpoints")
     api.delete(f"{SERVICES}/v1.near.example.com")
 
 

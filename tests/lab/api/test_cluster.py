@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from tests.lab.api.conftest import node
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
+from tests.support.waiting import wait_until
 
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
 
@@ -24,7 +25,7 @@ def pod(name: str, labels: dict[str, str] | None = None, **spec: Any) -> dict[st
 
 
 def test_nodes_get_a_cidr_of_each_family(api: LabApi) -> None:
-    specs = [eventually(lambda n=name: api.get(f"/api/v1/nodes/{n}").json["spec"]) for name in ("n1", "n2")]
+    specs = [wait_until(lambda n=name: api.get(f"/api/v1/nodes/{n}").json["spec"]) for name in ("n1", "n2")]
     cidrs = [[ipaddress.ip_network(cidr) for cidr in spec["podCIDRs"]] for spec in specs]
     for spec, own in zip(specs, cidrs, strict=True):
         assert spec["podCIDR"] == spec["podCIDRs"][0]
@@ -44,7 +45,7 @@ def test_pods_are_dealt_out_in_turn(api: LabApi) -> None:
     def placed() -> list[str]:
         return [item["spec"].get("nodeName", "") for item in api.get(path).json["items"]]
 
-    eventually(lambda: all(placed()))
+    wait_until(lambda: all(placed()))
     assert sorted(placed()) == ["n1", "n1", "n2", "n2"]
     conditions = api.get(f"{path}/p0").json["status"]["conditions"]
     assert [(c["type"], c["status"]) for c in conditions] == [("PodScheduled", "True")]
@@ -57,7 +58,7 @@ def test_the_scheduler_honours_what_pods_and_nodes_ask(api: LabApi) -> None:
     api.create("/api/v1/nodes", tainted)
     try:
         api.create(path, pod("pinned", nodeSelector={"disk": "ssd"}))
-        reason = eventually(
+        reason = wait_until(
             lambda: next(
                 (c["message"] for c in api.get(f"{path}/pinned").json["status"].get("conditions", [])), ""
             )
@@ -67,10 +68,10 @@ def test_the_scheduler_honours_what_pods_and_nodes_ask(api: LabApi) -> None:
         assert "2 node(s) didn't match Pod's node affinity/selector" in reason
         toleration = {"key": "k", "operator": "Exists"}
         api.create(path, pod("tolerant", nodeSelector={"disk": "ssd"}, tolerations=[toleration]))
-        eventually(lambda: api.get(f"{path}/tolerant").json["spec"].get("nodeName") == "n3")
+        wait_until(lambda: api.get(f"{path}/tolerant").json["spec"].get("nodeName") == "n3")
         # what waits is looked at again when a node changes
         api.merge("/api/v1/nodes/n3", {"spec": {"taints": None}})
-        eventually(lambda: api.get(f"{path}/pinned").json["spec"].get("nodeName") == "n3")
+        wait_until(lambda: api.get(f"{path}/pinned").json["spec"].get("nodeName") == "n3")
     finally:
         api.delete("/api/v1/nodes/n3")
 
@@ -153,27 +154,27 @@ def test_endpoints_follow_pods(api: LabApi) -> None:
         return api.get(f"{path}/endpoints/web").json.get("subsets")
 
     ready("False")
-    first = eventually(subsets)[0]
+    first = wait_until(subsets)[0]
     assert [a["ip"] for a in first["notReadyAddresses"]] == ["10.10.0.5"]
     ready("True")
-    eventually(lambda: "addresses" in subsets()[0])
+    wait_until(lambda: "addresses" in subsets()[0])
     assert subsets()[0]["ports"] == [{"name": "http", "port": 8080, "protocol": "TCP"}]
 
     def endpoint() -> Any:
         items = api.get(f"{slices}?labelSelector=kubernetes.io/service-name%3Dweb").json["items"]
         return items and items[0]["endpoints"]
 
-    found = eventually(endpoint)[0]
+    found = wait_until(endpoint)[0]
     assert (found["addresses"], found["conditions"]["ready"], found["targetRef"]["name"]) == (
         ["10.10.0.5"],
         True,
         "p",
     )
     api.merge(f"{path}/pods/p", {"metadata": {"labels": {"app": "other"}}})
-    eventually(lambda: not subsets())
+    wait_until(lambda: not subsets())
     api.delete(f"{path}/services/web")
-    eventually(lambda: api.get(f"{path}/endpoints/web").status == 404)
-    eventually(lambda: api.get(slices).json["items"] == [])
+    wait_until(lambda: api.get(f"{path}/endpoints/web").status == 404)
+    wait_until(lambda: api.get(slices).json["items"] == [])
 
 
 def test_a_named_target_port_may_be_another_in_each_pod(api: LabApi) -> None:
@@ -213,7 +214,7 @@ def test_a_named_target_port_may_be_another_in_each_pod(api: LabApi) -> None:
         }
 
     wanted = {"10.10.0.1": [8000], "10.10.0.2": [9000], "10.10.0.3": [7000], "10.10.0.4": []}
-    eventually(lambda: found() == wanted)
+    wait_until(lambda: found() == wanted)
     subsets = api.get(f"{path}/endpoints/web").json["subsets"]
     assert {s["ports"][0]["port"]: [a["ip"] for a in s["addresses"]] for s in subsets} == {
         8000: ["10.10.0.1"],
@@ -221,7 +222,7 @@ def test_a_named_target_port_may_be_another_in_each_pod(api: LabApi) -> None:
         7000: ["10.10.0.3"],
     }
     api.delete(f"{path}/pods/p2?gracePeriodSeconds=0")
-    eventually(lambda: len(api.get(slices).json["items"]) == 3)
+    wait_until(lambda: len(api.get(slices).json["items"]) == 3)
 
 
 def test_the_api_has_a_service_of_its_own(api: LabApi) -> None:
@@ -427,7 +428,7 @@ def test_pods_of_a_node_that_has_gone(api: LabApi) -> None:
     api.create("/api/v1/nodes", node("n9"))
     api.create(path, pod("p", nodeName="n9"))
     api.delete("/api/v1/nodes/n9")
-    eventually(lambda: api.get(f"{path}/p").status == 404, seconds=15)
+    wait_until(lambda: api.get(f"{path}/p").status == 404, timeout=15)
 
 
 def test_a_deleted_pod_of_a_node_that_was_never_there(api: LabApi) -> None:
@@ -435,7 +436,7 @@ def test_a_deleted_pod_of_a_node_that_was_never_there(api: LabApi) -> None:
     api.create(path, pod("p", nodeName="never"))
     assert api.delete(f"{path}/p").status == 200
     assert api.get(f"{path}/p").json["metadata"]["deletionGracePeriodSeconds"] == 30
-    eventually(lambda: api.get(f"{path}/p").status == 404, seconds=15)
+    wait_until(lambda: api.get(f"{path}/p").status == 404, timeout=15)
 
 
 def test_the_scheduler_tells_what_it_does(api: LabApi) -> None:
@@ -448,16 +449,16 @@ def test_the_scheduler_tells_what_it_does(api: LabApi) -> None:
         assert all(event["reportingComponent"] == "default-scheduler" for event in found)
         return [(event["type"], event["reason"], event["message"]) for event in found]
 
-    (event,) = eventually(lambda: told("placed"))
+    (event,) = wait_until(lambda: told("placed"))
     assert event[:2] == ("Normal", "Scheduled")
     assert event[2].startswith("Successfully assigned told/placed to n")
-    (event,) = eventually(lambda: told("lost"))
+    (event,) = wait_until(lambda: told("lost"))
     assert event[:2] == ("Warning", "FailedScheduling")
     assert "nodes are available" in event[2]
 
     api.create("/api/v1/nodes", node("n8"))  # told again, in the same event
     item = f"{where}/events?fieldSelector=involvedObject.name%3Dlost"
-    eventually(lambda: "didn't match" in api.get(item).json["items"][-1]["message"])
+    wait_until(lambda: "didn't match" in api.get(item).json["items"][-1]["message"])
     api.merge("/api/v1/nodes/n8", {"metadata": {"labels": {"a": "b"}}})
-    eventually(lambda: any(e.get("series", {}).get("count", 0) >= 2 for e in api.get(item).json["items"]))
+    wait_until(lambda: any(e.get("series", {}).get("count", 0) >= 2 for e in api.get(item).json["items"]))
     api.delete("/api/v1/nodes/n8")

@@ -9,9 +9,10 @@ from typing import Any
 
 import pytest
 
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
 from tests.lab.api.test_custom_resources import DEFINITIONS, definition, establish
 from tests.lab.api.webhook import Review, WebhookServer
+from tests.support.waiting import wait_until
 
 OLD = "/apis/example.com/v1alpha2/pools"
 NEW = "/apis/example.com/v1/pools"
@@ -62,7 +63,7 @@ def server(own_api: LabApi, tmp_path: pathlib.Path) -> Iterator[WebhookServer]:
     webhook = {"clientConfig": running.config("/convert"), "conversionReviewVersions": ["v1"]}
     body["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
     establish(own_api, body)
-    eventually(lambda: own_api.get(OLD).status == 200)
+    wait_until(lambda: own_api.get(OLD).status == 200)
     yield running
     running.stop()
 

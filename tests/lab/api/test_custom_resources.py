@@ -13,7 +13,8 @@ from lab.api.custom import columns
 from lab.api.custom.schema import apply_defaults, prune
 from lab.api.custom.validation import validate
 from lab.api.kinds.table import parse_time
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
+from tests.support.waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -27,7 +28,7 @@ def establish(api: LabApi, definition: dict[str, Any]) -> None:
         conditions = api.get(f"{DEFINITIONS}/{name}").json.get("status", {}).get("conditions", [])
         return any(c["type"] == "Established" and c["status"] == "True" for c in conditions)
 
-    eventually(established)
+    wait_until(established)
 
 
 def definition(kind: str, schema: dict[str, Any], **version: Any) -> dict[str, Any]:
@@ -107,10 +108,10 @@ def test_a_definition_lives_and_ends_with_its_objects(api: LabApi) -> None:
     assert held["kind"] == "Living"
 
     api.delete(f"{DEFINITIONS}/livings.example.com")
-    eventually(lambda: api.get(f"{path}/a").status == 404)
+    wait_until(lambda: api.get(f"{path}/a").status == 404)
     assert api.get(f"{DEFINITIONS}/livings.example.com").status == 200
     api.merge(f"{path}/held", {"metadata": {"finalizers": None}})
-    eventually(lambda: api.get(f"{DEFINITIONS}/livings.example.com").status == 404)
+    wait_until(lambda: api.get(f"{DEFINITIONS}/livings.example.com").status == 404)
     assert api.get(path).status == 404
 
 
@@ -169,7 +170,7 @@ def test_a_name_that_is_taken(api: LabApi) -> None:
         return {c["type"]: (c["status"], c["reason"]) for c in conditions}
 
     wanted = {"NamesAccepted": ("False", "NameConflict"), "Established": ("False", "NotAccepted")}
-    eventually(lambda: refused() == wanted)
+    wait_until(lambda: refused() == wanted)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
+from tests.support.waiting import wait_until
 
 HOLD = "example.com/hold"
 
@@ -117,10 +118,10 @@ def test_dependents_go_with_their_last_owner(api: LabApi) -> None:
     child = api.create(path, owned("child", first, second))
     api.create(path, owned("grandchild", child))
     api.delete(f"{path}/first")
-    eventually(lambda: len(api.get(f"{path}/child").json["metadata"]["ownerReferences"]) == 1)
+    wait_until(lambda: len(api.get(f"{path}/child").json["metadata"]["ownerReferences"]) == 1)
     api.delete(f"{path}/second")
-    eventually(lambda: api.get(f"{path}/child").status == 404)
-    eventually(lambda: api.get(f"{path}/grandchild").status == 404)
+    wait_until(lambda: api.get(f"{path}/child").status == 404)
+    wait_until(lambda: api.get(f"{path}/grandchild").status == 404)
 
 
 def test_foreground_waits_for_the_dependents(api: LabApi) -> None:
@@ -128,10 +129,10 @@ def test_foreground_waits_for_the_dependents(api: LabApi) -> None:
     owner = api.create(path, {"metadata": {"name": "owner"}})
     api.create(path, owned("child", owner, block=True, finalizers=(HOLD,)))
     api.delete(f"{path}/owner", {"propagationPolicy": "Foreground"})
-    eventually(lambda: api.get(f"{path}/child").json["metadata"].get("deletionTimestamp"))
+    wait_until(lambda: api.get(f"{path}/child").json["metadata"].get("deletionTimestamp"))
     assert api.get(f"{path}/owner").json["metadata"]["finalizers"] == ["foregroundDeletion"]
     api.merge(f"{path}/child", {"metadata": {"finalizers": None}})
-    eventually(lambda: api.get(f"{path}/owner").status == 404)
+    wait_until(lambda: api.get(f"{path}/owner").status == 404)
 
 
 def test_orphans_stay(api: LabApi) -> None:
@@ -139,7 +140,7 @@ def test_orphans_stay(api: LabApi) -> None:
     owner = api.create(path, {"metadata": {"name": "owner"}})
     api.create(path, owned("child", owner))
     api.delete(f"{path}/owner?propagationPolicy=Orphan")
-    eventually(lambda: api.get(f"{path}/owner").status == 404)
+    wait_until(lambda: api.get(f"{path}/owner").status == 404)
     assert "ownerReferences" not in api.get(f"{path}/child").json["metadata"]
 
 
@@ -147,7 +148,7 @@ def test_an_owner_that_never_was(api: LabApi) -> None:
     path = api.namespace("absent-owner") + "/configmaps"
     ghost = {"metadata": {"name": "ghost", "uid": "00000000-0000-0000-0000-000000000000"}}
     api.create(path, owned("child", ghost))
-    eventually(lambda: api.get(f"{path}/child").status == 404)
+    wait_until(lambda: api.get(f"{path}/child").status == 404)
 
 
 def test_a_bad_propagation_policy(api: LabApi) -> None:
@@ -163,15 +164,15 @@ def test_a_namespace_has_its_furniture(api: LabApi) -> None:
     namespace = api.get(path).json
     assert namespace["metadata"]["labels"] == {"kubernetes.io/metadata.name": "furnished"}
     assert (namespace["spec"], namespace["status"]) == ({"finalizers": ["kubernetes"]}, {"phase": "Active"})
-    account = eventually(lambda: api.get(f"{path}/serviceaccounts/default").json.get("metadata"))
+    account = wait_until(lambda: api.get(f"{path}/serviceaccounts/default").json.get("metadata"))
     assert account["namespace"] == "furnished"
     root = api.get(f"{path}/configmaps/kube-root-ca.crt").json["data"]["ca.crt"]
     assert root == (api.state / "pki" / "ca.crt").read_text()
     # both come back
     api.delete(f"{path}/serviceaccounts/default")
-    eventually(lambda: api.get(f"{path}/serviceaccounts/default").status == 200)
+    wait_until(lambda: api.get(f"{path}/serviceaccounts/default").status == 200)
     api.delete(f"{path}/configmaps/kube-root-ca.crt")
-    eventually(lambda: api.get(f"{path}/configmaps/kube-root-ca.crt").status == 200)
+    wait_until(lambda: api.get(f"{path}/configmaps/kube-root-ca.crt").status == 200)
 
 
 def test_the_name_label_cannot_be_taken_off(api: LabApi) -> None:
@@ -189,7 +190,7 @@ def test_a_namespace_ends_with_its_contents(api: LabApi) -> None:
     api.create(policies, {"metadata": {"name": "p"}, "spec": {"podSelector": {}}})
     assert api.delete(path).json["status"]["phase"] == "Terminating"
 
-    eventually(lambda: api.get(f"{policies}/p").status == 404)
+    wait_until(lambda: api.get(f"{policies}/p").status == 404)
     refused = api.post(f"{path}/configmaps", {"metadata": {"name": "late"}})
     assert refused.status == 403
     assert "because it is being terminated" in refused.json["message"]
@@ -202,7 +203,7 @@ def test_a_namespace_ends_with_its_contents(api: LabApi) -> None:
     api.delete(f"{path}/pods/running", {"gracePeriodSeconds": 0})
     assert api.get(path).status == 200
     api.merge(f"{path}/configmaps/held", {"metadata": {"finalizers": None}})
-    eventually(lambda: api.get(path).status == 404)
+    wait_until(lambda: api.get(path).status == 404)
 
 
 @pytest.mark.parametrize("name", ["default", "kube-system", "kube-public"])

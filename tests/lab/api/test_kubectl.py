@@ -13,8 +13,9 @@ from typing import Any
 
 import pytest
 
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
 from tests.support.patience import stretched
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.skipif(
     shutil.which("kubectl") is None,
@@ -64,7 +65,7 @@ def kubectl(api: LabApi, tmp_path: pathlib.Path, request: pytest.FixtureRequest)
         return result.stdout
 
     run("create", "namespace", namespace)
-    eventually(lambda: api.get(f"/api/v1/namespaces/{namespace}/serviceaccounts/default").status == 200)
+    wait_until(lambda: api.get(f"/api/v1/namespaces/{namespace}/serviceaccounts/default").status == 200)
     run.namespace = namespace  # type: ignore[attr-defined]
     return run
 
@@ -93,7 +94,7 @@ def test_who_creates_a_deployment_learns_what_a_lab_has_instead(kubectl: Kubectl
 
 def test_wide_columns(kubectl: Kubectl) -> None:
     kubectl("run", "p", "--image=web", "--port=80", "--labels=app=web")
-    eventually(
+    wait_until(
         lambda: "n1" in kubectl("get", "pods", "-o", "wide") or "n2" in kubectl("get", "pods", "-o", "wide")
     )
     assert heads(kubectl("get", "pods", "-o", "wide")) == [

@@ -17,8 +17,9 @@ import pytest
 import yaml
 
 from lab.api.journal import Entry, Journal
-from tests.lab.api.process import ROOT, LabApi, eventually
+from tests.lab.api.process import ROOT, LabApi
 from tests.support.patience import stretched
+from tests.support.waiting import wait_until
 
 POLICIES = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
 
@@ -51,7 +52,7 @@ def test_everything_survives_sigkill(own_api: LabApi) -> None:
         },
     }
     api.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
-    eventually(lambda: api.get("/apis/example.com/v1/things").status == 200)
+    wait_until(lambda: api.get("/apis/example.com/v1/things").status == 200)
     thing = api.create("/apis/example.com/v1/things", {"metadata": {"name": "t"}, "a": 1})
     owner = {"apiVersion": "example.com/v1", "kind": "Thing", "name": "t", "uid": thing["metadata"]["uid"]}
     dependent = api.create(
@@ -92,7 +93,7 @@ def test_what_was_answered_is_never_lost(own_api: LabApi) -> None:
 
         writer = threading.Thread(target=write)
         writer.start()
-        eventually(lambda acknowledged=acknowledged: len(acknowledged) > 20)
+        wait_until(lambda acknowledged=acknowledged: len(acknowledged) > 20)
         api.stop(signal.SIGKILL)
         writer.join(20)
         api.start()
@@ -143,7 +144,7 @@ def test_a_change_that_the_disk_does_not_take_is_refused_and_nothing_is_lost(own
     assert api.get("/readyz").status == 200
     # what the API's own controllers wanted to write meanwhile comes true as well
     api.namespace("later")
-    eventually(lambda: api.get("/api/v1/namespaces/later/serviceaccounts/default").status == 200)
+    wait_until(lambda: api.get("/api/v1/namespaces/later/serviceaccounts/default").status == 200)
     api.stop(signal.SIGKILL)
     api.start()
     present = {item["metadata"]["name"] for item in api.get(POLICIES).json["items"]}
@@ -157,8 +158,8 @@ def test_controllers_try_again_once_the_disk_has_room(own_api: LabApi) -> None:
     api.post("/api/v1/namespaces", {"metadata": {"name": "tight", "annotations": {"fill": "x" * 900}}})
     assert api.get("/readyz").status == 500
     resource.prlimit(api.process.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)  # type: ignore[union-attr]
-    eventually(lambda: api.get("/api/v1/namespaces/tight/serviceaccounts/default").status == 200)
-    eventually(lambda: api.get("/readyz").status == 200)
+    wait_until(lambda: api.get("/api/v1/namespaces/tight/serviceaccounts/default").status == 200)
+    wait_until(lambda: api.get("/readyz").status == 200)
 
 
 FULL = """
@@ -302,7 +303,7 @@ def test_an_inherited_socket(tmp_path: pathlib.Path) -> None:
         (state / "ready").unlink(missing_ok=True)
         process = subprocess.Popen(command, cwd=ROOT, pass_fds=[listening.fileno()])
         try:
-            eventually((state / "ready").exists)
+            wait_until((state / "ready").exists)
             port = listening.getsockname()[1]
             assert (state / "ready").read_text() == f"https://127.0.0.1:{port}\n"
             api = LabApi(state, process=process, url=f"https://127.0.0.1:{port}")  # type: ignore[arg-type]

@@ -6,7 +6,8 @@ import base64
 
 import pytest
 
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
+from tests.support.waiting import wait_until
 
 
 @pytest.mark.parametrize("deleted", ["secrets", "serviceaccounts"])
@@ -16,7 +17,7 @@ def test_a_token_is_valid_until_its_secret_or_account_is_deleted(api: LabApi, de
     api.create(f"{base}/serviceaccounts", {"metadata": {"name": "member"}})
     metadata = {"name": "member", "annotations": {"kubernetes.io/service-account.name": "member"}}
     api.create(f"{base}/secrets", {"metadata": metadata, "type": "kubernetes.io/service-account-token"})
-    data = eventually(lambda: api.get(f"{base}/secrets/member").json.get("data"))
+    data = wait_until(lambda: api.get(f"{base}/secrets/member").json.get("data"))
     assert base64.b64decode(data["ca.crt"]).startswith(b"-----BEGIN CERTIFICATE-----")
 
     def user() -> str | None:
@@ -27,4 +28,4 @@ def test_a_token_is_valid_until_its_secret_or_account_is_deleted(api: LabApi, de
     assert user() == f"system:serviceaccount:{namespace}:member"
     api.delete(f"{base}/{deleted}/member")
     assert user() is None
-    eventually(lambda: api.get(f"{base}/secrets/member").status == 404)
+    wait_until(lambda: api.get(f"{base}/secrets/member").status == 404)

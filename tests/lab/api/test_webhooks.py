@@ -12,9 +12,10 @@ from typing import Any
 
 import pytest
 
-from tests.lab.api.process import LabApi, eventually
+from tests.lab.api.process import LabApi
 from tests.lab.api.test_custom_resources import definition, establish
 from tests.lab.api.webhook import WebhookServer, patched
+from tests.support.waiting import wait_until
 
 GROUP = "/apis/admissionregistration.k8s.io/v1"
 VALIDATING = f"{GROUP}/validatingwebhookconfigurations"
@@ -242,7 +243,7 @@ def test_a_hook_that_hangs_holds_up_nobody_else(hooks: Hooks) -> None:
     with ThreadPoolExecutor(20) as pool:
         writes = [pool.submit(hooks.post, f"c{number}") for number in range(20)]
         # A call that an earlier test has given up may reach the server late.
-        eventually(lambda: len(hooks.server.of("/hang?timeout=30s")) == 20 or any(w.done() for w in writes))
+        wait_until(lambda: len(hooks.server.of("/hang?timeout=30s")) == 20 or any(w.done() for w in writes))
         assert len(hooks.server.of("/hang?timeout=30s")) == 20, [w.result() for w in writes if w.done()]
         other = "/api/v1/namespaces/default/configmaps"
         assert hooks.api.post(other, {"metadata": {"name": "other"}}).status == 201
@@ -340,7 +341,7 @@ def test_equivalent_versions_of_custom_resources(hooks: Hooks) -> None:
     hooks.add(VALIDATING, "equivalent", [rule])
     hooks.add(VALIDATING, "exact", [rule], matchPolicy="Exact")
     path = f"/apis/example.com/v2/namespaces/{hooks.namespace}/likewises"
-    eventually(lambda: hooks.api.get(path).status == 200)
+    wait_until(lambda: hooks.api.get(path).status == 200)
     hooks.api.create(path, {"metadata": {"name": "t"}})
     (seen,) = hooks.server.of("/equivalent?timeout=10s")
     assert seen["object"]["apiVersion"] == "example.com/v1"
@@ -383,7 +384,7 @@ def test_a_write_that_was_outrun_while_it_was_reviewed_is_made_again(hooks: Hook
 
     thread = threading.Thread(target=write)
     thread.start()
-    eventually(lambda: hooks.server.of("/slowly?timeout=10s"))
+    wait_until(lambda: hooks.server.of("/slowly?timeout=10s"))
     assert hooks.api.merge(f"{hooks.path}/c", {"data": {"fast": "1"}}).status == 200
     outrun.set()
     thread.join(10)
