@@ -31,9 +31,8 @@ from agent.config.section import FeatureSection, is_cidr
 from agent.config.wireguard import WireGuard
 from agent.net.model import IPNetwork, TrafficMode
 from agent.net.wellknown import TUNNEL_PORTS
-from runtime import config, log, tls
-from runtime.config import Inert, Section, check, check_duration
-from runtime.durations import duration
+from runtime import config, log, periods, tls
+from runtime.config import Inert, Section, check
 from runtime.features import GATES, FeatureGates
 from runtime.settings import DaemonConfig, check_address, notes
 
@@ -43,7 +42,6 @@ LOG_DIRECTORY = "/var/log/antrea"
 TUNNEL_TYPES = ("geneve", "vxlan", "gre", "stt")
 NODE_TYPES = ("k8sNode", "externalNode")
 DATAPATHS = ("system", "netdev")
-HEARTBEAT_TIMEOUT = "500ms"
 
 
 class ClientConnection(Section):
@@ -136,12 +134,12 @@ class AgentConfig(DaemonConfig):
     new_pods_without_controller: str = "Wait"  # or Start: without the policies that select them
     packet_capture: PacketCapture = field(default_factory=PacketCapture)
     allow_tunnel_packets_from_pods: bool = False
-    controller_heartbeat_timeout: str = HEARTBEAT_TIMEOUT
+    controller_heartbeat_timeout: str = periods.HEARTBEAT.default
 
     @property
     def heartbeat_seconds(self) -> float:
         """How long a controller may be silent before the agent switches to another replica."""
-        return duration(self.controller_heartbeat_timeout or HEARTBEAT_TIMEOUT)
+        return periods.HEARTBEAT.seconds(self.controller_heartbeat_timeout)
 
     @property
     def encryption(self) -> str:
@@ -307,8 +305,7 @@ def _checked(
     check(0 <= port <= 65535, "clusterPort", source, port, "write the number of a port, or 0 for 10351")
     for text in value.transport_interface_cidrs:
         check(is_cidr(text), "transportInterfaceCIDRs", source, text, "write subnets such as 192.0.2.0/24")
-    heartbeat = value.controller_heartbeat_timeout
-    check_duration(heartbeat, "controllerHeartbeatTimeout", source, HEARTBEAT_TIMEOUT, "60s")
+    periods.HEARTBEAT.check(value.controller_heartbeat_timeout, source)
     minimum = value.fqdn_cache_min_ttl
     check(minimum >= 0, "fqdnCacheMinTTL", source, minimum, "write 0 or more")
     if value.api_address:

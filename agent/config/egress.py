@@ -8,13 +8,11 @@ from msgspec import field
 
 from agent.config.section import FeatureSection, is_cidr
 from agent.net.model import IPNetwork, TrafficMode
-from runtime.config import check, check_duration
-from runtime.durations import duration
+from runtime import periods
+from runtime.config import check
 from runtime.features import FeatureGates
 
 MOST_IPS = 255  # the number of Egress marks
-FAILURE_TIMEOUT = "400ms"
-MAX_FAILURE_TIMEOUT = "30s"  # well below the 60 s after which a Node with a silent agent loses its IPs
 
 
 class Egress(FeatureSection):
@@ -46,13 +44,12 @@ class Egress(FeatureSection):
 class Memberlist(FeatureSection):
     gossip_verify_outgoing: bool | None = None
     gossip_verify_incoming: bool | None = None
-    gossip_failure_timeout: str = FAILURE_TIMEOUT
+    gossip_failure_timeout: str = periods.GOSSIP.default
 
     @property
     def failure_seconds(self) -> float:
         """How long another Node may be silent before this agent declares it dead."""
-        return duration(self.gossip_failure_timeout or FAILURE_TIMEOUT)
+        return periods.GOSSIP.seconds(self.gossip_failure_timeout)
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
-        key = "memberlist.gossipFailureTimeout"
-        check_duration(self.gossip_failure_timeout, key, source, FAILURE_TIMEOUT, MAX_FAILURE_TIMEOUT)
+        periods.GOSSIP.check(self.gossip_failure_timeout, source)

@@ -8,12 +8,11 @@ from agent.config.section import FeatureSection
 from agent.config.wireguard import WireGuard
 from agent.net.model import TrafficMode
 from apis.multicluster.names import is_dns_label
-from runtime.config import check, check_duration
-from runtime.durations import duration
+from runtime import periods
+from runtime.config import check
 from runtime.features import FeatureGates
 
 WIREGUARD_PORT = 51821
-FAILURE_TIMEOUT = "450ms"
 
 
 class GatewayWireGuard(WireGuard):
@@ -28,12 +27,12 @@ class Multicluster(FeatureSection):
     enable_pod_to_pod_connectivity: bool = False
     traffic_encryption_mode: str = ""
     wire_guard: GatewayWireGuard = field(default_factory=GatewayWireGuard)
-    gateway_failure_timeout: str = FAILURE_TIMEOUT
+    gateway_failure_timeout: str = periods.GATEWAY.default
 
     @property
     def failure_seconds(self) -> float:
         """How long a gateway may be silent before this Node sends traffic through the other gateways."""
-        return duration(self.gateway_failure_timeout or FAILURE_TIMEOUT)
+        return periods.GATEWAY.seconds(self.gateway_failure_timeout)
 
     @property
     def has_gateway(self) -> bool:
@@ -52,8 +51,7 @@ class Multicluster(FeatureSection):
         return self.traffic_encryption_mode.lower() == "wireguard"
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
-        key = "multicluster.gatewayFailureTimeout"
-        check_duration(self.gateway_failure_timeout, key, source, FAILURE_TIMEOUT, "60s")
+        periods.GATEWAY.check(self.gateway_failure_timeout, source)
         if not gates.enabled("Multicluster"):
             return
         if not self.is_enabled(gates):

@@ -14,6 +14,8 @@ from antctl.errors import CommandError
 from antctl.install import manifests
 from antctl.install.kube import CONFIG, Object
 from runtime import userfiles
+from runtime.errors import ConfigurationError
+from runtime.periods import PERIODS, Period
 
 FILES = {"agent": "antrea-agent.conf", "controller": "antrea-controller.conf"}
 _CHOICES = {
@@ -80,6 +82,8 @@ class Settings:
             value = next((each for each in _CHOICES[path] if each.lower() == text.lower()), None)
             if value is None:
                 raise CommandError(f"--set {assignment}: use one of {', '.join(_CHOICES[path])}")
+        elif path in PERIODS:
+            value = parse_period(PERIODS[path], text)
         elif expected is not str:
             try:
                 value = userfiles.document(text, f"--set {key}")
@@ -185,10 +189,19 @@ class Settings:
     def data(self) -> dict[str, str]:
         """Return the ConfigMap's data. A file without changes keeps its text, including comments."""
         return self._texts | {
-            name: yaml.safe_dump({k: v for k, v in values.items() if v is not None}, sort_keys=False)
+            name: yaml.safe_dump({k: v for k, v in values.items() if v not in (None, {})}, sort_keys=False)
             for component, name in FILES.items()
             if (values := self._values[component]) != self._original[component]
         }
+
+
+def parse_period(period: Period, text: str) -> str:
+    """Return the value of ``--set`` if the daemon accepts it. Raises CommandError."""
+    try:
+        period.check(text, "--set")
+    except ConfigurationError as error:
+        raise CommandError(str(error)) from None
+    return text
 
 
 def _parse(text: str, name: str) -> Object:

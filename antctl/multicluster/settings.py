@@ -10,9 +10,10 @@ import msgspec
 
 from antctl.errors import CommandError
 from antctl.install.kube import Kube, Object
+from antctl.install.settings import parse_period
 from antctl.multicluster import manifests
 from client.resources import CONFIG_MAPS
-from runtime import userfiles
+from runtime import periods, userfiles
 
 
 def _port(text: str) -> int:
@@ -37,6 +38,7 @@ _PARSERS: dict[str, Callable[[str], object]] = {
     "health.healthProbeBindAddress": _address,
     "metrics.bindAddress": lambda text: text if text == "0" else _address(text),
     "webhook.port": _port,
+    periods.LEASE.key: lambda text: parse_period(periods.LEASE, text),
 }
 
 

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import math
 
-from controller.replicas.election import LONGEST, SECONDS
-from runtime.config import Section, check_duration
-from runtime.durations import duration
+from runtime import periods
+from runtime.config import Section
 
 
 class LeaderElection(Section):
-    lease_duration: str = f"{SECONDS}s"
+    lease_duration: str = periods.LEASE.default
 
     @property
     def lease_seconds(self) -> int:
         """The duration, rounded up because a Lease stores whole seconds."""
-        return math.ceil(duration(self.lease_duration)) if self.lease_duration else SECONDS
+        return math.ceil(periods.LEASE.seconds(self.lease_duration))
 
     def check(self, source: str) -> None:
         """Validate the section; ``source`` names the file. Raises ConfigurationError."""
-        key = "leaderElection.leaseDuration"
-        check_duration(self.lease_duration, key, source, f"{SECONDS}s", f"{LONGEST}s")
+        periods.LEASE.check(self.lease_duration, source)

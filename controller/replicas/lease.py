@@ -10,6 +10,7 @@ import secrets
 import socket
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -28,6 +29,8 @@ from runtime.timeouts import wait_for
 logger = log.get("controller.replicas")
 
 LEASE: Final = "antrea-controller"
+RELEASE_TIMEOUT: Final = 2.5  # seconds; the process has four to exit, however long the Lease is
+_ERRORS: Final = (ApiError, ConnectionFailed, msgspec.MsgspecError, ValueError)
 
 
 class _Spec(msgspec.Struct, rename="camel"):
@@ -115,9 +118,25 @@ class Leadership:
     async def release(self) -> None:
         """Free the Lease for immediate takeover. Call it after all writes have ended."""
         claim = self.election.release()
-        if claim is not None:
-            await self._write(claim)
-            self._notify()
+        if claim is None:
+            return
+        try:
+            await wait_for(self._release(claim), RELEASE_TIMEOUT)
+        except TimeoutError:
+            logger.warning("Releasing the Lease timed out; other replicas wait until it expires")
+        self._notify()
+
+    async def _release(self, claim: Claim) -> None:
+        await self._write(claim)
+        if self.holder != self.name:
+            return
+        # A renewal that was cancelled may have succeeded, and so have changed the resourceVersion.
+        with suppress(*_ERRORS):
+            lease = _decode(await self._client.get(LEASES.path(self._lease, self._namespace)))
+            if lease.spec.holder_identity == self.name:
+                await self._write(
+                    msgspec.structs.replace(claim, instead=int(lease.metadata.resource_version))
+                )
 
     async def _take_part(self) -> None:
         while True:
@@ -150,7 +169,7 @@ class Leadership:
         began, patience = clock(), self.election.patience
         try:
             version = await self._send(claim, patience)
-        except (ApiError, ConnectionFailed, msgspec.MsgspecError, ValueError) as error:
+        except _ERRORS as error:
             now = clock()
             self.election.failed(began, now, in_time=now - began < patience)
             # A conflict means that another replica won; the watch will report it.

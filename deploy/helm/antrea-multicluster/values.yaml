@@ -23,6 +23,8 @@ metrics:
   bindAddress: "0"
 webhook:
   port: 9443
+leaderElection:
+  leaseDuration: 3s
 
 hostNetwork: true
 priorityClassName: ""

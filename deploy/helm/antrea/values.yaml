@@ -138,7 +138,13 @@ monitoring:
 agent:
   apiPort: 10350
   clusterPort: 10351
-  memberlist: {gossipVerifyOutgoing: true, gossipVerifyIncoming: true}
+  memberlist:
+    gossipVerifyOutgoing: true
+    gossipVerifyIncoming: true
+    # (antrea-py) 400ms to 30s; docs/failure-detection.md.
+    gossipFailureTimeout: 400ms
+  # (antrea-py) 500ms to 60s.
+  controllerHeartbeatTimeout: 500ms
   enablePrometheusMetrics: true
   # (antrea-py) Keys of antrea-agent.conf that have no value here.
   extraConfig: {}
@@ -199,6 +205,8 @@ agent:
 controller:
   # (antrea-py) Each needs a node of its own; docs/high-availability.md.
   replicas: 1
+  # (antrea-py) 3s to 60s; docs/failure-detection.md.
+  leaderElection: {leaseDuration: 3s}
   apiPort: 10349
   # If not 0, the NodePort of the Service antrea.
   apiNodePort: 0
@@ -249,6 +257,8 @@ multicluster:
   namespace: ""
   enableStretchedNetworkPolicy: false
   enablePodToPodConnectivity: false
+  # (antrea-py) 450ms to 60s; docs/failure-detection.md.
+  gatewayFailureTimeout: 450ms
   trafficEncryptionMode: none
   wireGuard: {port: 51821}
 

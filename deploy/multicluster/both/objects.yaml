@@ -201,6 +201,7 @@ data:
     health: {healthProbeBindAddress: ":8080"}
     metrics: {bindAddress: "0"}
     webhook: {port: 9443}
+    leaderElection: {leaseDuration: 3s}
     serviceCIDR: ""
     podCIDRs: []
     gatewayIPPrecedence: private

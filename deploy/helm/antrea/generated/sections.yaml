@@ -19,8 +19,8 @@
 - {"path": ["monitoring"], "defaults": {"namespace": "kube-system"}}
 - {"path": ["monitoring", "alerts"], "defaults": {"enable": false, "labels": {}, "docsURL": ""}}
 - {"path": ["monitoring", "dashboard"], "defaults": {"enable": false, "labels": {}}}
-- {"path": ["agent"], "defaults": {"apiPort": 10350, "clusterPort": 10351, "enablePrometheusMetrics": true, "extraConfig": {}, "podAnnotations": {}, "podLabels": {}, "nodeSelector": {"kubernetes.io/os": "linux"}, "tolerations": [{"key": "CriticalAddonsOnly", "operator": "Exists"}, {"effect": "NoSchedule", "operator": "Exists"}, {"effect": "NoExecute", "operator": "Exists"}], "affinity": {}, "priorityClassName": "system-node-critical", "dnsPolicy": "", "updateStrategy": {"type": "RollingUpdate"}, "extraVolumes": [], "dontLoadKernelModules": false, "kubeletRootDir": "/var/lib/kubelet"}}
-- {"path": ["agent", "memberlist"], "defaults": {"gossipVerifyOutgoing": true, "gossipVerifyIncoming": true}}
+- {"path": ["agent"], "defaults": {"apiPort": 10350, "clusterPort": 10351, "controllerHeartbeatTimeout": "500ms", "enablePrometheusMetrics": true, "extraConfig": {}, "podAnnotations": {}, "podLabels": {}, "nodeSelector": {"kubernetes.io/os": "linux"}, "tolerations": [{"key": "CriticalAddonsOnly", "operator": "Exists"}, {"effect": "NoSchedule", "operator": "Exists"}, {"effect": "NoExecute", "operator": "Exists"}], "affinity": {}, "priorityClassName": "system-node-critical", "dnsPolicy": "", "updateStrategy": {"type": "RollingUpdate"}, "extraVolumes": [], "dontLoadKernelModules": false, "kubeletRootDir": "/var/lib/kubelet"}}
+- {"path": ["agent", "memberlist"], "defaults": {"gossipVerifyOutgoing": true, "gossipVerifyIncoming": true, "gossipFailureTimeout": "400ms"}}
 - {"path": ["agent", "installCNI"], "defaults": {"extraEnv": {}, "resources": {"requests": {"cpu": "100m"}}}}
 - {"path": ["agent", "installCNI", "securityContext"], "defaults": {"privileged": false, "capabilities": ["SYS_MODULE", "DAC_OVERRIDE"]}}
 - {"path": ["agent", "antreaAgent"], "defaults": {"extraArgs": [], "extraEnv": {}, "extraVolumeMounts": [], "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "128Mi"}}}}
@@ -35,12 +35,13 @@
 - {"path": ["agent", "antreaSysctlInit"], "defaults": {"enable": false, "hostSysctlDir": "/etc/sysctl.d", "resources": {"requests": {"cpu": "50m"}}}}
 - {"path": ["agent", "antreaSysctlInit", "securityContext"], "defaults": {"privileged": true}}
 - {"path": ["controller"], "defaults": {"replicas": 1, "apiPort": 10349, "apiNodePort": 0, "selfSignedCert": true, "enablePrometheusMetrics": true, "extraConfig": {}, "podAnnotations": {}, "podLabels": {}, "nodeSelector": {"kubernetes.io/os": "linux"}, "tolerations": [{"key": "CriticalAddonsOnly", "operator": "Exists"}, {"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}, {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 0}], "affinity": {}, "priorityClassName": "system-cluster-critical"}}
+- {"path": ["controller", "leaderElection"], "defaults": {"leaseDuration": "3s"}}
 - {"path": ["controller", "antreaController"], "defaults": {"extraArgs": [], "extraEnv": {}, "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "128Mi"}}}}
 - {"path": ["egressAWS"], "defaults": {"enable": false, "region": ""}}
 - {"path": ["nodeIPAM"], "defaults": {"enable": false, "clusterCIDRs": [], "serviceCIDR": "", "serviceCIDRv6": "", "nodeCIDRMaskSizeIPv4": 24, "nodeCIDRMaskSizeIPv6": 64}}
 - {"path": ["secondaryNetwork"], "defaults": {"ovsBridges": [], "namespaceIsolation": false}}
 - {"path": ["hostNetworkAcceleration"], "defaults": {"enable": true}}
-- {"path": ["multicluster"], "defaults": {"enableGateway": false, "namespace": "", "enableStretchedNetworkPolicy": false, "enablePodToPodConnectivity": false, "trafficEncryptionMode": "none"}}
+- {"path": ["multicluster"], "defaults": {"enableGateway": false, "namespace": "", "enableStretchedNetworkPolicy": false, "enablePodToPodConnectivity": false, "gatewayFailureTimeout": "450ms", "trafficEncryptionMode": "none"}}
 - {"path": ["multicluster", "wireGuard"], "defaults": {"port": 51821}}
 - {"path": ["testing"], "defaults": {"coverage": false}}
 - {"path": ["testing", "simulator"], "defaults": {"enable": false}}

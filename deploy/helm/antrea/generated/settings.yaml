@@ -62,11 +62,14 @@
 - {"value": "agent.clusterPort", "default": 10351, "keys": {"antrea-agent.conf": "clusterPort"}}
 - {"value": "agent.memberlist.gossipVerifyOutgoing", "default": true, "keys": {"antrea-agent.conf": "memberlist.gossipVerifyOutgoing"}}
 - {"value": "agent.memberlist.gossipVerifyIncoming", "default": true, "keys": {"antrea-agent.conf": "memberlist.gossipVerifyIncoming"}}
+- {"value": "agent.memberlist.gossipFailureTimeout", "default": "400ms", "keys": {"antrea-agent.conf": "memberlist.gossipFailureTimeout"}}
+- {"value": "agent.controllerHeartbeatTimeout", "default": "500ms", "keys": {"antrea-agent.conf": "controllerHeartbeatTimeout"}}
 - {"value": "agent.enablePrometheusMetrics", "default": true, "keys": {"antrea-agent.conf": "enablePrometheusMetrics"}}
 - {"value": "agent.antreaSysctlInit.enable", "default": false, "keys": {}}
 - {"value": "agent.antreaSysctlInit.hostSysctlDir", "default": "/etc/sysctl.d", "keys": {}}
 - {"value": "agent.antreaSysctlInit.resources", "default": {"requests": {"cpu": "50m"}}, "keys": {}}
 - {"value": "agent.antreaSysctlInit.securityContext.privileged", "default": true, "keys": {}}
+- {"value": "controller.leaderElection.leaseDuration", "default": "3s", "keys": {"antrea-controller.conf": "leaderElection.leaseDuration"}}
 - {"value": "controller.apiPort", "default": 10349, "keys": {"antrea-controller.conf": "apiPort"}}
 - {"value": "controller.selfSignedCert", "default": true, "keys": {"antrea-controller.conf": "selfSignedCert"}}
 - {"value": "controller.enablePrometheusMetrics", "default": true, "keys": {"antrea-controller.conf": "enablePrometheusMetrics"}}
@@ -87,6 +90,7 @@
 - {"value": "multicluster.namespace", "default": "", "keys": {"antrea-agent.conf": "multicluster.namespace", "antrea-controller.conf": "multicluster.namespace"}}
 - {"value": "multicluster.enableStretchedNetworkPolicy", "default": false, "keys": {"antrea-agent.conf": "multicluster.enableStretchedNetworkPolicy", "antrea-controller.conf": "multicluster.enableStretchedNetworkPolicy"}}
 - {"value": "multicluster.enablePodToPodConnectivity", "default": false, "keys": {"antrea-agent.conf": "multicluster.enablePodToPodConnectivity"}}
+- {"value": "multicluster.gatewayFailureTimeout", "default": "450ms", "keys": {"antrea-agent.conf": "multicluster.gatewayFailureTimeout"}}
 - {"value": "multicluster.trafficEncryptionMode", "default": "none", "keys": {"antrea-agent.conf": "multicluster.trafficEncryptionMode"}}
 - {"value": "multicluster.wireGuard.port", "default": 51821, "keys": {"antrea-agent.conf": "multicluster.wireGuard.port"}}
 - {"value": "testing.coverage", "default": false, "keys": {}}
