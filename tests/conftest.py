@@ -18,6 +18,8 @@ from tests.support.steadyclock import steady_clock  # noqa: F401
 
 pytest_plugins = ["tests.support.tiers"]
 
+pytest_plugins = ["tests.support.virtualtime"]
+
 # CI uses fixed examples, so that its result depends only on the change. Other runs try new ones.
 settings.register_profile(
     "any machine",
