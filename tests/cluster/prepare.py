@@ -27,7 +27,7 @@ NEEDED = {
 def why_not() -> str | None:
     """The sentence to skip the tier with, or None when the machine can carry it."""
     if os.geteuid() != 0:
-        return "the cluster tier makes namespaces and runs containers, as root: run `make test` as root"
+        return "the cluster tier makes namespaces and runs containers, as root: run `make cluster` as root"
     for command, package in NEEDED.items():
         if shutil.which(command) is None:
             return (

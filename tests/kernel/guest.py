@@ -24,7 +24,7 @@ from tests.kernel import kernel
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 INSIDE = "ANTREA_KERNEL_GUEST"  # in the environment of what runs in the guest
-INHERITED = ("PYTHONPATH", "ANTREA_SEED", "CI", "XDG_CACHE_HOME")
+INHERITED = ("PYTHONPATH", "ANTREA_SEED", "CI", "OPTIONAL_TIERS", "XDG_CACHE_HOME")
 MEMORY = "2G"
 TIME_LIMIT = 3600.0  # seconds for all of a guest's life
 GRACE = 5.0
@@ -49,10 +49,16 @@ def why_not() -> str | None:
     if is_inside():
         return None
     if os.geteuid() != 0:
-        return "the kernel tier's guest reads the host's files as root: run `make test` as root"
+        return "the kernel tier's guest reads the host's files as root: run `make kernel` as root"
     if (sys.platform, os.uname().machine) != ("linux", "x86_64"):
         return "the kernel tier runs user-mode Linux, which is for Linux on x86-64"
     return None if kernel.find() else kernel.why_not_buildable()
+
+
+def memory_directory(fallback: Path) -> Path:
+    """Return a directory for the guest's memory, which it executes. Docker mounts /dev/shm with noexec."""
+    shared = Path("/dev/shm")
+    return shared if shared.is_dir() and not os.statvfs(shared).f_flag & os.ST_NOEXEC else fallback
 
 
 class Guest:
@@ -104,6 +110,7 @@ class Guest:
                 env={
                     "PATH": os.environ["PATH"],
                     "HOME": str(self.directory),
+                    "TMPDIR": str(memory_directory(self.directory)),
                     "LD_PRELOAD": str(kernel.library(kernel.PTRACE)),
                 },
                 stdin=subprocess.DEVNULL,

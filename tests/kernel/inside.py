@@ -29,10 +29,11 @@ class Reporter:
         outcome = next(word for word in ("failed", "skipped", "passed") if word in outcomes)
         text = ""
         for report in reports:
-            if report.outcome == outcome != "passed":
+            if report.outcome == outcome == "skipped":
+                text = report.longrepr[2].removeprefix("Skipped: ")
+            elif report.outcome == outcome == "failed":
                 text += report.longreprtext + "\n"
-                if outcome == "failed":
-                    text += "".join(f"--- {title}\n{content}\n" for title, content in report.sections)
+                text += "".join(f"--- {title}\n{content}\n" for title, content in report.sections)
         seconds = sum(report.duration for report in reports)
         line = {"nodeid": nodeid, "outcome": outcome, "text": text, "seconds": round(seconds, 2)}
         print(json.dumps(line), file=self._file, flush=True)
