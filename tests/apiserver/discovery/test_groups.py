@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from yarl import URL
 
 from apis.controlplane import v1beta2
@@ -21,10 +22,7 @@ from tests.apiserver.conftest import Serve
 CASES: list[dict[str, Any]] = json.loads(
     (Path(__file__).parents[2] / "data" / "protocol" / "discovery.json").read_text()
 )
-ELSEWHERE = {
-    "version": "the version belongs to the process",
-    "legacy resources as yaml": "compared as data below",
-}
+DISCOVERY = [case for case in CASES if case["name"] != "version"]  # each program has its own version
 
 
 def recorded_server() -> ApiServer:
@@ -61,10 +59,8 @@ def normal(value: Any) -> Any:
     return [normal(item) for item in value] if isinstance(value, list) else value
 
 
-@pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
-async def test_recorded_discovery(serve: Serve, case: dict[str, Any]) -> None:
-    if case["name"] in ELSEWHERE:
-        pytest.skip(ELSEWHERE[case["name"]])
+@pytest.mark.parametrize("case", DISCOVERY, ids=lambda case: case["name"])
+async def test_discovery_matches_upstream_recording(serve: Serve, case: dict[str, Any]) -> None:
     session = await serve(recorded_server())
     request, expected = case["request"], case["response"]
     headers = dict(request["headers"])
@@ -86,6 +82,8 @@ async def test_recorded_discovery(serve: Serve, case: dict[str, Any]) -> None:
                 assert {path for path in theirs if path.startswith("/apis")} <= ours
             else:
                 assert normal(document) == normal(expected["json"])
+        elif response.content_type == "application/yaml":
+            assert yaml.safe_load(body) == yaml.safe_load(expected["text"])
         elif expected.get("body"):
             theirs = base64.b64decode(expected["body"]["base64"])
             if "legacy group list" in case["name"]:
