@@ -53,15 +53,9 @@ _NOT_BUILT = re.compile(f"Warning: {remark('.*')}\n")
 
 
 def named(name: str) -> pytest.MarkDecorator:
-    """The cases of a recording as parameters. Those with kubectl belong to the tier that has it."""
-    return pytest.mark.parametrize(
-        "case",
-        [
-            pytest.param(case, id=case["name"], marks=[pytest.mark.kubernetes] if "argv" in case else [])
-            for case in recording(name)["cases"]
-            if case["name"] not in DIFFERENT
-        ],
-    )
+    """Parametrize a test with the cases of a recording."""
+    cases = [case for case in recording(name)["cases"] if case["name"] not in DIFFERENT]
+    return pytest.mark.parametrize("case", cases, ids=lambda case: case["name"])
 
 
 @contextlib.asynccontextmanager

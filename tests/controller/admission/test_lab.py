@@ -14,7 +14,8 @@ from tests.controller.admission.replay import Case
 from tests.controller.control_plane import ControlPlane
 from tests.openapi.recorded import Api
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+# Some cases need the recorded version of kubectl.
+pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
