@@ -43,6 +43,8 @@ def test_what_a_test_does_not_name_concerns_it_too(changed: str, test: str) -> N
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
     """One module and its test, committed to main."""
+    if not shutil.which("git"):
+        pytest.skip("`make quick` needs git, which is not installed")
     for package in ("shop", "openapi", "deploy", "benchmarks", "tests"):
         (tmp_path / package).mkdir()
         (tmp_path / package / "__init__.py").touch()
