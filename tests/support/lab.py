@@ -20,6 +20,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lab.handle import Lab
+from tests.support.periods import lab_configs
 
 
 @contextmanager
@@ -37,25 +38,31 @@ def running_lab(
     agent_config: Path | None = None,
     flows: bool = False,
     load: Path | None = None,
+    controller_config: Path | None = None,
+    failover: bool = False,
 ) -> Iterator[Lab]:
-    """Yield a ready, uniquely named lab and always remove it afterwards. Print log tails on failure."""
+    """Yield a ready, uniquely named lab and always remove it afterwards. Print log tails on failure.
+
+    The lab has the long periods of ``tests.support.periods``, unless ``failover`` is true.
+    """
     lab = Lab(f"{prefix}-{secrets.token_hex(2)}", base)
     failed = True
     try:
-        lab.up(
-            nodes,
-            family,
-            say=lambda text: print("lab:", text, file=sys.stderr),
-            datapath=datapath,
-            traffic_mode=traffic_mode,
-            controllers=controllers,
-            proxy_all=proxy_all,
-            feature_gates=feature_gates,
-            encryption=encryption,
-            agent_config=agent_config,
-            flows=flows,
-            load=load,
-        )
+        with lab_configs(agent_config, controller_config, failover) as configs:
+            lab.up(
+                nodes,
+                family,
+                say=lambda text: print("lab:", text, file=sys.stderr),
+                datapath=datapath,
+                traffic_mode=traffic_mode,
+                controllers=controllers,
+                proxy_all=proxy_all,
+                feature_gates=feature_gates,
+                encryption=encryption,
+                flows=flows,
+                load=load,
+                **configs,
+            )
         yield lab
         failed = False
     finally:
