@@ -79,7 +79,7 @@ def test_monitoring(reader: Reader) -> None:
 def test_upgrade(reader: Reader) -> None:
     """tests/e2e/test_upgrades.py replaces the processes."""
     reader.run("sed -i 's/newTag: [^}]*/newTag: next/' ../my-cluster/kustomization.yaml")
-    diff = AGENTS + "  # prints: image: registry.example/antrea-py:next"
+    diff = AGENTS + "  # exits with 1 and prints: image: registry.example/antrea-py:next"
     reader.follow(
         "upgrade.md",
         {"antctl install": "{} --dry-run", "kubectl drain": DRY, "kubectl diff": diff, **DRY_APPLY},

@@ -1,7 +1,8 @@
-"""Somebody who types the commands of a page into a shell, one after the other.
+"""Run the commands of a page of the manual in a shell, in order.
 
-A command must succeed, unless it ends in ``# prints: TEXT``: then it is repeated until its output has the
-text, whatever its status. A YAML block that begins with ``# NAME.yaml`` is saved under that name.
+A command must exit with 0, unless its comment is ``# exits with N``. With ``# prints: TEXT`` or
+``# exits with N and prints: TEXT``, it is repeated until both its exit status and its output match.
+A YAML block that begins with ``# NAME.yaml`` is saved under that name.
 """
 
 from __future__ import annotations
@@ -11,17 +12,19 @@ import re
 import shlex
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from lab.cli import feature_gates, up
 from lab.handle import Lab
 from tests.docs.pages import ROOT, blocks
+from tests.support.waiting import wait_until
 
 PATIENCE = 120.0
 SKIP = "true"
 _COMMAND = re.compile(r"^.*<<END\n(?s:.*?)\nEND$|^(?:.*\\\n)*.+$", re.MULTILINE)
+_STATUS = re.compile(r" # exits with (\d+)")
+_OUTPUT = re.compile(r" # (?:exits with \d+ and )?prints: (.*)")
 
 
 def commands(text: str) -> list[str]:
@@ -54,21 +57,23 @@ class Reader:
         (directory / ".variables").write_text(shlex.join(exported) + "\n")
 
     def run(self, command: str) -> str:
-        """What it printed. A variable that it assigns is kept for later commands."""
-        script = f"cd {shlex.quote(str(self.directory))}; . ./.variables; exec 2>&1; set -o pipefail\n"
-        _, prints, expected = command.partition("# prints: ")
-        script += command if prints else f"set -e\n{command}"
+        """Check the command and return its output. A variable that it assigns is kept for later commands."""
+        status = int(found[1]) if (found := _STATUS.search(command)) else 0
+        text = found[1] if (found := _OUTPUT.search(command)) else ""
+        script = f"cd {shlex.quote(str(self.directory))}; . ./.variables; exec 2>&1; set -eo pipefail\n"
         if assigned := re.match(r"(?:export )?(\w+)=", command):
-            script += f"\ndeclare -p {assigned[1]} >>.variables"
-        deadline = time.monotonic() + PATIENCE
-        while True:
-            done = self._start("bash", "-c", script, check=False, timeout=600)
+            script += f"trap 'declare -p {assigned[1]} >>.variables' EXIT\n"
+
+        def attempt() -> subprocess.CompletedProcess[str]:
+            done = self._start("bash", "-c", script + command, check=False, timeout=600)
             print(f"$ {command}\n{done.stdout[-1500:]}")
-            if expected in done.stdout if prints else done.returncode == 0:
-                return done.stdout
-            assert prints, f"{command}\n{done.stdout}"
-            assert time.monotonic() < deadline, f"{command}\n{done.stdout}"
-            time.sleep(0.3)
+            assert done.returncode == status, f"{command}\nexited with {done.returncode}:\n{done.stdout}"
+            assert text in done.stdout, f"{command}\nprinted:\n{done.stdout}"
+            return done
+
+        if not text:
+            return attempt().stdout
+        return wait_until(attempt, timeout=PATIENCE, interval=0.3, ignoring=AssertionError).stdout
 
     def follow(self, page: str, instead: Mapping[str, str] = {}, only: Sequence[str] = ()) -> str:
         """All that was printed. A command that contains a key of ``instead`` is replaced by the value, in

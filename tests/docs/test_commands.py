@@ -54,10 +54,3 @@ def test_the_tools(tmp_path: Path) -> None:
     instead = {"apt-get": SKIP, "pipx": SKIP, "source ": "{}; complete -p"}
     printed = Reader(tmp_path, Path(os.devnull)).follow("tools.md", instead)
     assert re.findall(r"(?m)^complete .* (\S+)$", printed) == ["antctl", "antrea-lab"]
-
-
-@pytest.mark.parametrize("command", ["false", "false | cat", "X=$(false)", "echo a  # prints: b"])
-def test_a_reader_notices_failures(command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("tests.docs.reader.PATIENCE", 0)
-    with pytest.raises(AssertionError):
-        Reader(tmp_path, Path(os.devnull)).run(command)

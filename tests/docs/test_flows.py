@@ -32,7 +32,7 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
         with subprocess.Popen(following, stdout=live) as follower:
             try:
                 reader.follow("flows.md", {"antctl flows -f": SKIP})
-                reader.run("antrea-lab probe shop/web office/client:80  # prints: timeout")
+                reader.run("antrea-lab probe shop/web office/client:80  # exits with 1 and prints: timeout")
                 for to in ("service/shop/db:5432", "kube-system/dns:53/udp", "outside:80"):
                     reader.run(f"antrea-lab probe shop/web {to}  # prints: allowed")
                 reader.run(

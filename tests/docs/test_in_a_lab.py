@@ -12,7 +12,7 @@ from tests.docs.reader import SKIP, LabReader
 from tests.support.lab import running_lab
 from tests.support.whatif import antrea_policy
 
-pytestmark = [pytest.mark.lab, pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
 ON_NODE = "antrea-lab exec node/node-1 -- {}"
 
@@ -41,9 +41,8 @@ def test_services(reader: LabReader) -> None:
 def test_what_if_reports_a_policy_past_a_limit(reader: LabReader) -> None:
     rules = ", ".join(f"{{action: Drop, ports: [{{port: {port}}}]}}" for port in range(1, 82))
     draft = antrea_policy("p", f"tier: baseline, ingress: [{rules}]").replace("shop", "default")
-    printed = reader.run(f"echo '{draft}' | antctl what-if -f - 2>&1 || echo status $?")
+    printed = reader.run(f"echo '{draft}' | antctl what-if -f -  # exits with 1")
     assert "namespaceLimits.baselinePriorities" in printed
-    assert "status 1" in printed
 
 
 def test_a_shared_cluster(reader: LabReader) -> None:
@@ -70,7 +69,7 @@ def test_traceflow(reader: LabReader) -> None:
 
 
 def test_the_proxy_to_the_controller(reader: LabReader) -> None:
-    reader.run("antctl proxy --controller -p 0  # prints: use `antrea-lab antctl proxy`")
+    reader.run("antctl proxy --controller -p 0  # exits with 1 and prints: use `antrea-lab antctl proxy`")
     reader.run("antrea-lab antctl proxy --controller -u api >log 2>&1 & echo $! >pid")
     try:
         reader.run(
