@@ -16,9 +16,7 @@ from tests.kernel import guest
 from tests.kubernetes import binaries
 from tests.support.steadyclock import steady_clock  # noqa: F401
 
-pytest_plugins = ["tests.support.tiers"]
-
-pytest_plugins = ["tests.support.virtualtime"]
+pytest_plugins = ["tests.support.tiers", "tests.support.virtualtime"]
 
 # CI uses fixed examples, so that its result depends only on the change. Other runs try new ones.
 settings.register_profile(
