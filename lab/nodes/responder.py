@@ -22,6 +22,7 @@ from lab.nodes import sctp
 Port = tuple[str, int]  # ("TCP", 80)
 _IPV6_RECVPKTINFO = 49
 _IPV6_PKTINFO = 50
+BACKLOG = 4096  # a full accept queue drops SYNs, which a probe cannot tell from a policy
 MAX_CONNECTIONS = 500
 IDLE_LIMIT = 3600.0
 
@@ -67,7 +68,7 @@ class Responder:
         for protocol, port in dict.fromkeys(ports):
             if protocol == "TCP":
                 sock = _listening(socket.SOCK_STREAM, port)
-                sock.listen(128)
+                sock.listen(BACKLOG)
                 self._watch(self._tcp, sock)
             elif protocol == "UDP":
                 self._watch(self._udp, _listening(socket.SOCK_DGRAM, port))

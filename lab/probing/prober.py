@@ -33,13 +33,14 @@ LOCAL_RETRIES = 5  # for local errors, such as running out of buffers or ports
 class _Flight:
     """An in-flight probe and its sockets."""
 
-    __slots__ = ("attempts", "deadline", "done", "probe", "sent_at")
+    __slots__ = ("attempts", "deadline", "done", "probe", "sent_at", "timeout")
 
     def __init__(self, probe: Probe, done: Callable[[Result], None]) -> None:
         self.probe = probe
         self.done = done
         self.attempts: list[Attempt] = []
         self.sent_at = 0.0
+        self.timeout = 0.0
         self.deadline = 0.0
 
 
@@ -137,7 +138,7 @@ class Prober:
                 finished.set_result(None)
 
         self._do(begin)
-        finished.result(timeout=30 + timeout * (2 + len(wanted) / WINDOW))
+        finished.result(timeout=30 + 2 * timeout * (2 + len(wanted) / WINDOW))
         return [results[index] for index in range(len(wanted))]
 
     def probe(self, probe: Probe, timeout: float = DEFAULT_TIMEOUT) -> Result:
@@ -193,7 +194,9 @@ class Prober:
 
     def _turn(self) -> bool:
         self._launch_waiting()
-        pause = max(0.0, self._timers[0][0] - time.monotonic()) if self._timers else -1
+        # Only timers that were due before the poll run, so that no probe expires with an unread reply.
+        now = time.monotonic()
+        pause = max(0.0, self._timers[0][0] - now) if self._timers else -1
         for descriptor, _ in self._poll.poll(pause):
             if descriptor == self._wake:
                 os.eventfd_read(self._wake)
@@ -204,7 +207,6 @@ class Prober:
                     command()
             elif descriptor in self._by_descriptor:
                 self._event(*self._by_descriptor[descriptor])
-        now = time.monotonic()
         while self._timers and self._timers[0][0] <= now:
             heapq.heappop(self._timers)[2]()
         return True
@@ -216,12 +218,17 @@ class Prober:
 
     def _launch(self, flight: _Flight, timeout: float, repeat: bool = True) -> None:
         flight.sent_at = time.monotonic()
-        flight.deadline = flight.sent_at + timeout
+        flight.timeout = timeout
         self._out.add(flight)
         self._send(flight, LOCAL_RETRIES)
         for part in REPEATS if repeat else ():
-            self._at(flight.sent_at + timeout * part, lambda: self._repeat(flight))
-        self._at(flight.deadline, lambda: self._expire(flight))
+            self._at(time.monotonic() + timeout * part, lambda: self._repeat(flight))
+        self._start_timeout(flight)
+
+    def _start_timeout(self, flight: _Flight) -> None:
+        """Give the peer the whole timeout from now, so that the prober's own delays do not count."""
+        deadline = flight.deadline = time.monotonic() + flight.timeout
+        self._at(deadline, lambda: self._expire(flight, deadline))
 
     def _send(self, flight: _Flight, retries: int) -> None:
         """Start an attempt in the source's namespace. Local errors are retried, as they are not verdicts."""
@@ -267,6 +274,7 @@ class Prober:
             self._judge(flight, each, verdict, 0)
         elif waited_to_write and not each.wants_write:
             self._poll.modify(each.sock.fileno(), select.EPOLLIN)
+            self._start_timeout(flight)  # the request was only sent now
 
     def _judge(self, flight: _Flight, each: Attempt, verdict: Verdict, retries: int) -> None:
         if verdict[0] is Outcome.FAILED and retries:
@@ -275,8 +283,8 @@ class Prober:
             return
         self._finish(flight, verdict)
 
-    def _expire(self, flight: _Flight) -> None:
-        if flight in self._out:
+    def _expire(self, flight: _Flight, deadline: float) -> None:
+        if flight in self._out and deadline == flight.deadline:
             connected = any(isinstance(each, TcpAttempt) and each.connected for each in flight.attempts)
             self._finish(flight, (Outcome.MUTE if connected else Outcome.TIMEOUT, "", ""))
 

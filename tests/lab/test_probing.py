@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import json
 import os
+import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,9 +23,11 @@ import pytest
 from lab.probing import Outcome, Probe, Prober
 from lab.probing.attempts import classify_error
 from lab.probing.ports import BLOCK, FIRST, LAST, SourcePorts
+from lab.probing.prober import WINDOW
 from lab.supervisor.plan import PROJECT
 from tests.support.ovs import Namespace, run, unique
 from tests.support.patience import stretched
+from tests.support.waiting import wait_until
 
 # Of the two ends: (address, an address that routes there and that nobody has).
 ADDRESSES = {4: ("10.77.0.2", "10.77.0.9"), 6: ("fd77::2", "fd77::9")}
@@ -35,15 +42,8 @@ class Runtime:
             [sys.executable, "-S", "-m", "lab.nodes.runtime", str(path)], env=environment
         )
         self.socket = socket.socket(socket.AF_UNIX)
-        deadline = time.monotonic() + 10
-        while True:
-            try:
-                self.socket.connect(str(path))
-                break
-            except OSError:
-                assert time.monotonic() < deadline, "the runtime did not start"
-                time.sleep(0.01)
-        self.socket.settimeout(10)
+        wait_until(lambda: self.socket.connect_ex(str(path)), "the runtime listens", equals=0)
+        self.socket.settimeout(60)
         self._lines = self.socket.makefile("rb")
 
     def ask(self, **request: Any) -> dict[str, Any]:
@@ -72,10 +72,7 @@ def ends() -> Iterator[tuple[Namespace, Namespace]]:
         mac = json.loads(run("ip", "-n", b.name, "-j", "link", "show", "v0"))[0]["address"]
         for family in ADDRESSES:
             run("ip", "-n", a.name, "neigh", "add", ADDRESSES[family][1], "lladdr", mac, "dev", "v0")
-        deadline = time.monotonic() + 10
-        while "tentative" in a.run("ip", "-6", "addr") + b.run("ip", "-6", "addr"):
-            assert time.monotonic() < deadline
-            time.sleep(0.05)
+        wait_until(lambda: "tentative" not in a.run("ip", "-6", "addr") + b.run("ip", "-6", "addr"))
         yield a, b
 
 
@@ -141,9 +138,41 @@ def test_a_source_that_is_gone_says_nothing_of_policy(tmp_path: Path) -> None:
 def test_many_probes_at_once_come_back_in_order(runtime: Runtime, ends: tuple[Namespace, Namespace]) -> None:
     probes = [Probe("x/a", ends[0].path, "10.77.0.2", port, "TCP", "x/b") for port in (80, 81) * 300]
     with Prober() as prober:
-        results = prober.probe_all(probes)
+        results = prober.probe_all(probes, timeout=30)  # every probe gets a reply, so none waits that long
     assert [r.probe for r in results] == probes
     assert {(r.probe.port, r.outcome) for r in results} == {(80, Outcome.ALLOWED), (81, Outcome.REFUSED)}
+
+
+@pytest.mark.lab
+def test_stalled_prober_reports_an_open_port_as_allowed(
+    runtime: Runtime, ends: tuple[Namespace, Namespace], tmp_path: Path
+) -> None:
+    """The first probe's handshake completes while the prober waits to reserve ports for a later probe."""
+    counter, timeout = tmp_path / "ports", stretched(0.5)
+    tcp = Probe("x/a", ends[0].path, "10.77.0.2", 80, "TCP", "x/b")
+    with Prober(counter) as prober, counter.open("w") as lock:
+        prober.probe_all([replace(tcp, port=81)] * (BLOCK - 1), timeout=30)
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        threading.Timer(timeout + 0.2, lock.close).start()
+        results = prober.probe_all([tcp, replace(tcp, protocol="UDP")], timeout)
+    assert [result.outcome for result in results] == [Outcome.ALLOWED] * 2
+
+
+@pytest.mark.lab
+def test_stalled_responder_does_not_look_like_a_policy_drop(
+    ends: tuple[Namespace, Namespace], tmp_path: Path
+) -> None:
+    probes = [Probe("x/a", ends[0].path, "10.77.0.2", 91, "TCP", "x/d")] * WINDOW
+    with closing(Runtime(tmp_path / "s")) as runtime, Prober() as prober:
+        pid = runtime.ask(
+            op="start", id="d", name="x/d", netns=ends[1].path, ports=[["TCP", 91]], alone=False
+        )["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            results = prober.probe_all(probes)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+    assert {result.outcome for result in results} == {Outcome.MUTE}
 
 
 @pytest.mark.lab
@@ -205,10 +234,7 @@ def test_responders_end_with_the_runtime_and_are_small(
         private = sum(int(line.split()[1]) for line in rollup if line.startswith("Private_"))
         assert private < 6000, f"{private} kB"
     forker.close()
-    deadline = time.monotonic() + 5
-    while any(alive(pid) for pid in pids):
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    wait_until(lambda: not any(alive(pid) for pid in pids))
 
 
 def alive(pid: int) -> bool:
