@@ -33,6 +33,7 @@ from controller.certificates.wake import Wake
 from runtime import log, metrics
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
+from runtime.loopclock import loop_time
 from runtime.tasks import Supervisor
 from runtime.tls import KeyType
 from runtime.workqueue import ReconcileLoop
@@ -245,9 +246,10 @@ class Certificates:
 
         Uses the larger of the Secret's time and the locally observed time, in case the clock was set back.
         """
-        if self._overlap is None or self._overlap[0] != stock.previous:
-            self._overlap = (stock.previous, time.monotonic())
-        return max(time.monotonic() - self._overlap[1], now - stock.since)
+        rotation = stock.previous + stock.current.pair.certificate  # rotations can share a previous CA
+        if self._overlap is None or self._overlap[0] != rotation:
+            self._overlap = (rotation, loop_time())
+        return max(loop_time() - self._overlap[1], now - stock.since)
 
     # Publication.
 
@@ -260,7 +262,7 @@ class Certificates:
             self._complete = b""
             return False
         self._complete = bundle
-        now = time.monotonic()
+        now = loop_time()
         self._published = {
             part: self._published.get(part, now)
             for part in (self._serving.ca, self._stock.current.ca, self._stock.next and self._stock.next.ca)
@@ -270,7 +272,7 @@ class Certificates:
 
     async def _may_serve(self, identity: Identity) -> bool:
         since = self._published.get(identity.ca)
-        if since is not None and time.monotonic() - since >= SETTLE_SECONDS:
+        if since is not None and loop_time() - since >= SETTLE_SECONDS:
             return await self._announce(again=True)  # verify that it is still published
         if self._serving.remaining() < URGENT:
             logger.warning("The served certificate is about to expire: serving the new one now")
@@ -281,7 +283,7 @@ class Certificates:
 
     @property
     def _in_memory(self) -> bool:
-        return time.monotonic() < self._memory_until
+        return loop_time() < self._memory_until
 
     async def _load(self, mine: RotationState | None) -> tuple[RotationState | None, Loaded]:
         """Load the rotation state from the Secret. If it is unusable, store ``mine`` or a new state instead.
@@ -325,7 +327,7 @@ class Certificates:
         if error.status not in (403, 404):
             raise error
         logger.warning("The certificate is kept in memory only, replicas would not share it: %s", error)
-        self._memory_until = time.monotonic() + CHECK_SECONDS
+        self._memory_until = loop_time() + CHECK_SECONDS
 
     def _take_files(self) -> None:
         if self._files.changed() and (found := self._files.read()) is not None:
@@ -350,9 +352,9 @@ class Certificates:
             write_private(directory / "antrea-controller.key", identity.pair.key)
 
     async def _wait_for_files(self) -> Identity:
-        deadline = time.monotonic() + PROVIDED_WAIT
+        deadline = loop_time() + PROVIDED_WAIT
         while (found := self._files.read()) is None:
-            if time.monotonic() > deadline:
+            if loop_time() > deadline:
                 raise ConfigurationError(
                     f"selfSignedCert is false, but {self._files.directory} has no usable ca.crt, tls.crt and "
                     "tls.key: mount the Secret there, or set selfSignedCert to true."

@@ -6,7 +6,7 @@ import asyncio
 import base64
 import os
 import ssl
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -22,9 +22,11 @@ from controller.certificates import serving as module
 from controller.certificates.files import ProvidedFiles
 from controller.certificates.rotation import Identity, RotationState, contains, joined, split
 from controller.certificates.serving import Certificates, usable
+from tests.support.virtualtime import sleep_until
 from tests.support.waiting import eventually
 
 NAMES = ["antrea.kube-system.svc"]
+SETTLE, OVERLAP, CHECK, FILES = 5, 600, 600, 2  # the expected periods, in seconds
 
 
 def identity(lifetime: timedelta = timedelta(days=365)) -> Identity:
@@ -165,16 +167,19 @@ class World:
 
 
 @pytest_asyncio.fixture
-async def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[World]:
-    monkeypatch.setattr(module, "SETTLE_SECONDS", 0.1)
-    monkeypatch.setattr(module, "RECHECK_SECONDS", 0.02)
-    monkeypatch.setattr(module, "CHECK_SECONDS", 0.05)
-    monkeypatch.setattr(module, "FILES_SECONDS", 0.02)
-    monkeypatch.setattr(module, "OVERLAP_SECONDS", 0.3)
+async def world(tmp_path: Path, virtual_time: None) -> AsyncIterator[World]:
     made = World(tmp_path)
     yield made
     await made.close()
     assert made.violations == []
+
+
+async def becomes_true(check: Callable[[], object], at: float) -> None:
+    """Assert that the condition is false just before the time ``at``, and true one recheck later."""
+    await sleep_until(at - 0.1)
+    assert not check()
+    await sleep_until(at + module.RECHECK_SECONDS + 0.1)
+    assert check()
 
 
 def serving(controller: Certificates) -> bytes:
@@ -193,21 +198,23 @@ async def test_of_two_that_start_at_once_both_have_one_certificate(world: World)
     assert world.api.writes == 5
 
 
-async def test_a_rotation_takes_its_steps_and_drops_the_old_one_in_the_end(world: World) -> None:
+async def test_rotation_serves_new_certificate_after_5_seconds_and_drops_old_ca_after_overlap(
+    world: World,
+) -> None:
     first, second = await world.controller("a"), await world.controller("b")
     old = serving(first)
     first.rotate()
     second.rotate()
-    await eventually(lambda: serving(first) == serving(second) != old, "both serve the new one")
+    await becomes_true(lambda: serving(first) == serving(second) != old, at=SETTLE)
     assert any(contains(bundle, [old, serving(first)]) for bundle in world.history)
-    await eventually(lambda: world.published == serving(first), "the old one is dropped")
+    await becomes_true(lambda: world.published == serving(first), at=SETTLE + OVERLAP)
     assert world.api.document is not None
     assert set(world.api.document["data"]) == {"tls.crt", "tls.key", "step-time"}
     assert world.api.writes == 4  # made, prepared, promoted, settled: each once
 
 
 @pytest.mark.parametrize("when", [b"99999999999", b"nan", b"inf"])
-async def test_a_step_of_a_clock_that_was_set_back_ends_as_well(world: World, when: bytes) -> None:
+async def test_overlap_ends_although_stored_step_time_is_in_the_future(world: World, when: bytes) -> None:
     controller = await world.controller("a")
     await eventually(lambda: world.published == serving(controller), "it is published")
     assert world.api.document is not None
@@ -215,21 +222,21 @@ async def test_a_step_of_a_clock_that_was_set_back_ends_as_well(world: World, wh
     added = {"previous.crt": base64.b64encode(old).decode(), "step-time": base64.b64encode(when).decode()}
     document = world.api.document
     world.api._store({**document, "data": {**document["data"], **added}})
-    await eventually(lambda: contains(world.published, [old]), "the one before is published")
-    await eventually(lambda: world.published == serving(controller), "the one before is dropped")
+    await becomes_true(lambda: contains(world.published, [old]), at=CHECK)
+    await becomes_true(lambda: world.published == serving(controller), at=CHECK + OVERLAP)
 
 
-async def test_what_cannot_be_published_is_not_served(world: World) -> None:
+async def test_new_certificate_is_not_served_until_it_is_published(world: World) -> None:
     controller = await world.controller("a")
     await eventually(lambda: world.published, "it is published")
     old = serving(controller)
     world.publishes = False
     controller.rotate()
     await eventually(lambda: "next.crt" in (world.api.document or {})["data"], "it is prepared")
-    await asyncio.sleep(0.4)
+    await sleep_until(19.5)
     assert serving(controller) == old
     world.publishes = True
-    await eventually(lambda: serving(controller) != old, "now it is served")
+    await becomes_true(lambda: serving(controller) != old, at=20 + SETTLE)
 
 
 async def test_a_certificate_about_to_end_is_replaced_though_not_all_is_published(
@@ -245,53 +252,59 @@ async def test_a_certificate_about_to_end_is_replaced_though_not_all_is_publishe
     world.violations.clear()  # that is what this rule gives up
 
 
-async def test_near_its_end_it_is_replaced_in_order(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_certificate_with_89_days_left_is_rotated(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(module, "make", lambda namespace, key_type, profile: identity(timedelta(days=89)))
     controller = await world.controller("a")
     old = serving(controller)
     monkeypatch.setattr(module, "make", lambda namespace, key_type, profile: identity())
-    await eventually(lambda: serving(controller) != old, "it is replaced")
+    await becomes_true(lambda: serving(controller) != old, at=SETTLE)
 
 
 @pytest.mark.parametrize("step", ["next.crt", "previous.crt"])
-async def test_one_that_dies_in_the_middle_is_followed_by_one_that_goes_on(world: World, step: str) -> None:
+async def test_restarted_controller_finishes_interrupted_rotation(world: World, step: str) -> None:
     controller = await world.controller("a")
     old = serving(controller)
     controller.rotate()
-    await eventually(lambda: step in (world.api.document or {})["data"], "the step is taken")
+    await eventually(lambda: step in (world.api.document or {})["data"], "the step is taken", interval=0.01)
     await world.close()
     again = await world.controller("again")
     assert contains(world.published, [serving(again)])
     await eventually(lambda: serving(again) != old, "the new one is served")
-    await eventually(lambda: world.published == serving(again), "the old one is dropped")
+    await becomes_true(lambda: world.published == serving(again), at=SETTLE + OVERLAP)
     assert world.api.writes == 4
 
 
 @pytest.mark.parametrize(
     "failure", [ConnectionFailed("away"), ApiError(500, "", "broken")], ids=["away", "broken"]
 )
-async def test_without_the_api_one_is_served_and_the_secrets_later(world: World, failure: Exception) -> None:
+async def test_temporary_certificate_is_served_until_secret_is_readable(
+    world: World, failure: Exception
+) -> None:
     theirs = await world.controller("theirs", run=False)
     world.api.fails = failure
     controller = await world.controller("a")
     mine = serving(controller)
     assert mine != serving(theirs)
-    await asyncio.sleep(0.1)
+    await asyncio.sleep(60)
     assert serving(controller) == mine
     world.api.fails = None
-    await eventually(lambda: serving(controller) == serving(theirs), "that of the Secret is served")
+    await eventually(
+        lambda: serving(controller) == serving(theirs), "that of the Secret is served", timeout=120
+    )
 
 
-async def test_where_the_secret_is_forbidden_one_is_kept_in_memory(world: World) -> None:
+async def test_certificate_is_kept_in_memory_while_secret_is_forbidden(world: World) -> None:
     world.api.fails = ApiError(403, "Forbidden", "secrets is forbidden")
     controller = await world.controller("a")
     old = serving(controller)
     await eventually(lambda: world.published == old, "it is published")
     controller.rotate()
-    await eventually(lambda: serving(controller) != old, "it can be replaced")
-    await eventually(lambda: world.published == serving(controller), "the old one is dropped")
+    await becomes_true(lambda: serving(controller) != old, at=SETTLE)
+    await becomes_true(lambda: world.published == serving(controller), at=SETTLE + OVERLAP)
     world.api.fails = None
-    await eventually(lambda: world.api.document is not None, "it is kept once that is allowed")
+    await becomes_true(lambda: world.api.document is not None, at=SETTLE + OVERLAP + CHECK)
 
 
 # -- files of an administrator -------------------------------------------------------------------------------
@@ -314,7 +327,7 @@ def theirs(authority: KeyPair) -> KeyPair:
     return issue(authority, "theirs", names=NAMES)
 
 
-async def test_mounted_files_are_taken_over_when_kubelet_swaps_them(world: World) -> None:
+async def test_mounted_files_are_reloaded_when_kubelet_swaps_them(world: World) -> None:
     directory = world.directory / "a" / module.PROVIDED_DIRECTORY
     old, new = create_authority("old"), create_authority("new")
     first, second, third = theirs(old), theirs(old), theirs(new)
@@ -322,19 +335,17 @@ async def test_mounted_files_are_taken_over_when_kubelet_swaps_them(world: World
     controller = await world.controller("a", self_signed=False)
     assert serving(controller) == first.certificate
     await eventually(lambda: world.published == old.certificate, "the administrator's CA is published")
-    await asyncio.sleep(0.2)
+    await sleep_until(10.5)
 
     mount(directory, second, old.certificate, "..2")
-    await eventually(lambda: serving(controller) == second.certificate, "the new leaf is served")
+    await becomes_true(lambda: serving(controller) == second.certificate, at=10 + FILES)
     assert world.published == old.certificate
 
-    bundles: set[bytes] = set()
     mount(directory, third, new.certificate, "..3")
-    while serving(controller) != third.certificate:
-        bundles.add(world.published)
-        await asyncio.sleep(0.01)
-    assert joined(old.certificate, new.certificate) in bundles
-    await eventually(lambda: world.published == new.certificate, "the old CA is dropped")
+    await becomes_true(lambda: world.published == joined(old.certificate, new.certificate), at=14)
+    await becomes_true(lambda: serving(controller) == third.certificate, at=14 + SETTLE)
+    # The overlap counts from this rotation, although the earlier one had the same previous CA.
+    await becomes_true(lambda: world.published == new.certificate, at=14 + SETTLE + OVERLAP)
     assert world.api.document is None
 
 
