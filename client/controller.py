@@ -11,7 +11,6 @@ import asyncio
 import random
 import re
 import ssl
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
@@ -23,6 +22,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.resources import CONFIG_MAPS, ENDPOINT_SLICES
 from client.rest import RestClient
 from runtime import log
+from runtime.loopclock import loop_time
 
 logger = log.get("client.controller")
 
@@ -105,7 +105,7 @@ class Rotation:
 
     def choose(self) -> str:
         """Return the best address. There must be at least one."""
-        now = time.monotonic()
+        now = loop_time()
 
         def rank(address: str) -> tuple[float, float]:
             failed = self._failed.get(address, float("-inf"))
@@ -115,7 +115,7 @@ class Rotation:
 
     def failed(self, address: str) -> None:
         if address in self.addresses:
-            self._failed[address] = time.monotonic()
+            self._failed[address] = loop_time()
 
 
 class ControllerLocator:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import base64
 import ssl
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+from runtime.loopclock import loop_time
 
 if TYPE_CHECKING:
     import aiohttp
@@ -38,7 +39,7 @@ class TokenFile:
         self._read_at = float("-inf")
 
     async def __call__(self) -> dict[str, str]:
-        now = time.monotonic()
+        now = loop_time()
         if now - self._read_at > TOKEN_RELOAD_SECONDS:
             try:
                 # A few hundred bytes, on tmpfs.

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import random
-import time
+
+from runtime.loopclock import loop_time
 
 
 class Backoff:
@@ -38,7 +39,7 @@ class Backoff:
 
     def next(self) -> float:
         """Record a failure and return the delay before the retry."""
-        now = time.monotonic()
+        now = loop_time()
         if self.reset_after is not None and now - self._failed_at > self.reset_after + self._next:
             self.reset()
         self._failed_at = now

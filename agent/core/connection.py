@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from collections import deque
 from typing import Protocol
 
@@ -17,6 +16,7 @@ from client.endpoint import Endpoint
 from client.errors import ConnectionFailed
 from client.rest import RestClient
 from runtime import version
+from runtime.loopclock import loop_time
 
 ASK_AGAIN_SECONDS = 30.0
 
@@ -67,7 +67,7 @@ class ControllerConnection:
         """Locate the controller and return a client for it. Raises ConnectionFailed."""
         async with self._lock:
             endpoint = await self._locator.locate()
-            self._asked = time.monotonic()
+            self._asked = loop_time()
             client = self._client
             if client is not None:
                 known = client.endpoint
@@ -93,8 +93,8 @@ class ControllerConnection:
         """
         if self._client is None:
             raise ConnectionFailed("No connection to antrea-controller has been made yet.")
-        if time.monotonic() - self._asked > ASK_AGAIN_SECONDS:
-            self._asked = time.monotonic()
+        if loop_time() - self._asked > ASK_AGAIN_SECONDS:
+            self._asked = loop_time()
             with contextlib.suppress(ConnectionFailed):
                 await self._locator.locate()
         return self._client

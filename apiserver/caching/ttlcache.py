@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
+
+from runtime.loopclock import loop_time
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -18,7 +19,7 @@ class TTLCache(Generic[K, V]):
     """
 
     def __init__(
-        self, limit: int, seconds: float, keep: float = 0.0, clock: Callable[[], float] = time.monotonic
+        self, limit: int, seconds: float, keep: float = 0.0, clock: Callable[[], float] = loop_time
     ) -> None:
         self._limit = limit
         self._seconds = seconds

@@ -7,7 +7,6 @@ import asyncio
 import pytest
 from aiohttp import web
 
-from agent.core import connection as connection_module
 from agent.core.connection import ControllerConnection, FixedController
 from agent.core.policies.stream import Item
 from agent.core.policies.watch import Watcher
@@ -60,13 +59,16 @@ async def test_the_same_answer_keeps_the_client_and_another_replaces_it() -> Non
     await connection.close()
 
 
-async def test_a_client_in_use_learns_of_a_new_authority(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connection_module, "ASK_AGAIN_SECONDS", -1.0)
+@pytest.mark.usefixtures("virtual_time")
+async def test_client_in_use_polls_locator_every_30_seconds() -> None:
     locator = Locator(Endpoint("https://10.0.0.1:10349"), Endpoint("https://10.0.0.2:10349"), None)
     connection = ControllerConnection(locator)
     client = await connection.connect()
-    for _ in range(2):  # also where the locator has moved on, or fails
-        assert await connection.current() is client
+    for left in (2, 1):  # also where the locator has moved on, or fails
+        for delay in (29.9, 0.2):
+            assert len(locator.answers) == left
+            await asyncio.sleep(delay)
+            assert await connection.current() is client
     assert locator.answers == []
     await connection.close()
 

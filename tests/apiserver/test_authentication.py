@@ -18,9 +18,11 @@ from apiserver.errors import unavailable
 from apiserver.issuing import create_authority, issue
 from apiserver.request import RequestInfo
 from tests.apiserver.conftest import Serve, bare_server
+from tests.support.virtualtime import sleep_until
 
 
-async def test_tokens_are_reviewed_once_and_remembered(serve: Serve) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_token_is_reviewed_once_and_cached_for_10_seconds(serve: Serve) -> None:
     asked: list[str] = []
 
     async def review(token: str) -> User | None:
@@ -42,6 +44,10 @@ async def test_tokens_are_reviewed_once_and_remembered(serve: Serve) -> None:
     assert [(await ask("bad"))[0] for _ in range(3)] == [401] * 3
     assert asked == ["good", "bad"]
     assert await ask(None) == (200, ["system:anonymous", ["system:unauthenticated"], {}])
+    for when, reviews in ((10, 1), (10.1, 2)):
+        await sleep_until(when)
+        await ask("good")
+        assert asked.count("good") == reviews
 
 
 async def test_a_token_is_remembered_by_its_very_bytes(serve: Serve) -> None:
@@ -57,7 +63,8 @@ async def test_a_token_is_remembered_by_its_very_bytes(serve: Serve) -> None:
         writer.close()
 
 
-async def test_strangers_with_made_up_tokens_push_nobody_out(
+@pytest.mark.usefixtures("virtual_time")
+async def test_invalid_tokens_evict_no_valid_one_and_are_cached_for_2_seconds(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(authentication, "_MAX_GOOD", 4)
@@ -75,7 +82,7 @@ async def test_strangers_with_made_up_tokens_push_nobody_out(
         at_once -= 1
         return User("alice") if token == "good" else None
 
-    server = bare_server(authenticators=[BearerTokens(review, bad_seconds=0.05)])
+    server = bare_server(authenticators=[BearerTokens(review)])
     session = await serve(server)
 
     async def ask(token: str) -> int:
@@ -87,9 +94,9 @@ async def test_strangers_with_made_up_tokens_push_nobody_out(
     assert await ask("good") == 200
     assert asked["good"] == 1
     assert most == 3
-    await asyncio.sleep(0.1)
-    assert await ask("bad49") == 401  # what was bad is asked again soon
-    assert asked["bad49"] == 2
+    for delay, reviews in ((0, 1), (1.9, 1), (0.2, 2)):
+        await asyncio.sleep(delay)
+        assert (await ask("invalid"), asked["invalid"]) == (401, reviews)
 
 
 async def test_a_reviewer_that_fails_lets_nobody_in(serve: Serve) -> None:

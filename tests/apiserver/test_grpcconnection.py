@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from agent.core.cni.plugin import frame, header
 from apiserver import grpcconnection
 from apiserver.grpcconnection import MAX_MESSAGE, GRPCConnection, Unary
+from tests.support.virtualtime import takes
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"")
 CALL = PREFACE + frame(1, 4, 1, b"\x83\x86" + header(b":path", b"/t/Many") + header(b":authority", b"x"))
@@ -185,9 +186,10 @@ async def test_nonsense_ends_the_connection(server, data):
 
 
 @pytest.mark.parametrize("data", [b"", CALL[:-1], CALL + frame(0, 0, 1, MESSAGE[:-1])])
-async def test_a_peer_that_stalls_is_dropped(server, data, monkeypatch):
-    monkeypatch.setattr(grpcconnection, "STALL_SECONDS", 0.05)
-    assert isinstance(await send(server, data, ends=False), TimeoutError)
+@pytest.mark.usefixtures("virtual_time")
+async def test_stalled_peer_is_dropped_after_30_seconds(server, data):
+    with takes(30):
+        assert isinstance(await send(server, data, ends=False), TimeoutError)
 
 
 @pytest.mark.parametrize(

@@ -31,11 +31,12 @@ from apiserver.watch import stream
 from apiserver.webhooks import limits as holding
 from apiserver.webhooks import workerprocess as apart
 from runtime.errors import ConfigurationError
+from runtime.loopclock import loop_time
 from tests.apiserver.cluster import CONFIGMAPS, make_cluster
 from tests.apiserver.conftest import Serve
+from tests.support.virtualtime import takes
 
 MIB = 1024 * 1024
-QUICK = Limits(handshake_seconds=1.0, head_seconds=0.3, idle_seconds=0.6)
 
 
 def address(session: aiohttp.ClientSession) -> tuple[str, int]:
@@ -45,7 +46,7 @@ def address(session: aiohttp.ClientSession) -> tuple[str, int]:
 
 
 async def exchange(
-    session: aiohttp.ClientSession, data: bytes, *, finish: bool = True, seconds: float = 3.0
+    session: aiohttp.ClientSession, data: bytes, *, finish: bool = True, seconds: float = 120
 ) -> bytes:
     """Sends bytes on a connection of their own; whatever comes back until the server closes."""
     reader, writer = await asyncio.open_connection(*address(session))
@@ -92,26 +93,26 @@ async def alive(session: aiohttp.ClientSession) -> bool:
         b"GET / HTTP/1.1\r\nHost: x\r\nAccept: " + b",;=q=;q=x," * 100 + b"\r\n\r\n",
     ],
 )
-@pytest.mark.usefixtures("steady_clock")
-async def test_malformed_requests(serve: Serve, data: bytes) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_malformed_request_causes_no_server_error(serve: Serve, data: bytes) -> None:
     server, _ = make_cluster()
     server.authenticators.append(StaticTokens({"secret": User("root")}))
-    session = await serve(server, QUICK)
+    session = await serve(server)
     answer = await exchange(session, data)
     assert not answer or answer.startswith(b"HTTP/1.")
     assert b" 500 " not in answer.split(b"\r\n")[0]
     assert await alive(session)
 
 
-@pytest.mark.usefixtures("steady_clock")
+@pytest.mark.usefixtures("virtual_time")
 @settings(
     max_examples=15,
     deadline=None,
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 @given(st.integers(0, 2**32))
-async def test_random_bytes(serve: Serve, seed: int) -> None:
-    session = await serve(make_cluster()[0], QUICK)
+async def test_server_survives_randomly_damaged_request(serve: Serve, seed: int) -> None:
+    session = await serve(make_cluster()[0])
     generator = random.Random(seed)
     request = bytearray(
         b"POST /api/v1/namespaces/ns/pods?limit=3 HTTP/1.1\r\nHost: x\r\nContent-Length: 20\r\n\r\n"
@@ -123,19 +124,16 @@ async def test_random_bytes(serve: Serve, seed: int) -> None:
     assert await alive(session)
 
 
-@pytest.mark.usefixtures("steady_clock")
-async def test_a_head_that_does_not_come_is_not_waited_for(serve: Serve) -> None:
-    session = await serve(make_cluster()[0], QUICK)
-    loop = asyncio.get_running_loop()
+@pytest.mark.usefixtures("virtual_time")
+async def test_connection_with_incomplete_head_is_closed_after_10_seconds(serve: Serve) -> None:
+    session = await serve(make_cluster()[0])
     for data in (b"", b"GET / HT", b"GET / HTTP/1.1\r\nHost: x\r\n"):
-        started = loop.time()
-        await exchange(session, data, finish=False)
-        assert loop.time() - started < 2.5
+        with takes(10):
+            await exchange(session, data, finish=False)
     assert await alive(session)
 
 
-@pytest.mark.usefixtures("steady_clock")
-async def test_bodies_beyond_the_limit_are_refused(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_oversized_body_gets_413(serve: Serve) -> None:
     session = await serve(make_cluster()[0])
     too_much = b'{"data":{"a":"' + b"x" * bodylimits.MAX_BODY + b'"}}'
     headers = {"Content-Type": "application/json"}
@@ -148,9 +146,15 @@ async def test_bodies_beyond_the_limit_are_refused(serve: Serve, monkeypatch: py
 
     async with session.post(CONFIGMAPS, data=pieces(), headers=headers) as response:
         assert response.status == 413
-    monkeypatch.setattr(bodylimits, "BODY_SECONDS", 0.2)
+    assert await alive(session)
+
+
+@pytest.mark.usefixtures("virtual_time")
+async def test_incomplete_body_gets_408_after_a_minute(serve: Serve) -> None:
+    session = await serve(make_cluster()[0])
     request = f"POST {CONFIGMAPS} HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{{".encode()
-    answer = await exchange(session, request, finish=False, seconds=5)
+    with takes(60 + 1):  # the server lingers for a second before it closes
+        answer = await exchange(session, request, finish=False)
     assert answer.startswith(b"HTTP/1.1 408")
     assert await alive(session)
 
@@ -180,11 +184,11 @@ async def test_a_compressed_body_is_refused_and_never_inflated(
     assert await alive(session)
 
 
-@pytest.mark.usefixtures("steady_clock")
-async def test_tls_noise_and_stalled_handshakes_delay_nobody() -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_stalled_tls_handshakes_delay_no_client_and_end_after_10_seconds() -> None:
     server, _ = make_cluster()
     tls = ServingTLS(self_signed("test", ["127.0.0.1"]))
-    listener = Listener(server, QUICK)
+    listener = Listener(server)
     host, port = await listener.listen("127.0.0.1", 0, tls=tls.context)
     client = ssl.create_default_context(cadata=tls.pair.certificate.decode())
     try:
@@ -195,11 +199,12 @@ async def test_tls_noise_and_stalled_handshakes_delay_nobody() -> None:
             aiohttp.ClientSession() as session,
             session.get(f"https://{host}:{port}/livez", ssl=client) as answer,
         ):
-            assert answer.status == 200
+            assert (answer.status, loop_time()) == (200, 0)
         for reader, writer in stalled:
             # The deadline of the handshake ends them.
-            assert await asyncio.wait_for(_drained(reader), 5) is True
+            assert await asyncio.wait_for(_drained(reader), 60) is True
             writer.close()
+        assert loop_time() == 10
     finally:
         await listener.close(grace=0.5)
 

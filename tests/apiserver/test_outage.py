@@ -16,8 +16,11 @@ from apiserver.authentication import BearerTokens
 from apiserver.authorization import ReviewedAccess
 from apiserver.errors import StatusError, unavailable
 from apiserver.request import RequestInfo, parse_path
+from tests.support.virtualtime import sleep_until, takes
 
-EXPIRED = -1.0  # an answer is asked for again each time
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
+CACHE_SECONDS, OUTAGE_SECONDS = 10, 3600
 AWAY = (unavailable("away"), OSError("away"), 30.0)  # a number: seconds of silence
 
 
@@ -50,12 +53,12 @@ async def who(tokens: BearerTokens, token: str) -> str | None:
 
 
 @pytest.mark.parametrize("away", AWAY, ids=["503", "broken", "silent"])
-@pytest.mark.usefixtures("steady_clock")
-async def test_a_token_that_was_good_stays_good_while_nobody_can_be_asked(away: Exception | float) -> None:
+async def test_expired_token_review_is_used_during_outage(away: Exception | float) -> None:
     reviewers = Reviewers()
-    tokens = BearerTokens(reviewers.token, EXPIRED, timeout=0.1)
+    tokens = BearerTokens(reviewers.token)
     assert (await who(tokens, "alice"), await who(tokens, "stranger")) == ("alice", None)
     reviewers.away = away
+    await asyncio.sleep(CACHE_SECONDS)
     assert await who(tokens, "alice") == "alice"
     assert await who(tokens, "alice") == "alice"
     for never_seen_good in ("stranger", "bob"):
@@ -89,71 +92,76 @@ async def test_a_token_that_has_ended_is_not_good_for_want_of_a_reviewer() -> No
         await who(tokens, ended)
 
 
-async def test_while_reviewers_are_silent_nobody_waits_for_long(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (authentication, authorization):
-        monkeypatch.setattr(module, "PATIENCE", 0.05)
+async def test_known_client_waits_only_briefly_for_silent_reviewer() -> None:
     reviewers = Reviewers()
-    tokens = BearerTokens(reviewers.token, EXPIRED, timeout=3600)
-    access = ReviewedAccess(reviewers.access, EXPIRED, timeout=3600)
+    tokens = BearerTokens(reviewers.token)
+    access = ReviewedAccess(reviewers.access)
     info = parse_path("GET", "/api/v1/pods", {})
     assert await who(tokens, "alice") == "alice"
     assert (await access.authorize(User("alice"), info)).allowed
     reviewers.away = 3600
-    async with asyncio.timeout(60):
+    await asyncio.sleep(CACHE_SECONDS)
+    with takes(authentication.PATIENCE):
         assert await who(tokens, "alice") == "alice"
+    with takes(authorization.PATIENCE):
         assert (await access.authorize(User("alice"), info)).allowed
 
 
-@pytest.mark.usefixtures("steady_clock")
-async def test_a_late_answer_counts_from_then_on(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(authorization, "PATIENCE", 0.01)
+async def test_late_denial_replaces_expired_permission() -> None:
     answers, asked = [Decision(True), Decision(False)], asyncio.Event()
 
     async def review(user: User, info: RequestInfo) -> Decision:
         if len(answers) == 1:
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(9)
             asked.set()
         return answers.pop(0)
 
-    access = ReviewedAccess(review, EXPIRED, deny_seconds=10)
+    access = ReviewedAccess(review)
     info = parse_path("GET", "/api/v1/pods", {})
     assert (await access.authorize(User("alice"), info)).allowed
+    await asyncio.sleep(CACHE_SECONDS)
     assert (await access.authorize(User("alice"), info)).allowed  # by the older answer
     await asyncio.wait_for(asked.wait(), 60)
     await asyncio.sleep(0)
     assert not (await access.authorize(User("alice"), info)).allowed
 
 
-async def test_the_patience_with_a_token_ends() -> None:
+async def test_expired_token_review_is_dropped_after_an_hour_of_outage() -> None:
     reviewers = Reviewers()
-    tokens = BearerTokens(reviewers.token, EXPIRED, outage_seconds=0.0)
+    tokens = BearerTokens(reviewers.token)
     assert await who(tokens, "alice") == "alice"
     reviewers.away = unavailable("away")
+    await sleep_until(CACHE_SECONDS + OUTAGE_SECONDS - 1)
+    assert await who(tokens, "alice") == "alice"
+    await asyncio.sleep(1)
     with pytest.raises(StatusError):
         await who(tokens, "alice")
 
 
 @pytest.mark.parametrize("away", AWAY, ids=["503", "broken", "silent"])
-@pytest.mark.usefixtures("steady_clock")
-async def test_what_was_allowed_stays_allowed_while_nobody_can_be_asked(away: Exception | float) -> None:
+async def test_expired_permission_is_used_during_outage(away: Exception | float) -> None:
     reviewers = Reviewers()
-    access = ReviewedAccess(reviewers.access, EXPIRED, timeout=0.1)
+    access = ReviewedAccess(reviewers.access)
     seen, new = (parse_path("GET", path, {}) for path in ("/api/v1/pods", "/api/v1/nodes"))
     assert (await access.authorize(User("alice"), seen)).allowed
     assert not (await access.authorize(User("bob"), seen)).allowed
     reviewers.away = away
+    await asyncio.sleep(CACHE_SECONDS)
     assert (await access.authorize(User("alice"), seen)).allowed
     for user, info in (("bob", seen), ("alice", new)):
         with pytest.raises(StatusError):
             await access.authorize(User(user), info)
 
 
-async def test_the_patience_with_a_decision_ends() -> None:
+async def test_expired_permission_is_dropped_after_an_hour_of_outage() -> None:
     reviewers = Reviewers()
-    access = ReviewedAccess(reviewers.access, EXPIRED, outage_seconds=0.0)
+    access = ReviewedAccess(reviewers.access)
     info = parse_path("GET", "/api/v1/pods", {})
     assert (await access.authorize(User("alice"), info)).allowed
     reviewers.away = unavailable("away")
+    await sleep_until(CACHE_SECONDS + OUTAGE_SECONDS - 1)
+    assert (await access.authorize(User("alice"), info)).allowed
+    await asyncio.sleep(1)
     with pytest.raises(StatusError):
         await access.authorize(User("alice"), info)
 
@@ -171,7 +179,7 @@ async def test_all_of_5000_agents_keep_their_access_during_an_outage() -> None:
             raise unavailable("away")
         return Decision(True, "")
 
-    tokens, access = BearerTokens(review_token, timeout=600), ReviewedAccess(review_access, timeout=600)
+    tokens, access = BearerTokens(review_token), ReviewedAccess(review_access)
 
     async def connect(node: int) -> None:
         user = await tokens.user_of(str(node))

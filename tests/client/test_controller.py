@@ -12,11 +12,11 @@ import pytest_asyncio
 from aiohttp import web
 
 from apiserver.issuing import create_authority
-from client import controller
 from client.controller import ControllerLocation, ControllerLocator, Rotation
 from client.endpoint import Endpoint, no_headers
 from client.errors import ConnectionFailed
 from client.rest import RestClient
+from tests.support.virtualtime import sleep_until
 
 CA = create_authority("antrea-ca").certificate.decode()
 
@@ -120,19 +120,18 @@ def test_whatever_fails_no_address_starves(seed: int) -> None:
     assert tried == set(addresses)
 
 
-def test_a_client_returns_to_where_it_was_a_while_after_the_failure(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_client_returns_to_its_replica_a_minute_after_the_failure() -> None:
     """Else the replica that was updated last would be left without clients."""
-    now = 1000.0
-    monkeypatch.setattr(controller.time, "monotonic", lambda: now)
     rotation = Rotation()
     rotation.replace(["a:1", "b:1", "c:1"])
     first = rotation.choose()
     rotation.failed(first)
     second = rotation.choose()
     assert second != first
-    now += controller.FORGIVEN / 2
+    await sleep_until(59.9)
     assert rotation.choose() == second
-    now += controller.FORGIVEN
+    await sleep_until(60)
     assert rotation.choose() == first
 
 

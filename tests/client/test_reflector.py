@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from typing import Any
@@ -16,8 +17,11 @@ from client.errors import ConnectionFailed
 from client.reflector import Reflector
 from client.rest import RestClient
 from client.watch import WatchFrame
-from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 from tests.client.kubernetes_api import ScriptedApi, nested, serving, thing
+from tests.support.virtualtime import sleep_until
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 
 class State:
@@ -86,7 +90,6 @@ async def _running(
         "/api/v1/things",
         state,
         take_messages=state.list_messages if protobuf else None,
-        backoff=Backoff(initial=0.01, maximum=0.02),
         **options,
     )
     task = asyncio.create_task(reflector.run())
@@ -207,14 +210,15 @@ async def test_an_event_may_come_in_pieces() -> None:
         assert reflector.version == "4"
 
 
-@pytest.mark.usefixtures("steady_clock")
-async def test_a_watch_on_which_nothing_comes_is_opened_anew(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("client.reflector.IDLE_SECONDS", 0.05)
+async def test_watch_without_data_is_reopened_after_150_seconds() -> None:
     api = ScriptedApi()
-    api.watch_scripts.put_nowait([("ADDED", thing("a", 5)), 5.0])
+    api.watch_scripts.put_nowait([("ADDED", thing("a", 5)), 3600.0])
     api.watch_scripts.put_nowait([("ADDED", thing("b", 6)), 5.0])
     async with following(api) as (state, reflector):
-        await state.until("ADDED b")
+        await sleep_until(150)
+        assert "b" not in state.objects
+        await sleep_until(150.11)  # the first back-off is at most 0.1 s
+        assert "ADDED b" in state.told
         assert reflector.lists == 1
         assert [r["resourceVersion"] for r in api.requests if "watch" in r] == ["1", "5"]
 
@@ -258,15 +262,16 @@ async def test_what_was_known_stays_known_while_a_server_does_not_have_the_resou
         assert state.told == ["list", "page of 1", "listed", "ADDED b", "list", "page of 1", "listed"]
 
 
-@pytest.mark.usefixtures("steady_clock")
-async def test_a_list_for_which_the_server_takes_too_long_is_reported_and_comes_in_pages(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+async def test_list_without_data_for_30_seconds_is_logged_and_repeated_in_pages(
+    caplog: pytest.LogCaptureFixture,
 ) -> None:
-    monkeypatch.setattr("client.reflector.LIST_IDLE_SECONDS", 0.2)
     api = ScriptedApi()
     api.list_failures = [60.0]
     async with following(api) as (state, _):
-        await state.until("listed")
+        await sleep_until(30)
+        assert "listed" not in state.told
+        await sleep_until(30.11)
+        assert "listed" in state.told
     assert [request for request in api.requests if "watch" not in request][-1] == {"limit": "500"}
     assert "Failed to list or watch /api/v1/things" in caplog.text
 
@@ -283,23 +288,20 @@ async def test_an_object_that_is_nested_too_deeply_for_python_holds_nothing_up()
 
 
 @pytest.mark.parametrize(("nodes", "limit"), [(3, 3), (5000, 10)])
-async def test_the_delay_between_connection_attempts_depends_on_the_cluster_size(
+async def test_reconnect_delay_doubles_up_to_a_limit_that_depends_on_cluster_size(
     nodes: int, limit: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    delays: list[float] = []
-
-    async def record(backoff: Backoff) -> None:
-        delays.append(backoff.next())
-        if len(delays) == 20:
-            raise EOFError
+    attempts: list[float] = []
 
     def refuse(*_: object, **__: object) -> None:
-        raise ConnectionFailed("refused")
+        attempts.append(loop_time())
+        raise ConnectionFailed("refused") if len(attempts) <= 20 else EOFError
 
-    monkeypatch.setattr(Backoff, "wait", record)
+    monkeypatch.setattr("random.random", lambda: 0)
     async with serving(ScriptedApi()) as client:
         monkeypatch.setattr(client, "stream", refuse)
         client.cluster_size = lambda: nodes
         with pytest.raises(EOFError):
             await Reflector(client, "/api/v1/things", State()).run()
-    assert limit / 2 <= max(delays) <= limit
+    delays = [later - earlier for earlier, later in itertools.pairwise(attempts)]
+    assert delays == pytest.approx([min(limit, 0.1 * 2**n) for n in range(20)])

@@ -27,6 +27,7 @@ from client.rest import MERGE_PATCH, PROTOBUF, RestClient
 from runtime.errors import ConfigurationError
 from tests.client.kubernetes_api import ScriptedApi, serving
 from tests.support.patience import stretched
+from tests.support.virtualtime import sleep_until
 
 
 async def test_requests_carry_body_query_and_content_type() -> None:
@@ -331,16 +332,19 @@ async def test_a_pod_finds_the_api_without_its_service(
         assert (await client.request("GET", "/x")).json()["authorization"] == "Bearer of-the-pod"
 
 
-async def test_token_files_are_read_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_token_file_is_reread_after_a_minute(tmp_path: Path) -> None:
     path = tmp_path / "token"
     path.write_text("one")
     headers = TokenFile(path)
     assert await headers() == {"Authorization": "Bearer one"}
     path.write_text("two")
+    await sleep_until(59.9)
     assert await headers() == {"Authorization": "Bearer one"}, "a minute has not passed"
-    monkeypatch.setattr("client.endpoint.TOKEN_RELOAD_SECONDS", -1)
+    await sleep_until(60.1)
     assert await headers() == {"Authorization": "Bearer two"}
     path.unlink()
+    await asyncio.sleep(61)
     assert await headers() == {"Authorization": "Bearer two"}, "the one in hand is kept"
 
 

@@ -8,14 +8,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from apiserver import delegation
 from apiserver.delegation import Access
 from apiserver.issuing import create_authority
 from client.endpoint import Endpoint
 from client.rest import RestClient
 from client.watch import WatchFrame
 from runtime.errors import ConfigurationError
-from tests.support.waiting import eventually
+from tests.support.virtualtime import sleep_until
 
 OLD, NEW = create_authority("old").certificate, create_authority("new").certificate
 
@@ -30,8 +29,8 @@ def config_map(**data: str) -> msgspec.Raw:
     return msgspec.Raw(msgspec.json.encode({"data": renamed}))
 
 
-async def test_a_client_ca_file_is_followed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(delegation, "FILE_SECONDS", 0.01)
+@pytest.mark.usefixtures("virtual_time")
+async def test_client_ca_file_is_reread_each_minute_and_ignored_if_invalid(tmp_path: Path) -> None:
     path = tmp_path / "ca.crt"
     path.write_bytes(OLD)
     made = access(tmp_path, path)
@@ -44,10 +43,13 @@ async def test_a_client_ca_file_is_followed(tmp_path: Path, monkeypatch: pytest.
             path.unlink(missing_ok=True)
             if useless is not None:
                 path.write_bytes(useless)
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(61)
             assert made._clients.pem == OLD
         path.write_bytes(NEW)
-        await eventually(lambda: made._clients.pem == NEW)
+        await sleep_until(4 * 60 - 1)
+        assert made._clients.pem == OLD
+        await sleep_until(4 * 60 + 1)
+        assert made._clients.pem == NEW
     finally:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)

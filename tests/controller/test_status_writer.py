@@ -8,7 +8,6 @@ import pytest
 
 from client.errors import ApiError
 from client.resources import CLUSTER_POLICIES
-from controller.status import writer
 from controller.status.writer import Statuses, Target
 
 TARGET = Target(CLUSTER_POLICIES, "", "p")
@@ -19,9 +18,8 @@ class Said(msgspec.Struct):
 
 
 @pytest.mark.parametrize("watch_is_first", [False, True])
-async def test_an_edit_right_after_a_write_gets_its_status(watch_is_first, monkeypatch):
-    monkeypatch.setattr(writer, "CALM", 0)
-    monkeypatch.setattr(writer, "MAX_CALM", 0)
+@pytest.mark.usefixtures("virtual_time")
+async def test_edit_right_after_a_write_gets_its_status(watch_is_first):
     written = []
 
     class Api:
@@ -47,8 +45,7 @@ async def test_an_edit_right_after_a_write_gets_its_status(watch_is_first, monke
     statuses.seen(TARGET, None, "1")
     statuses.due(TARGET, lambda: Said(1))
     running = asyncio.create_task(statuses.run())
-    for _ in range(20):
-        await asyncio.sleep(0)
+    await asyncio.sleep(1)
     assert not running.done()
     running.cancel()
     assert written == [1, 2]

@@ -21,6 +21,7 @@ from apiserver.authentication import BearerTokens
 from client.controller import Rotation
 from client.endpoint import TokenFile
 from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = (
@@ -162,7 +163,8 @@ async def test_what_is_remembered_for_a_while_outlives_a_jump(tmp_path: Path) ->
 
 
 @pytest.mark.usefixtures("jump")
-async def test_waiting_is_not_cut_short_or_drawn_out_by_a_jump() -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_wall_clock_jump_does_not_change_back_off_or_timeouts() -> None:
     backoff = Backoff(initial=1.0, maximum=30.0, jitter=0.0, reset_after=10.0)
     assert [backoff.next() for _ in range(3)] == [1.0, 2.0, 4.0]
     rotation = Rotation()
@@ -171,7 +173,6 @@ async def test_waiting_is_not_cut_short_or_drawn_out_by_a_jump() -> None:
     rotation.failed(first)
     assert rotation.choose() != first
     readiness = PolicyReadiness(lambda: False, lambda: True)
-    began = time.monotonic()
     readiness.note_realized(0)
-    assert await readiness.wait("uid", 0.3) is Readiness.FROM_DISK
-    assert 0.2 < time.monotonic() - began < 20
+    assert await readiness.wait("uid", 5) is Readiness.FROM_DISK
+    assert loop_time() == 5

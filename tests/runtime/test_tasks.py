@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import signal
 import subprocess
 import sys
@@ -15,13 +16,18 @@ from hypothesis import strategies as st
 
 from runtime import log, metrics
 from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 from runtime.tasks import OnCrash, Supervisor
 from tests.support.patience import stretched
+from tests.support.virtualtime import takes
 
 PROJECT = Path(__file__).parents[2]
 
 
-async def test_a_crashed_task_is_reported_and_started_again(caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_crashed_task_is_reported_and_restarted_after_back_off(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     supervisor, runs = Supervisor("part"), 0
     done = asyncio.Event()
 
@@ -33,10 +39,10 @@ async def test_a_crashed_task_is_reported_and_started_again(caplog: pytest.LogCa
         done.set()
 
     before = metrics.REGISTRY.get_sample_value("antrea_task_crashes_total", {"task": "part/work"}) or 0
-    supervisor.start("work", work, OnCrash.RESTART, Backoff(initial=0.001))
+    supervisor.start("work", work, OnCrash.RESTART, Backoff(initial=1, jitter=0))
     await asyncio.wait_for(done.wait(), 60)
     await supervisor.close()
-    assert runs == 3
+    assert (runs, loop_time()) == (3, 1 + 2)
     assert [record.levelname for record in caplog.records] == ["ERROR", "ERROR"]
     assert "part/work" in caplog.text
     after = metrics.REGISTRY.get_sample_value("antrea_task_crashes_total", {"task": "part/work"})
@@ -57,7 +63,8 @@ async def test_a_task_that_the_process_needs_ends_it() -> None:
     assert isinstance(supervisor.failed, ValueError)
 
 
-async def test_closing_cancels_tasks_and_runs_closers_last_first() -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_close_cancels_tasks_and_runs_closers_in_reverse_within_grace_period() -> None:
     supervisor, order = Supervisor(), []
 
     async def forever() -> None:
@@ -81,10 +88,9 @@ async def test_closing_cancels_tasks_and_runs_closers_last_first() -> None:
     supervisor.on_close("fails", fails)
     supervisor.on_close("last", lambda: closer("last"))
     await asyncio.sleep(0)
-    started = time.monotonic()
-    await supervisor.close(grace=0.5)
+    with takes(4):
+        await supervisor.close()
     assert order == ["cancelled", "last", "first"]
-    assert time.monotonic() - started < stretched(3)
     assert not [task for task in asyncio.all_tasks() if task is not asyncio.current_task()]
 
 
@@ -177,14 +183,33 @@ def test_a_crash_of_what_is_needed_is_status_one() -> None:
     assert "ValueError: oh" in stderr
 
 
-async def test_a_child_may_extend_the_grace_period() -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_close_waits_for_child_with_extra_grace() -> None:
     supervisor, closed = Supervisor(), asyncio.Event()
 
     async def close_slowly() -> None:
-        await asyncio.sleep(0.2)
+        await asyncio.sleep(63)
         closed.set()
 
     supervisor.child("slow", lambda: 60.0).on_close("slow", close_slowly)
     assert supervisor.extra_grace == 60.0
-    await supervisor.close(0.01)
+    with takes(63):
+        await supervisor.close()
     assert closed.is_set()
+
+
+@pytest.mark.usefixtures("virtual_time")
+async def test_restart_back_off_starts_over_after_task_ran_for_a_while(monkeypatch) -> None:
+    monkeypatch.setattr("random.random", lambda: 0)
+    supervisor, starts, lifetimes = Supervisor(), [], [0, 0, 59, 62, 3600]
+
+    async def work() -> None:
+        starts.append(loop_time())
+        await asyncio.sleep(lifetimes[len(starts) - 1])
+        raise ValueError("crash")
+
+    supervisor.start("work", work, OnCrash.RESTART)
+    await asyncio.sleep(600)
+    await supervisor.close()
+    intervals = [later - earlier for earlier, later in itertools.pairwise(starts)]
+    assert intervals == pytest.approx([0.2, 0.4, 59 + 0.8, 62 + 0.2])

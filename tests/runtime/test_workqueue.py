@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
@@ -11,7 +12,11 @@ import pytest
 
 from runtime import metrics
 from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 from runtime.workqueue import ReconcileLoop, Retry, WorkQueue
+from tests.support.virtualtime import sleep_until
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 
 class Refused(Exception):
@@ -20,7 +25,7 @@ class Refused(Exception):
 
 @asynccontextmanager
 async def running(
-    settle: Callable[[str], Awaitable[None]], workers: int = 1, delay: float = 0.001
+    settle: Callable[[str], Awaitable[None]], workers: int = 1
 ) -> AsyncIterator[tuple[WorkQueue[str], list[str]]]:
     complaints: list[str] = []
     queue = WorkQueue(
@@ -28,7 +33,6 @@ async def running(
         expected=(Refused,),
         complain=lambda key, error: complaints.append(f"{key}: {error}"),
         workers=workers,
-        patience=lambda: Backoff(initial=delay, maximum=delay),
     )
     task = asyncio.create_task(queue.run())
     try:
@@ -38,7 +42,7 @@ async def running(
         await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_a_key_is_settled_once_however_often_it_is_added_before() -> None:
+async def test_key_added_twice_is_reconciled_once() -> None:
     settled, done = [], asyncio.Event()
 
     async def settle(key: str) -> None:
@@ -53,7 +57,7 @@ async def test_a_key_is_settled_once_however_often_it_is_added_before() -> None:
     assert settled == ["b", "a", "end"]
 
 
-async def test_what_changes_while_it_is_settled_is_settled_again_and_never_twice_at_a_time() -> None:
+async def test_key_added_while_busy_is_reconciled_again_afterwards() -> None:
     begun, go_on, busy = asyncio.Queue[str](), asyncio.Semaphore(0), 0
 
     async def settle(key: str) -> None:
@@ -75,26 +79,27 @@ async def test_what_changes_while_it_is_settled_is_settled_again_and_never_twice
         go_on.release()
 
 
-async def test_after_a_failure_it_is_tried_again_and_the_others_do_not_wait() -> None:
-    attempts: list[str] = []
-    done = asyncio.Event()
+@pytest.mark.parametrize(("draw", "share"), [(0, 1), (1, 0.5)], ids=["least jitter", "most jitter"])
+async def test_failing_key_backs_off_up_to_a_minute_and_delays_no_other(draw, share, monkeypatch) -> None:
+    monkeypatch.setattr("random.random", lambda: draw)
+    attempts = {"a": [], "b": []}
 
-    async def settle(key: str) -> None:
-        attempts.append(key)
-        if key == "a" and attempts.count("a") < 3:
+    async def reconcile(key: str) -> None:
+        attempts[key].append(loop_time())
+        if key == "a" and len(attempts["a"]) < 10:
             raise Refused("not yet")
-        if key == "a":
-            done.set()
 
-    async with running(settle) as (queue, complaints):
+    async with running(reconcile) as (queue, errors):
         queue.add("a")
         queue.add("b")
-        await asyncio.wait_for(done.wait(), 60)
-    assert attempts[:2] == ["a", "b"]
-    assert complaints == ["a: not yet", "a: not yet"]
+        await asyncio.sleep(3600)
+    delays = [later - earlier for earlier, later in itertools.pairwise(attempts["a"])]
+    assert delays == [share * delay for delay in (0.5, 1, 2, 4, 8, 16, 32, 60, 60)]
+    assert attempts["b"] == [0]
+    assert errors == ["a: not yet"] * 9
 
 
-async def test_a_change_ends_the_waiting() -> None:
+async def test_key_added_during_back_off_is_reconciled_at_once() -> None:
     attempts, tried = 0, asyncio.Event()
 
     async def settle(key: str) -> None:
@@ -103,12 +108,12 @@ async def test_a_change_ends_the_waiting() -> None:
         tried.set()
         raise Refused("never")
 
-    async with running(settle, delay=3600) as (queue, _):
+    async with running(settle) as (queue, _):
         for expected in (1, 2):
             queue.add("a")
             await asyncio.wait_for(tried.wait(), 60)
             await asyncio.sleep(0)
-            assert attempts == expected
+            assert (attempts, loop_time()) == (expected, 0)
             tried.clear()
 
 
@@ -116,7 +121,7 @@ async def test_a_change_ends_the_waiting() -> None:
 async def started(loop):
     task = asyncio.create_task(loop.run())
     try:
-        async with asyncio.timeout(60):
+        async with asyncio.timeout(600):
             yield loop
     finally:
         task.cancel()
@@ -129,8 +134,9 @@ async def test_an_unexpected_error_is_logged_with_its_traceback_counted_and_retr
     async def reconcile():
         results.put_nowait(1 / divisors.pop())
 
-    async with started(ReconcileLoop("division", reconcile, backoff=Backoff(0.001))):
+    async with started(ReconcileLoop("division", reconcile)):
         assert await results.get() == 1
+    assert 0.1 <= loop_time() <= 0.2
     assert "Failed to reconcile division" in caplog.text
     assert metrics.REGISTRY.get_sample_value("antrea_task_crashes_total", {"task": "division"}) == 1
     assert "1 / divisors.pop()" in caplog.text
@@ -138,17 +144,17 @@ async def test_an_unexpected_error_is_logged_with_its_traceback_counted_and_retr
         assert metrics.REGISTRY.get_sample_value(f"antrea_reconcile_{metric}", {"name": "division"}) == value
 
 
-async def test_a_key_is_resynced_until_it_is_discarded():
+async def test_key_is_resynced_each_period_until_it_is_discarded():
     calls = asyncio.Queue()
 
     async def reconcile(key):
-        calls.put_nowait(key)
+        calls.put_nowait((key, loop_time()))
         queue.discard("once")
 
-    async with started(WorkQueue(reconcile, resync=0.001)) as queue:
+    async with started(WorkQueue(reconcile, resync=60)) as queue:
         queue.add("once")
         queue.add("always")
-        assert [await calls.get() for _ in range(5)] == ["once", *["always"] * 4]
+        assert [await calls.get() for _ in range(5)] == [("once", 0), *(("always", 60 * n) for n in range(4))]
 
 
 async def test_only_trigger_now_ends_the_back_off_and_a_repeated_error_is_logged_once(caplog):
@@ -185,48 +191,47 @@ async def test_a_key_that_was_cancelled_is_reconciled_by_the_next_run():
             assert await calls.get() == "a"
 
 
-async def spin():
-    for _ in range(20):
-        await asyncio.sleep(0)
-
-
 async def test_without_at_start_the_first_reconciliation_needs_a_trigger():
     calls = asyncio.Queue()
     async with started(ReconcileLoop("lazy", lambda: calls.put(None), at_start=False)) as loop:
-        await spin()
+        await asyncio.sleep(60)
         assert calls.empty()
         loop.trigger()
         await calls.get()
 
 
 @pytest.mark.parametrize("delay", ["debounce", "cooldown"])
-async def test_a_change_during_a_reconciliation_is_delayed_too(delay):
+async def test_trigger_during_reconciliation_waits_for_debounce_or_cooldown(delay):
     calls = []
 
     async def reconcile():
-        calls.append(None)
-        setattr(loop, delay, 3600)
+        calls.append(loop_time())
+        setattr(loop, delay, 100)
         loop.trigger_now()
 
     async with started(ReconcileLoop(delay, reconcile)) as loop:
-        await spin()
+        await asyncio.sleep(60)
         assert metrics.REGISTRY.get_sample_value("antrea_reconcile_queue_length", {"name": delay}) == 1
-    assert len(calls) == 1
+        await sleep_until(250)
+    assert calls == [0, 100, 200]
 
 
-async def test_a_reconciler_can_choose_its_delay_and_report_its_own_failure(caplog):
+@pytest.mark.parametrize("after", [0, 7])
+async def test_delay_from_reconciler_replaces_back_off_and_resync(after, caplog):
+    name = f"own-{after}"
     steps, done = ["fail", "repeat", "end"], asyncio.Event()
 
     async def reconcile():
         step = steps.pop(0)
         if step == "fail":
-            raise Retry(after=0)
-        return 0 if step == "repeat" else done.set()
+            raise Retry(after=after)
+        return after if step == "repeat" else done.set()
 
-    async with started(ReconcileLoop("own", reconcile, backoff=Backoff(3600), resync=3600)):
+    async with started(ReconcileLoop(name, reconcile, backoff=Backoff(3600), resync=3600)):
         await done.wait()
+    assert loop_time() == 2 * max(after, 0.001)
     assert not caplog.text
-    assert metrics.REGISTRY.get_sample_value("antrea_reconcile_errors_total", {"name": "own"}) == 1
+    assert metrics.REGISTRY.get_sample_value("antrea_reconcile_errors_total", {"name": name}) == 1
 
 
 async def test_without_retry_an_error_ends_the_run():

@@ -7,7 +7,6 @@ connection. Other packets resume immediately. On timeout the response is dropped
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable
 
@@ -20,6 +19,7 @@ from agent.datapath.pipeline import registers as r
 from agent.net import dns
 from agent.net.fragmentation import fragment_of, split
 from agent.net.packet import MalformedPacket, Packet
+from runtime.loopclock import loop_time
 
 PATIENCE = 2.0  # seconds to wait for the rules to be realized
 HELD = 2000  # packets that may wait for them
@@ -68,7 +68,7 @@ class DNSInterceptor:
             self.dropped += 1
             return
         self._held_by_port[ofport] += 1
-        self._held.append((time.monotonic() + PATIENCE, ofport, packet, event))
+        self._held.append((loop_time() + PATIENCE, ofport, packet, event))
         self._work.set()
 
     async def run(self) -> None:
@@ -79,7 +79,7 @@ class DNSInterceptor:
             while self._held:
                 deadline = self._held[0][0]
                 count = len(self._held)
-                realized = await self._realized(max(0.0, deadline - time.monotonic()))
+                realized = await self._realized(max(0.0, deadline - loop_time()))
                 # One wait covers all packets that were held when it began.
                 for _ in range(count if realized else 1):
                     _, ofport, packet, event = self._held.popleft()

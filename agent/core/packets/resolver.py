@@ -13,7 +13,6 @@ import operator
 import os
 import secrets
 import socket
-import time
 from collections.abc import Callable
 
 from agent.core.policies.fqdn_cache import FQDNCache
@@ -21,6 +20,7 @@ from agent.core.policies.namespace_names import NamespaceNames
 from agent.net import dns
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
@@ -64,16 +64,16 @@ class Resolver:
 
     async def run(self) -> None:
         while True:
-            due, began = self._due(), time.monotonic()
+            due, began = self._due(), loop_time()
             for start in range(0, len(due), WORKERS):
                 await asyncio.gather(*map(self._ask, due[start : start + WORKERS]))
-                if time.monotonic() - began > SHORTEST:
+                if loop_time() - began > SHORTEST:
                     break  # the server is slow, and other names may be more urgent by now
             await asyncio.sleep(SHORTEST)
 
     def _due(self) -> list[str]:
         """Return the names to query, ordering exact names first and previously failed ones last."""
-        now, found = time.monotonic(), []
+        now, found = loop_time(), []
         known = {name: (exact, end) for name, exact, end in self._names.ends()}
         for name in self._later.keys() - known.keys():
             del self._later[name]
@@ -102,7 +102,7 @@ class Resolver:
             problem = error or "no answer"
         _, backoff = self._later.get(name, (0.0, Backoff(initial=5.0, maximum=300.0)))
         delay = backoff.next()
-        self._later[name] = (time.monotonic() + delay, backoff)
+        self._later[name] = (loop_time() + delay, backoff)
         logger.log(log.V(2), "Failed to resolve %s, retrying in %.0f s: %s", name, delay, problem)
 
     async def _resolve(self, name: str, kind: int) -> dns.Answer:

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 import heapq
 import operator
-import time
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from agent.net.model import IPAddress
 from apis.wildcards import Wildcard
+from runtime.loopclock import loop_time
 
 MAX_NAMES = 10_000  # selected only by wildcards
 MAX_NAMES_PER_WILDCARD = 1024
@@ -38,7 +38,7 @@ class _Name:
 
 
 class FQDNCache:
-    def __init__(self, minimum_ttl: int = 0, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, minimum_ttl: int = 0, clock: Callable[[], float] = loop_time) -> None:
         """Create an empty cache. ``minimum_ttl`` is the lower bound on TTLs in seconds (fqdnCacheMinTTL)."""
         self._minimum = minimum_ttl
         self._clock = clock

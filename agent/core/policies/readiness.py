@@ -12,11 +12,11 @@ from __future__ import annotations
 
 import asyncio
 import enum
-import time
 from collections import OrderedDict
 from collections.abc import Callable
 
 from runtime import log
+from runtime.loopclock import loop_time
 from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
@@ -41,7 +41,7 @@ class PolicyReadiness:
         self._realized = -1
         self._last_name_change = 0  # the event count
         self._synced = False
-        self._disconnected_since = time.monotonic()
+        self._disconnected_since = loop_time()
         self._changed = asyncio.Event()
         self.unconfirmed = 0  # Pods that started without a controller
         self.gated = False  # agent.core.cni.offline decides whether such Pods start, and counts them
@@ -81,7 +81,7 @@ class PolicyReadiness:
 
     def note_connection(self, connected: bool) -> None:
         if not connected:
-            self._disconnected_since = time.monotonic()
+            self._disconnected_since = loop_time()
         self._wake()
 
     def _wake(self) -> None:
@@ -96,10 +96,10 @@ class PolicyReadiness:
         Call it once the Pod's interface is in the interface store. Without a UID, it waits for the events
         received so far. It does not wait for a controller that has been disconnected longer than ``timeout``.
         """
-        deadline = time.monotonic() + timeout
+        deadline = loop_time() + timeout
         floor = self._received
         while True:
-            now = time.monotonic()
+            now = loop_time()
             if self._is_connected():
                 if self._synced and self._is_realized(pod_uid, floor):
                     return Readiness.REALIZED
@@ -128,11 +128,11 @@ class PolicyReadiness:
         return await self._wait_until(self._last_name_change, timeout)
 
     async def _wait_until(self, floor: int, timeout: float) -> bool:
-        deadline = time.monotonic() + timeout
+        deadline = loop_time() + timeout
         while self._realized < floor:
             changed = self._changed
             try:
-                await wait_for(changed.wait(), deadline - time.monotonic())
+                await wait_for(changed.wait(), deadline - loop_time())
             except TimeoutError:
                 return False
         return True

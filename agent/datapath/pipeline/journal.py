@@ -12,13 +12,13 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import time
 import zlib
 from collections.abc import Callable, Hashable
 from io import FileIO
 from pathlib import Path
 
 from agent.datapath.pipeline.cookies import write_atomically
+from runtime.loopclock import loop_time
 
 log = logging.getLogger(__name__)
 
@@ -104,7 +104,7 @@ class Journal:
             return
         if self._failed_at is not None:
             self._pending.clear()  # the next attempt writes everything
-            if time.monotonic() - self._failed_at >= _RETRY:
+            if loop_time() - self._failed_at >= _RETRY:
                 self._write_again()
             return
         if not self._pending:
@@ -133,7 +133,7 @@ class Journal:
     def _give_up(self, error: OSError) -> None:
         """Delete the file after a failed write, so that the next process does not trust stale data."""
         assert self._path is not None
-        self._failed_at = time.monotonic()
+        self._failed_at = loop_time()
         self._close_file()
         with contextlib.suppress(OSError):
             self._path.unlink(missing_ok=True)
@@ -146,7 +146,7 @@ class Journal:
         )
 
     def _write_again(self) -> None:
-        self._failed_at = time.monotonic()
+        self._failed_at = loop_time()
         try:
             self._rewrite()
         except OSError as error:

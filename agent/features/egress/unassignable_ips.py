@@ -6,7 +6,6 @@ no Node is left, the Egress's condition shows the errors. An entry is removed on
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from ipaddress import ip_address
 
@@ -19,6 +18,7 @@ from agent.net.model import IPAddress
 from client.errors import ApiError, ConnectionFailed
 from client.resources import NODES
 from client.rest import RestClient
+from runtime.loopclock import loop_time
 from runtime.workqueue import ReconcileLoop
 
 RETRY = 60.0  # seconds between assignment retries
@@ -78,11 +78,11 @@ class UnassignableIPReporter:
         refused: Mapping[IPAddress, str] = {
             ip: why for ip, why in said.items() if ip in pooled and ip not in here
         }
-        if refused and time.monotonic() >= self._tried + RETRY:
-            self._tried = time.monotonic()
+        if refused and loop_time() >= self._tried + RETRY:
+            self._tried = loop_time()
             refused = await self._host.try_out({ip: pooled[ip] for ip in refused})
         if new := {ip: why for ip, why in self._host.refused.items() if ip in here}:
-            self._tried = time.monotonic()
+            self._tried = loop_time()
             refused = {**refused, **new}
         self._reasons = {str(ip): refused[ip][:_LONGEST] for ip in sorted(refused, key=str)}
         if self.news() is not None:

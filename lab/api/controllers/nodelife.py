@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import time
 
 from apiserver.documents import clock
 from apiserver.documents.kind import Kind
 from apiserver.documents.registry import Registry
 from apiserver.resources import Object
 from lab.api.reactor import Reactor
+from runtime.loopclock import loop_time
 
 GRACE = 40.0  # seconds without a heartbeat; the former default of node-monitor-grace-period
 _LEASES, _NAMESPACE = "leases.coordination.k8s.io", "kube-node-lease"
@@ -34,7 +34,7 @@ class NodeLifecycleController:
         if new is None:
             self._renewed.pop(metadata["name"], None)
         else:
-            self._renewed[metadata["name"]] = time.monotonic()
+            self._renewed[metadata["name"]] = loop_time()
 
     async def run(self) -> None:
         while True:
@@ -43,7 +43,7 @@ class NodeLifecycleController:
 
     def sweep(self) -> None:
         for name, renewed in list(self._renewed.items()):
-            if time.monotonic() - renewed > GRACE:
+            if loop_time() - renewed > GRACE:
                 self._lost(name)
 
     def _lost(self, name: str) -> None:

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from agent.core.nodes.objects import EGRESS_LIMIT_ANNOTATION, REFUSED_ANNOTATION
-from agent.features.egress import unassignable_ips
 from agent.features.egress.model import Bandwidth, Subnet
 from tests.agent.egress.world import LOST, NAMES, OWN, World
+from tests.support.virtualtime import sleep_until
 from tests.support.waiting import eventually
 
 POOLED = {"egressIP": "1.1.1.1", "externalIPPool": "pool"}  # node1 has it, else node2
@@ -324,7 +324,8 @@ async def test_of_more_addresses_than_marks_one_is_refused_and_gets_the_first_th
     assert host.pods["pod1"].mark == 8
 
 
-async def test_what_a_node_cannot_have_another_has(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_unassignable_ip_moves_to_another_node_and_is_retried_each_minute() -> None:
     world = await world_with()
     address = ip_address("1.1.1.1")
     world.hosts["node1"].refused.add(address)
@@ -337,10 +338,14 @@ async def test_what_a_node_cannot_have_another_has(monkeypatch: pytest.MonkeyPat
     await world.settle()
     assert (world.holders("1.1.1.1"), world.ever()) == (["node2"], {"1.1.1.1"})
 
-    monkeypatch.setattr(unassignable_ips, "RETRY", 0.0)
+    await sleep_until(60)
     await world.settle()
     assert world.holders("1.1.1.1") == ["node2"]
     world.hosts["node1"].refused.clear()
+    await sleep_until(119)
+    await world.settle()
+    assert world.holders("1.1.1.1") == ["node2"]
+    await sleep_until(120)
     await world.settle()
     assert world.holders("1.1.1.1") == ["node1"]
     assert OWN not in world.ever()

@@ -19,6 +19,7 @@ from agent.features.layer7.inspection import MAX_RULES, Inspection, VlanIds
 from agent.net.model import Action, NodeConfig
 from tests.agent.policies.support import policy_message
 from tests.agent.policies.test_native import ALLOW, EVERYTHING, SERVICE, Node
+from tests.support.virtualtime import takes
 
 
 def message(target: str = "web") -> bytes:
@@ -102,16 +103,17 @@ def test_the_oldest_events_go_first(tmp_path: Path, limit: int, left: list[int])
     assert {path: path.stat().st_size for path in tmp_path.iterdir()} == dict(zip(days, left, strict=False))
 
 
-async def test_the_agent_gives_up_on_a_deleted_runner(
+@pytest.mark.usefixtures("virtual_time")
+async def test_socket_of_deleted_runner_is_removed_after_30_seconds(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(remote, "RESTART_TIMEOUT", 0.01)
     monkeypatch.chdir(tmp_path)  # for a short socket path
     path = tmp_path / runner.SOCKET
     path.parent.mkdir()
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(runner.SOCKET)
-    assert not await remote.RemoteSuricata(Path("suricata"), tmp_path, tmp_path, 1450).start({})
+    with takes(30):
+        assert not await remote.RemoteSuricata(Path("suricata"), tmp_path, tmp_path, 1450).start({})
     assert not path.exists()
 
 

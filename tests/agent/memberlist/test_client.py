@@ -15,6 +15,7 @@ from agent.features.egress.memberlist.client import Member
 from agent.features.egress.memberlist.losses import DROPPED
 from agent.features.egress.memberlist.messages import Dead, encode
 from tests.agent.memberlist.nodes import KEY, Nodes, address, nodes
+from tests.support.virtualtime import takes
 from tests.support.waiting import eventually
 
 
@@ -103,9 +104,8 @@ async def test_who_has_not_the_key_is_not_heard() -> None:
         await ours.agree("node-1", "node-2")
 
 
-@pytest.mark.usefixtures("steady_clock")
-async def test_connections_end_in_time_and_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(streams, "PATIENCE", 1.0)
+@pytest.mark.usefixtures("virtual_time")
+async def test_idle_connections_are_limited_and_closed_after_2_seconds() -> None:
     async with nodes() as ours:
         ours.start("node-1")
         await ours.agree()
@@ -116,7 +116,7 @@ async def test_connections_end_in_time_and_are_limited(monkeypatch: pytest.Monke
         with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
             await reader.readexactly(1)
         assert dropped("refused") == before + 1
-        async with asyncio.timeout(60):
+        with takes(2):
             for idle_reader, _ in idle:
                 assert await idle_reader.read() == b""
         for _, idle_writer in [*idle, (reader, writer)]:

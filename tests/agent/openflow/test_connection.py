@@ -17,6 +17,7 @@ from agent.datapath.openflow.codec.events import ErrorMessage, Event, Unknown
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.openflow.codec.messages import Multipart
 from agent.datapath.openflow.connection import Connection, ConnectionLost, OpenFlowError, SwitchError
+from tests.support.virtualtime import takes
 
 Peer = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
@@ -129,25 +130,26 @@ async def test_a_peer_that_hangs_up_in_the_middle(tmp_path: Path) -> None:
         await connection.close()
 
 
-@pytest.mark.usefixtures("steady_clock")
-async def test_a_peer_that_says_nothing(tmp_path: Path) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_open_fails_after_5_seconds_without_hello(tmp_path: Path) -> None:
     async def peer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()
 
     async with Server(tmp_path, peer) as path:
-        with pytest.raises(ConnectionLost, match="no hello"):
-            await Connection.open(path, timeout=0.1)
+        with takes(5), pytest.raises(ConnectionLost, match="no hello"):
+            await Connection.open(path)
 
 
-async def test_an_answer_that_does_not_come(tmp_path: Path) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_barrier_fails_after_10_seconds_without_reply(tmp_path: Path) -> None:
     async def peer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await greet(reader, writer)
         await reader.read()
 
     async with Server(tmp_path, peer) as path:
         connection = await Connection.open(path)
-        with pytest.raises(ConnectionLost, match="no answer within"):
-            await connection.barrier(timeout=0.05)
+        with takes(10), pytest.raises(ConnectionLost, match="no answer within"):
+            await connection.barrier()
         await connection.close()
 
 

@@ -16,7 +16,9 @@ from agent.datapath.openflow.codec.errors import CodecError
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.openflow.codec.messages import BundleControl, Multipart
 from agent.datapath.openflow.connection import Connection, ConnectionLost, OpenFlowError
+from runtime.loopclock import loop_time
 from tests.agent.openflow.test_connection import Server, greet, read_message
+from tests.support.virtualtime import takes
 
 KEY = Flow.of(0, 1, b"").key
 
@@ -37,36 +39,36 @@ async def stalled(tmp_path: Path) -> AsyncIterator[Connection]:
         await connection.close()
 
 
-async def test_a_bundle_times_out(stalled: Connection, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.datapath.openflow.bundle.ANSWER_TIMEOUT", 0.01)
-    with pytest.raises(ConnectionLost, match="close_request"):
+@pytest.mark.usefixtures("virtual_time")
+async def test_bundle_fails_after_10_seconds_without_reply(stalled: Connection) -> None:
+    with takes(10), pytest.raises(ConnectionLost, match="close_request"):
         async with Bundle(stalled) as bundle:
             bundle.add_flow(0, 0, KEY, b"")
     assert stalled.sink is None
 
 
-async def test_a_full_send_buffer_ends_the_connection(
-    stalled: Connection, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("agent.datapath.openflow.connection.ANSWER_TIMEOUT", 0.01)
+@pytest.mark.usefixtures("virtual_time")
+async def test_full_send_buffer_ends_connection_after_10_seconds(stalled: Connection) -> None:
     stalled.send(bytes(16 << 20))
-    with pytest.raises(ConnectionLost):
+    with takes(10), pytest.raises(ConnectionLost):
         await stalled.drain()
     assert stalled.is_lost
 
 
+@pytest.mark.usefixtures("virtual_time")
 async def test_open_requests_are_limited_and_a_timeout_frees_its_slot(
     stalled: Connection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("agent.datapath.openflow.connection.MAX_QUESTIONS", 1)
     for _ in range(2):
         errors = await asyncio.gather(
-            stalled.multipart(Multipart.PORT_DESC, timeout=0.01),
+            stalled.multipart(Multipart.PORT_DESC),
             stalled.multipart(Multipart.PORT_DESC),
             stalled.barrier(),
             return_exceptions=True,
         )
         assert list(map(type, errors)) == [ConnectionLost, OpenFlowError, OpenFlowError]
+    assert loop_time() == 2 * 10
 
 
 async def test_losing_the_connection_cancels_dependent_work(stalled: Connection) -> None:

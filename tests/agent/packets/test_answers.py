@@ -8,13 +8,15 @@ import ipaddress
 import pytest
 from msgspec.structs import replace
 
-from agent.core.packets import dns_interceptor
 from agent.core.packets.dns_interceptor import DNSInterceptor
 from agent.datapath.openflow.codec import messages as m
 from agent.net import dns
 from tests.agent.packets.dnsserver import record, reply
 from tests.agent.packets.events import packet_in, ping, tcp, udp
+from tests.support.virtualtime import sleep_until
 from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 ANSWER = reply("www.example.com", [record(b"\xc0\x0c", 1, bytes((192, 0, 2, 1)))])
 ADDRESSES = {ipaddress.ip_address("192.0.2.1"): 60}
@@ -50,8 +52,7 @@ class Agent:
 
 
 @pytest.fixture
-async def agent(monkeypatch: pytest.MonkeyPatch) -> object:
-    monkeypatch.setattr(dns_interceptor, "PATIENCE", 120)
+async def agent() -> object:
     agent = Agent()
     yield agent
     agent.running.cancel()
@@ -84,14 +85,13 @@ async def test_what_is_no_answer_goes_on_at_once(agent: Agent) -> None:
     assert agent.learned == []
 
 
-async def test_rules_that_cannot_be_realized_cost_the_answer(
-    agent: Agent, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_response_is_dropped_if_rules_are_not_realized_in_2_seconds(agent: Agent) -> None:
     """The pod must not be told of an address that it cannot reach yet: it would not ask again."""
-    monkeypatch.setattr(dns_interceptor, "PATIENCE", 0.05)
     agent.receive(udp("10.0.0.9", 53, "10.0.0.2", 4000, ANSWER), b"lost")
-    assert await agent.wait_for_answers(1) == []
-    assert agent.answers.dropped == 1
+    await sleep_until(1.99)
+    assert agent.answers.dropped == 0
+    await sleep_until(2.01)
+    assert (agent.resumed, agent.answers.dropped) == ([], 1)
 
 
 async def test_the_start_of_a_response_counts_on_a_connection_that_is_older_than_the_agent(

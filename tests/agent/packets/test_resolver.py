@@ -13,14 +13,14 @@ from agent.core.packets.resolver import Resolver
 from agent.core.policies.fqdn_cache import FQDNCache
 from agent.net import dns
 from tests.agent.packets import dnsserver
+from tests.support.virtualtime import sleep_until
 from tests.support.waiting import eventually
 
 ip = ipaddress.ip_address
 
 
-async def test_names_are_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(resolver, "SHORTEST", 0.01)
-    monkeypatch.setattr(dnsserver, "TTL", 0)
+@pytest.mark.usefixtures("virtual_time")
+async def test_selected_name_is_resolved_again_when_its_ttl_ends() -> None:
     zone = {"www.example.com": ["192.0.2.1", "2001:db8::1"], "long.example.com": ["192.0.2.2"]}
     server = dnsserver.Server(zone, frozenset({"long.example.com"}))
     port = await server.open("127.0.0.1")
@@ -35,16 +35,18 @@ async def test_names_are_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
         await eventually(lambda: len(names.addresses(["*.example.com"])) == 3)
         assert names.addresses(["www.example.com"]) == {ip("192.0.2.1"), ip("2001:db8::1")}
         zone["www.example.com"] = ["192.0.2.9"]
-        await eventually(lambda: names.addresses(["www.example.com"]) == {ip("192.0.2.9")})
+        await sleep_until(dnsserver.TTL - 0.1)
+        assert ip("192.0.2.9") not in names.addresses(["www.example.com"])
+        await sleep_until(dnsserver.TTL + 0.1)
+        assert names.addresses(["www.example.com"]) == {ip("192.0.2.9")}
     finally:
         running.cancel()
         server.close()
 
 
-async def test_names_that_nobody_answers_for_hold_up_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_unanswered_names_delay_an_exact_name_by_one_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Pods choose which names a wildcard brings in, and who answers for them."""
-    monkeypatch.setattr(resolver, "SHORTEST", 0.01)
-    monkeypatch.setattr(resolver, "TIMEOUT", 0.2)
     server = dnsserver.Server({"www.example.com": ["192.0.2.1"]})
     port = await server.open("127.0.0.1")
     silent = socket.socket(type=socket.SOCK_DGRAM)
@@ -69,19 +71,17 @@ async def test_names_that_nobody_answers_for_hold_up_no_other(monkeypatch: pytes
     try:
         await asyncio.sleep(0)
         names.select("rule", ["www.example.com"])
-        await eventually(lambda: names.addresses(["www.example.com"]))
+        await sleep_until(resolver.TIMEOUT + resolver.SHORTEST + 0.1)
+        assert names.addresses(["www.example.com"])
     finally:
         running.cancel()
         server.close()
         silent.close()
 
 
-async def test_an_ended_address_of_a_family_that_the_node_lacks_costs_one_question(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_expired_address_of_unused_family_causes_one_query() -> None:
     """Pods ask for both families, whichever they have. ``clock.test`` is asked for in every round."""
-    monkeypatch.setattr(resolver, "SHORTEST", 0.01)
-    monkeypatch.setattr(dnsserver, "TTL", 3600)
     server = dnsserver.Server({"www.example.com": ["192.0.2.1"], "clock.test": ["192.0.2.2"]})
     port = await server.open("127.0.0.1")
     names = FQDNCache()
@@ -106,8 +106,8 @@ async def test_an_ended_address_of_a_family_that_the_node_lacks_costs_one_questi
         server.close()
 
 
-async def test_a_name_that_no_resolver_takes_stops_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(resolver, "SHORTEST", 0.01)
+@pytest.mark.usefixtures("virtual_time")
+async def test_invalid_name_does_not_stop_resolver() -> None:
     names = FQDNCache()
     names.select("rule", ["a..b", "localhost"])
     learned: list[dns.Answer] = []

@@ -9,6 +9,7 @@ import pytest
 
 from agent.datapath.pipeline.cookies import load_round
 from agent.datapath.pipeline.ids import ConjunctionIds
+from tests.support.virtualtime import sleep_until
 
 
 def test_a_journal_that_misses_a_change_is_removed_and_later_rewritten(tmp_path: Path) -> None:
@@ -28,14 +29,19 @@ def test_a_journal_that_misses_a_change_is_removed_and_later_rewritten(tmp_path:
     assert dict(restarted.items()) == {"rule": number}
 
 
-def test_an_unusable_journal_is_retried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.datapath.pipeline.journal._RETRY", 0)
+@pytest.mark.usefixtures("virtual_time")
+async def test_unusable_journal_is_retried_after_5_seconds(tmp_path: Path) -> None:
     (path := tmp_path / "ids").mkdir()
     ids = ConjunctionIds(path)
     assert not ids.trusted
     allocated = {name: ids.get(name) for name in "ab"}
+    await sleep_until(5)
     ids.save()
     path.rmdir()
+    await sleep_until(9.9)
+    ids.save()
+    assert not path.exists()
+    await sleep_until(10)
     ids.save()
     assert dict(ConjunctionIds(path).items()) == allocated
 

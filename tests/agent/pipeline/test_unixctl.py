@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 
 from agent.datapath.pipeline.unixctl import UnixctlError, call, lines, socket_of_vswitchd
+from runtime.loopclock import loop_time
+from tests.support.virtualtime import takes
 
 
 @asynccontextmanager
@@ -51,11 +53,14 @@ async def test_a_command_and_its_answer(tmp_path: Path) -> None:
     ],
     ids=["refused", "not JSON", "not text", "closed"],
 )
-@pytest.mark.usefixtures("steady_clock")
-async def test_what_can_go_wrong(tmp_path: Path, pieces: tuple[bytes, ...], words: str) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_call_raises_on_error_or_malformed_reply(
+    tmp_path: Path, pieces: tuple[bytes, ...], words: str
+) -> None:
     async with answering(tmp_path / "s", *pieces):
         with pytest.raises(UnixctlError, match=words):
-            await call(tmp_path / "s", "what", timeout=0.3)
+            await call(tmp_path / "s", "what")
+    assert loop_time() <= 5
 
 
 async def test_no_socket(tmp_path: Path) -> None:
@@ -72,21 +77,21 @@ def test_where_vswitchd_listens(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("pieces", "timeout", "words"),
+    ("pieces", "seconds", "words"),
     [
-        ((b'{"error":"no such command","id":0}',), 120, "no such command"),
-        ((b'{"result":"one\\ntw',), 0.1, "within 0.1 s"),
-        ((), 120, "closed"),
+        ((b'{"error":"no such command","id":0}',), 0, "no such command"),
+        ((b'{"result":"one\\ntw',), 30, "within 30.0 s"),
+        ((), 0, "closed"),
     ],
     ids=["rejected", "stalled", "closed"],
 )
-@pytest.mark.usefixtures("steady_clock")
+@pytest.mark.usefixtures("virtual_time")
 async def test_incomplete_streamed_output_is_an_error(
-    tmp_path: Path, pieces: tuple[bytes, ...], timeout: float, words: str
+    tmp_path: Path, pieces: tuple[bytes, ...], seconds: float, words: str
 ) -> None:
     async with answering(tmp_path / "s", *pieces):
-        with pytest.raises(UnixctlError, match=words):
-            _ = [part async for part in lines(tmp_path / "s", "dump", timeout=timeout)]
+        with takes(seconds), pytest.raises(UnixctlError, match=words):
+            _ = [part async for part in lines(tmp_path / "s", "dump")]
 
 
 async def test_streaming_from_a_missing_socket_is_an_error(tmp_path: Path) -> None:

@@ -11,12 +11,9 @@ import pytest
 from agent.core.policies import heartbeat
 from agent.core.policies.heartbeat import HeartbeatMonitor
 from client.errors import Silent
+from tests.support.virtualtime import takes
 
-
-@pytest.fixture(autouse=True)
-def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(heartbeat, "SILENCE", 0.01)
-    monkeypatch.setattr(heartbeat, "OPENING", 0.02)
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 
 @asynccontextmanager
@@ -36,30 +33,28 @@ async def no_answer() -> AsyncIterator[AsyncIterator[bytes]]:
     yield aiter(())  # type: ignore[call-overload]
 
 
-async def test_everything_arrives_and_an_orderly_end_is_no_alarm() -> None:
+async def test_stream_that_ends_normally_delivers_all_chunks() -> None:
     async with HeartbeatMonitor().monitor(stream(b"a", b"", b"b", ends=True), lambda: True) as chunks:
         assert [chunk async for chunk in chunks] == [b"a", b"", b"b"]
 
 
-async def test_silence_is_told_and_after_each_time_more_of_it_is_borne() -> None:
-    patient = HeartbeatMonitor()
-    told = []
-    for _ in range(3):
-        with pytest.raises(Silent) as silence:
-            async with patient.monitor(stream(b"a"), lambda: True) as chunks:
+async def test_timeout_doubles_after_each_silence_and_resets_after_5_minutes() -> None:
+    monitor = HeartbeatMonitor()
+    for pause, timeout in ((0, 0.5), (0, 1), (0, 2), (0, 4), (0, 8), (0, 16), (299, 16), (301, 0.5)):
+        await asyncio.sleep(pause)
+        with takes(timeout + heartbeat.GRACE), pytest.raises(Silent, match=f"for {timeout} s"):
+            async with monitor.monitor(stream(b"a"), lambda: True) as chunks:
                 async for _ in chunks:
                     pass
-        told.append(str(silence.value).rpartition("for ")[2])
-    assert told == ["0.01 s", "0.02 s", "0.04 s"]
 
 
-async def test_an_answer_that_does_not_begin_is_silence_too() -> None:
-    with pytest.raises(Silent, match=r"0\.02 s"):
+async def test_response_that_does_not_start_times_out_after_3_seconds() -> None:
+    with takes(3), pytest.raises(Silent, match="for 3 s"):
         async with HeartbeatMonitor().monitor(no_answer(), lambda: True):
             raise AssertionError("there is nothing to read")
 
 
-async def test_the_timeout_grows_with_the_period_of_the_heartbeats() -> None:
-    with pytest.raises(Silent, match=r"0\.1 s"):
+async def test_heartbeat_factor_multiplies_timeout() -> None:
+    with takes(5 + heartbeat.GRACE), pytest.raises(Silent, match="for 5 s"):
         async with HeartbeatMonitor().monitor(stream(), lambda: True, factor=10) as chunks:
             await anext(aiter(chunks))

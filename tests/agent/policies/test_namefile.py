@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.core.policies import controller, wire
+from agent.core.policies import wire
 from agent.core.policies.controller import PolicyController
 from agent.core.policies.namefile import NameFile
 from agent.core.policies.objects import Kind
@@ -38,10 +38,8 @@ class Agent:
 
 
 @pytest.mark.parametrize("older_release", [False, True])
-async def test_a_restarted_agent_begins_with_the_addresses_that_it_knew(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, older_release: bool
-) -> None:
-    monkeypatch.setattr(controller, "FLUSH_DELAY", 0.0)
+@pytest.mark.usefixtures("virtual_time")
+async def test_restarted_agent_restores_saved_fqdn_addresses(tmp_path: Path, older_release: bool) -> None:
     group = group_message(Kind.APPLIED_TO_GROUP, "web", [{"pod": ("ns", "web")}])
     policy = policy_message("p", [{"direction": "Out", "fqdns": ["*.example.com"]}], ["web"], place=(250, 5))
     first, supervisor = Agent(tmp_path), Supervisor()

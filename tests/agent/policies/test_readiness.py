@@ -8,8 +8,12 @@ from dataclasses import dataclass
 import pytest
 
 from agent.core.policies.readiness import MAX_MARKERS, PolicyReadiness, Readiness
+from runtime.loopclock import loop_time
+from tests.support.virtualtime import takes
 
-SHORT = 0.05
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
+TIMEOUT = 5
 
 
 @dataclass
@@ -37,7 +41,7 @@ def readiness(controller: Controller) -> PolicyReadiness:
         (False, True, True, True, False, "u", Readiness.TIMED_OUT),  # not even what is known is in the switch
     ],
 )
-async def test_who_may_go_on(
+async def test_wait_returns_at_once_if_realized_and_otherwise_at_timeout(
     connected: bool, markers: bool, synced: bool, marker: bool, realized: bool, uid: str, expected: Readiness
 ) -> None:
     waiting = readiness(Controller(connected, markers))
@@ -48,32 +52,34 @@ async def test_who_may_go_on(
         waiting.note_marker("u")
     if realized:
         waiting.note_realized(waiting.received)
-    assert await waiting.wait(uid, SHORT) is expected
+    with takes(0 if expected is Readiness.REALIZED else TIMEOUT):
+        assert await waiting.wait(uid, TIMEOUT) is expected
 
 
-async def test_what_came_after_the_interface_is_waited_for_but_not_what_comes_later() -> None:
+async def test_wait_covers_earlier_events_but_not_later_ones() -> None:
     waiting = readiness(Controller())
     waiting.note_synced()
     waiting.note_marker("u")
     waiting.note_received()  # the interface
-    task = asyncio.create_task(waiting.wait("u", 5))
+    task = asyncio.create_task(waiting.wait("u", TIMEOUT))
     await asyncio.sleep(0)
     floor = waiting.received
     waiting.note_received()  # somebody else's policy
     waiting.note_realized(floor - 1)
-    await asyncio.sleep(SHORT)
+    await asyncio.sleep(TIMEOUT - 1)
     assert not task.done()
     waiting.note_realized(floor)
     assert await task is Readiness.REALIZED
+    assert loop_time() == TIMEOUT - 1
 
 
-async def test_a_controller_that_comes_back_in_time_is_asked() -> None:
+async def test_controller_that_reconnects_before_timeout_confirms_pod() -> None:
     controller = Controller(connected=False)
     waiting = readiness(controller)
     waiting.note_connection(False)
     waiting.note_realized(0)
-    task = asyncio.create_task(waiting.wait("u", 5))
-    await asyncio.sleep(SHORT)
+    task = asyncio.create_task(waiting.wait("u", TIMEOUT))
+    await asyncio.sleep(TIMEOUT - 1)
     assert not task.done()  # just gone: it may be a restart
     controller.connected = True
     waiting.note_connection(True)

@@ -8,14 +8,17 @@ import itertools
 import pytest
 
 from agent.core.policies.reconcile import Realization
-from agent.core.policies.report import Reporter
+from agent.core.policies.report import GATHER, Reporter
 from client.errors import ConnectionFailed
+from runtime.loopclock import loop_time
+from tests.support.virtualtime import takes
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 
 @pytest.mark.parametrize("later", list(itertools.product(["", "refused"], repeat=3)))
 @pytest.mark.parametrize("under_way", [False, True])
-async def test_whatever_is_said_while_a_report_waits_or_is_under_way(later, under_way, monkeypatch) -> None:
-    monkeypatch.setattr("agent.core.policies.report.GATHER", 0)
+async def test_last_status_wins_while_report_is_pending_or_in_flight(later, under_way) -> None:
     heard, waiting = [], list(later)
 
     def say(failure: str) -> None:
@@ -30,25 +33,21 @@ async def test_whatever_is_said_while_a_report_waits_or_is_under_way(later, unde
     async def connect() -> Controller:
         return Controller()
 
-    async def quiet() -> None:
-        for _ in range(20):
-            await asyncio.sleep(0)
-
     reporter = Reporter("n", connect, lambda _: True)
     running = asyncio.create_task(reporter.run())
     say("")
-    await quiet()
+    await asyncio.sleep(1)
     say("refused")
     while waiting and not under_way:
         say(waiting.pop(0))
-    await quiet()
+    await asyncio.sleep(1)
     running.cancel()
     assert (heard[0], heard[-1], waiting) == ("", later[-1], [])
 
 
-async def test_an_agent_among_5000_delays_its_report_at_random(monkeypatch) -> None:
+async def test_agent_among_5000_delays_its_report_by_up_to_4_5_seconds(monkeypatch) -> None:
     ranges, connected = [], asyncio.Event()
-    monkeypatch.setattr("random.uniform", lambda *bounds: ranges.append(bounds) or 0)
+    monkeypatch.setattr("random.uniform", lambda *bounds: ranges.append(bounds) or bounds[1])
 
     async def connect() -> None:
         connected.set()
@@ -60,10 +59,12 @@ async def test_an_agent_among_5000_delays_its_report_at_random(monkeypatch) -> N
     await connected.wait()
     running.cancel()
     assert ranges == [(0, 4.5)]
+    assert loop_time() == pytest.approx(GATHER + 4.5)
 
 
-async def test_an_outage_does_not_lengthen_the_delay_between_attempts(monkeypatch) -> None:
-    monkeypatch.setattr("agent.core.policies.report.max_reconnect_delay", lambda _: 0.01)
+async def test_report_is_retried_every_3_seconds_during_outage(monkeypatch) -> None:
+    monkeypatch.setattr("random.uniform", max)
+    monkeypatch.setattr("random.random", lambda: 0)
     attempts: asyncio.Queue[None] = asyncio.Queue()
 
     async def connect() -> None:
@@ -73,8 +74,9 @@ async def test_an_outage_does_not_lengthen_the_delay_between_attempts(monkeypatc
     reporter = Reporter("n", connect, lambda _: True)
     running = asyncio.create_task(reporter.run())
     reporter.put([Realization("p", 1, "")])
-    async with asyncio.timeout(60):  # exponential backoff would take minutes
-        for _ in range(8):
+    await attempts.get()
+    for _ in range(8):
+        with takes(3 + GATHER):
             await attempts.get()
     running.cancel()
     assert reporter.reported == 0

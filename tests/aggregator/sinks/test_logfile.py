@@ -12,7 +12,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from aggregator import config
-from aggregator.sinks import logfile
 from aggregator.sinks.batching import json_lines
 from aggregator.sinks.logfile import LogSink
 from apis.flow import csvtext
@@ -62,8 +61,10 @@ async def test_rotation_leaves_other_files_alone(tmp_path: Path) -> None:
     assert b"zzz" in present.read_bytes()
 
 
-async def test_the_newest_wait_and_the_rest_is_counted(tmp_path: Path, caplog: Any, monkeypatch: Any) -> None:
-    monkeypatch.setattr(logfile, "INTERVAL", 0.01)
+@pytest.mark.usefixtures("virtual_time")
+async def test_unwritable_log_keeps_newest_records_and_counts_dropped_ones(
+    tmp_path: Path, caplog: Any
+) -> None:
     (path := tmp_path / "log").mkdir()
     sink = LogSink(config.FlowLogger(path=str(path)))
     sink.queue_bytes = 3000

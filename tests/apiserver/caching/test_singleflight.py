@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 from apiserver.caching.singleflight import SingleFlight
+from tests.support.virtualtime import takes
 from tests.support.waiting import eventually
 
 
@@ -46,11 +47,12 @@ async def test_a_question_ends_with_the_last_who_waits_for_it() -> None:
     assert await third == 2
 
 
-async def test_whoever_loses_patience_leaves_the_question_standing() -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_call_continues_after_its_caller_times_out() -> None:
     asking: SingleFlight[str, int] = SingleFlight()
     oracle = Oracle()
-    with pytest.raises(TimeoutError):
-        await asking.answer("a", oracle.ask, patience=0.01)
+    with takes(1), pytest.raises(TimeoutError):
+        await asking.answer("a", oracle.ask, patience=1)
     oracle.speak.set()
     assert await asking.answer("a", oracle.ask) == 1
     assert oracle.left == 0

@@ -13,25 +13,24 @@ from apiserver.caching import slowstart
 from apiserver.caching.slowstart import SlowStart
 
 
-async def sizes(slots: SlowStart, askers: int, until: int) -> list[int]:
-    """How many were in, each time that changed, while nobody got an answer."""
+async def sizes(slots: SlowStart, callers: int, periods: int) -> list[int]:
+    """Return the number of occupied slots in each tenth of a second, while no caller finishes."""
     inside, seen = [], []
 
-    async def ask() -> None:
+    async def call() -> None:
         async with slots.turn(300):
             inside.append(None)
             await asyncio.Future()
 
-    tasks = [asyncio.create_task(ask()) for _ in range(askers)]
-    while len(inside) < until:
-        await asyncio.sleep(0)
+    tasks = [asyncio.create_task(call()) for _ in range(callers)]
+    await asyncio.sleep(0.05)
+    for _ in range(periods):
         seen.append(len(inside))
-    await asyncio.sleep(5 * slowstart.LOOK_SECONDS)
-    seen.append(len(inside))
+        await asyncio.sleep(0.1)
     for task in tasks:
         task.cancel()
     await asyncio.wait(tasks)
-    return sorted(set(seen))
+    return seen
 
 
 @pytest.mark.parametrize(
@@ -43,15 +42,15 @@ async def sizes(slots: SlowStart, askers: int, until: int) -> list[int]:
         (False, 2, [2]),
     ],
 )
-async def test_each_crowd_begins_with_few(monkeypatch, busy, askers, expected) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_slots_double_each_period_or_grow_by_one_when_busy(monkeypatch, busy, askers, expected) -> None:
     worked = itertools.count(step=1000 * busy)
     monkeypatch.setattr(
         slowstart, "time", SimpleNamespace(monotonic=time.monotonic, thread_time=worked.__next__)
     )
-    monkeypatch.setattr(slowstart, "LOOK_SECONDS", 0.005)
     slots = SlowStart(20)
     for _ in range(2):
-        assert await sizes(slots, askers, expected[-1]) == expected
+        assert await sizes(slots, askers, len(expected) + 5) == expected + expected[-1:] * 5
 
 
 async def test_who_has_waited_long_gets_the_whole_time(monkeypatch) -> None:

@@ -20,6 +20,7 @@ from apiserver.watch.stream import Sender
 from apiserver.watch.watcher import Watcher
 from runtime.pace import WatchScheduler
 from tests.apiserver.records import GroupDelta, GroupRecord, controlplane_info, pod
+from tests.support.virtualtime import sleep_until
 
 
 def group(name: str, *nodes: str, **labels: str) -> GroupRecord:
@@ -79,10 +80,8 @@ def test_each_object_is_one_look_so_that_a_reader_can_pause() -> None:
     assert list(snapshot.steps()) == [None] * 5
 
 
-async def test_a_frame_is_made_once_for_all_nodes_that_join_one_after_the_other(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(SharedFrames, "LINGER", 0.01)
+@pytest.mark.usefixtures("virtual_time")
+async def test_shared_frame_is_encoded_once_and_dropped_after_an_idle_second() -> None:
     stores = Stores()
     record = group("a", "n1", "n2")
     publish(stores, record)
@@ -97,9 +96,10 @@ async def test_a_frame_is_made_once_for_all_nodes_that_join_one_after_the_other(
         with stores.frames:
             initial(node)
     assert record.encoded == 1
-    async with asyncio.timeout(60):
-        while len(stores.frames):
-            await asyncio.sleep(0.01)
+    await sleep_until(1.99)  # n2 joined during the first period, so the frame stays for a second one
+    assert len(stores.frames) == 1
+    await sleep_until(2.01)
+    assert len(stores.frames) == 0
     initial("n1")
     assert record.encoded == 2, "some time after the last has joined, nothing is kept"
 

@@ -19,6 +19,7 @@ from apiserver.server import ApiServer
 from apiserver.watch import stream as stream_module
 from tests.apiserver.conftest import Serve
 from tests.apiserver.records import GroupDelta, GroupRecord, controlplane_info, pod
+from tests.support.virtualtime import takes
 
 BASE = "/apis/controlplane.antrea.io/v1beta2"
 ORDER = ("addressgroups", "appliedtogroups", "networkpolicies")
@@ -358,11 +359,11 @@ async def test_a_client_of_http_1_0_gets_events_without_chunks(serve: Serve) -> 
     writer.close()
 
 
-async def test_a_beat_factor_makes_heartbeats_rarer(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_beat_factor_multiplies_heartbeat_period(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     server, reminded = make_server(), asyncio.Queue[str]()
     watch = AgentWatch(server.stores, [controlplane_info(plural) for plural in ORDER])
     server.path("/agentwatch", watch.serve)
-    monkeypatch.setattr("apiserver.agentwatch.BEAT", 0)
     monkeypatch.setattr(server.stores, "remind", reminded.put_nowait)
     session = await serve(server)
     async with (
@@ -370,7 +371,8 @@ async def test_a_beat_factor_makes_heartbeats_rarer(serve: Serve, monkeypatch: p
         session.get("/agentwatch?nodeName=n2&beats=1&beatFactor=10"),
     ):
         task = asyncio.create_task(watch.beat())
-        nodes = [await reminded.get() for _ in range(33)]
+        with takes(30 * 0.2):
+            nodes = [await reminded.get() for _ in range(33)]
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
     assert (nodes.count("n1"), nodes.count("n2")) == (30, 3)

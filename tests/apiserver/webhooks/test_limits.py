@@ -15,6 +15,7 @@ from apiserver.admission import ALLOWED, Admission, AdmissionRequest, Verdict
 from apiserver.server import ApiServer
 from apiserver.webhooks.limits import BodyBudget, Worker
 from tests.apiserver.conftest import Serve, bare_server
+from tests.support.virtualtime import takes
 
 KIB = 1024
 HEAD = "POST /validate/x HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n{}\r\n\r\n"
@@ -121,13 +122,13 @@ async def test_a_strangers_long_work_holds_up_no_front_proxy(serve: Serve) -> No
     assert await task == 200
 
 
-async def test_a_body_has_to_arrive(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(admission, "ARRIVAL", 0.1)
+@pytest.mark.usefixtures("virtual_time")
+async def test_missing_body_gets_408_after_15_seconds(serve: Serve) -> None:
     server = reviewing()
     session = await serve(server)
     reader, writer = await asyncio.open_connection(*endpoint(session))
     writer.write(HEAD.format(f"Content-Length: {100 * KIB}").encode())
-    async with asyncio.timeout(60):
+    with takes(15):
         assert b" 408 " in await reader.readline()
     writer.close()
     assert server.holding.held == 0

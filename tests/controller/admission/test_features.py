@@ -12,6 +12,7 @@ import pytest_asyncio
 from client.endpoint import Endpoint
 from client.rest import RestClient
 from controller.admission import secret_access
+from runtime.loopclock import loop_time
 from tests.controller.admission.replay import Case, Webhooks, recording, webhooks
 from tests.controller.control_plane import ControlPlane
 
@@ -88,14 +89,15 @@ async def test_nobody_is_authorized_by_an_api_that_is_away(
 
 
 @pytest.mark.parametrize(("path", "asked", "message"), SECRETS)
-async def test_nobody_is_authorized_by_an_api_that_is_slow(
-    path: str, asked: dict[str, Any], message: str, silent: RestClient, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.usefixtures("virtual_time")
+async def test_request_is_denied_when_access_review_times_out(
+    path: str, asked: dict[str, Any], message: str, silent: RestClient
 ) -> None:
-    monkeypatch.setattr(secret_access, "TIMEOUT", 0.2)
     assert await ask(path, asked, silent) == {
         "allowed": False,
-        "message": f"{message}the Kubernetes API gave no answer within 0.2 s",
+        "message": f"{message}the Kubernetes API gave no answer within {secret_access.TIMEOUT:g} s",
     }
+    assert loop_time() == secret_access.TIMEOUT
 
 
 def test_the_answer_comes_before_kube_apiserver_gives_up() -> None:

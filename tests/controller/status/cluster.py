@@ -1,12 +1,10 @@
-"""A Kubernetes API and replicas of the controller in which a test says what arrives when. Time is made up."""
+"""A Kubernetes API and replicas of the controller in which a test says what arrives when."""
 
 from __future__ import annotations
 
 import asyncio
 import itertools
-import selectors
 from collections import deque
-from collections.abc import Coroutine
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -23,27 +21,6 @@ from controller.status.writer import Statuses
 
 NODES = frozenset({"n1", "n2"})
 LONG = 200.0  # seconds: longer than every pause between two attempts
-
-
-class _Leaps(selectors.DefaultSelector):
-    now = 0.0
-
-    def select(self, timeout: float | None = None) -> Any:
-        assert timeout is not None, "everybody waits for ever"
-        self.now += timeout
-        return []
-
-
-def without_waiting(test: Coroutine[Any, Any, None]) -> None:
-    """Runs it in an event loop whose clock leaps to the next timer."""
-    clock = _Leaps()
-
-    class Loop(asyncio.SelectorEventLoop):
-        def time(self) -> float:
-            return clock.now
-
-    with asyncio.Runner(loop_factory=lambda: Loop(clock)) as runner:
-        runner.run(test)
 
 
 @dataclass(frozen=True)

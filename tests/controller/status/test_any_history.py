@@ -11,12 +11,13 @@ from collections import deque
 from collections.abc import Mapping
 from random import Random
 
+import looptime
 import pytest
 
 from apis.antrea.policies import PolicyStatus
 from client.errors import ApiError, ConnectionFailed
 from runtime import backoff
-from tests.controller.status.cluster import NODES, Api, Replica, calm_down, without_waiting
+from tests.controller.status.cluster import NODES, Api, Replica, calm_down
 from tests.controller.status.counting import POLICY, Counter
 
 SEEDS = range(int(os.environ.get("STATUS_HISTORIES", "300")))
@@ -115,7 +116,8 @@ def test_statuses_come_right_and_nothing_stays_behind(monkeypatch: pytest.Monkey
     for seed in SEEDS:
         monkeypatch.setattr(backoff, "random", Random(seed))
         try:
-            without_waiting(_writing(Random(seed)))
+            with asyncio.Runner(loop_factory=lambda: looptime.new_event_loop(noop_cycles=0)) as runner:
+                runner.run(_writing(Random(seed)))
         except Exception as error:
             error.add_note(f"seed {seed}")
             raise

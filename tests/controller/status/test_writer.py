@@ -3,25 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import functools
-from collections.abc import Callable, Coroutine
-from typing import Any
 
 import pytest
 
 from client.errors import ApiError, ConnectionFailed
 from runtime import pace
-from tests.controller.status.cluster import LONG, Api, Replica, calm_down, without_waiting
+from tests.controller.status.cluster import LONG, Api, Replica, calm_down
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 MOMENT = 0.3  # seconds: more than a round's pause
-
-
-def scene(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
-    @functools.wraps(test)
-    def run(**parameters: Any) -> None:
-        without_waiting(test(**parameters))
-
-    return run
 
 
 async def writing(*names: str) -> tuple[Api, Replica]:
@@ -41,7 +32,6 @@ def realized(api: Api, name: str) -> int | None:
     return None if status is None else status.current_nodes_realized
 
 
-@scene
 async def test_a_late_answer_does_not_hide_that_somebody_has_removed_the_status() -> None:
     api, replica = await writing("web")
     api.handle(api.requests[0])
@@ -52,7 +42,6 @@ async def test_a_late_answer_does_not_hide_that_somebody_has_removed_the_status(
 
 
 @pytest.mark.parametrize("failure", [None, ConnectionFailed("broken"), ApiError(500, "", "broken")])
-@scene
 async def test_a_late_answer_leaves_nothing_of_what_is_gone(failure: Exception | None) -> None:
     api, replica = await writing("web")
     api.handle(api.requests[0])
@@ -64,7 +53,6 @@ async def test_a_late_answer_leaves_nothing_of_what_is_gone(failure: Exception |
     assert not replica.remembers("web")
 
 
-@scene
 async def test_nothing_is_left_of_a_policy_that_came_and_went_in_one_batch() -> None:
     api, replica = await writing()
     api.create("web")
@@ -75,7 +63,6 @@ async def test_nothing_is_left_of_a_policy_that_came_and_went_in_one_batch() -> 
 
 
 @pytest.mark.parametrize("published", [0, 1])
-@scene
 async def test_a_policy_does_not_get_the_status_of_the_last_one_of_its_name(published: int) -> None:
     api, replica = await writing("web")
     await calm_down(api, replica)
@@ -91,7 +78,6 @@ async def test_a_policy_does_not_get_the_status_of_the_last_one_of_its_name(publ
     assert realized(api, "web") == 0
 
 
-@scene
 async def test_nodes_that_have_staged_a_policy_do_not_count_as_enforcing_it() -> None:
     api, replica = await writing("web")
     api.edit("web", staged=True)
@@ -107,7 +93,6 @@ async def test_nodes_that_have_staged_a_policy_do_not_count_as_enforcing_it() ->
     assert realized(api, "web") == 0
 
 
-@scene
 async def test_a_server_that_starts_and_does_not_know_the_kind_yet_is_asked_again() -> None:
     api, replica = await writing("web")
     api.answer(api.requests[0], ApiError(404, "", "404 page not found"))
@@ -116,7 +101,6 @@ async def test_a_server_that_starts_and_does_not_know_the_kind_yet_is_asked_agai
 
 
 @pytest.mark.parametrize("code", [403, 422])
-@scene
 async def test_a_status_that_is_refused_holds_up_no_other(code: int) -> None:
     api, replica = await writing()
     api.prompt = True
@@ -136,7 +120,6 @@ async def test_a_status_that_is_refused_holds_up_no_other(code: int) -> None:
 
 
 @pytest.mark.parametrize("failure", [ConnectionFailed("away"), ApiError(429, "", ""), ApiError(503, "", "")])
-@scene
 async def test_a_server_in_trouble_is_not_asked_for_each_policy(failure: Exception) -> None:
     names = [f"p{number}" for number in range(50)]
     api, _ = await writing(*names)
@@ -146,7 +129,6 @@ async def test_a_server_in_trouble_is_not_asked_for_each_policy(failure: Excepti
     assert len(api.asked) < 5 + LONG / 1.5, "after a few quick retries, one request every 1.5 to 3 s"
 
 
-@scene
 async def test_a_policy_with_many_reports_is_a_few_writes_and_holds_up_no_other() -> None:
     api, replica = await writing("busy", "quiet")
     api.prompt = True
@@ -160,7 +142,6 @@ async def test_a_policy_with_many_reports_is_a_few_writes_and_holds_up_no_other(
     assert api.asked.count("busy") < 10
 
 
-@scene
 async def test_who_takes_over_looks_at_the_policies_in_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     api, replica = await writing(*"abcdef")
     await calm_down(api, replica)

@@ -12,11 +12,13 @@ from lab.api.cluster import versions_after
 from lab.api.controllers import nodelife
 from lab.api.kinds import catalogue
 from lab.api.reactor import Reactor
+from tests.support.virtualtime import sleep_until
 
 READY = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
 
 
-def test_a_node_that_does_not_renew_its_lease_is_not_ready(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_node_is_not_ready_40_seconds_after_last_lease_renewal() -> None:
     registry = Registry(Stores(versions_after(0)))
     for kind in catalogue.kinds():
         registry.add_kind(kind)
@@ -36,9 +38,10 @@ def test_a_node_that_does_not_renew_its_lease_is_not_ready(monkeypatch: pytest.M
     spec = {"nodeName": "silent", "containers": [{"name": "c", "image": "x"}]}
     create("pods", "default", "p", spec=spec, status={"phase": "Running", "conditions": [dict(READY)]})
 
+    await sleep_until(40)
     life.sweep()
     assert ready("nodes", "", "silent") == "True"
-    monkeypatch.setattr(nodelife, "GRACE", -1.0)
+    await sleep_until(40.1)
     life.sweep()
     assert [ready("nodes", "", "silent"), ready("pods", "default", "p")] == ["Unknown", "False"]
     assert ready("nodes", "", "by-hand") == "True"
