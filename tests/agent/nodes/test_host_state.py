@@ -20,6 +20,7 @@ from agent.datapath.pipeline.programmer import FlowProgrammer, ProgrammerError
 from agent.host import nft
 from agent.host.netlink import Netlink
 from agent.net.model import NodeConfig, TrafficMode
+from runtime import metrics
 from tests.agent.pipeline.nodes import DUAL, NODE1, network
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
@@ -100,12 +101,14 @@ async def test_a_node_that_has_left_its_address_to_this_one_keeps_no_other_from_
 
 
 async def test_a_peer_with_a_family_that_this_node_lacks_is_reached_by_the_other(
-    host: Namespace, tmp_path: Path, caplog: pytest.LogCaptureFixture
+    host: Namespace, tmp_path: Path
 ) -> None:
     host.run("sysctl", "-qw", "net.ipv6.conf.all.disable_ipv6=1")
+    errors = "antrea_reconcile_errors_total", {"name": "nodes"}
+    before = metrics.REGISTRY.get_sample_value(*errors) or 0
     async with following(NODE1, [node(2, "10.77.2.0/24", "fd00:77:2::/64")], tmp_path):
         assert routes(host) == {"10.77.2.0/24"}
-        assert "Failed to reconcile" not in caplog.text
+        assert metrics.REGISTRY.get_sample_value(*errors) == before
 
 
 async def test_a_pod_cidr_without_room_for_a_gateway_is_named_and_skipped(
