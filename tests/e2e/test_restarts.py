@@ -351,5 +351,12 @@ async def test_every_process_ends_within_five_seconds_of_sigterm(lab: Lab) -> No
             return found
 
         seconds: dict[str, Any] = await asyncio.to_thread(stop_all)
+        # start_process does not wait, and four simultaneous starts can outlast a request's timeout.
+        await eventually(
+            lambda: made.client.get("/apis/controlplane.antrea.io/v1beta2/networkpolicies"),
+            "the API and the controller serve again",
+            timeout=120,
+            ignoring=API_ERRORS,
+        )
         assert {name: spent for name, spent in seconds.items() if spent >= min(stretched(5), 90)} == {}
         assert await made.disagreements([("TCP", 80)]) == []
