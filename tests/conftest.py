@@ -14,9 +14,8 @@ from tests.cluster import prepare
 from tests.deploy import helm, image
 from tests.kernel import guest
 from tests.kubernetes import binaries
-from tests.support.steadyclock import steady_clock  # noqa: F401
 
-pytest_plugins = ["tests.support.tiers", "tests.support.virtualtime"]
+pytest_plugins = ["tests.support.tiers", "tests.support.daemons", "tests.support.virtualtime"]
 
 # CI uses fixed examples, so that its result depends only on the change. Other runs try new ones.
 settings.register_profile(
