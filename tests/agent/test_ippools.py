@@ -127,6 +127,7 @@ class FaultyClient(RestClient):
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.daemons
 async def test_no_address_is_held_twice_or_leaks_when_processes_die(cluster: Cluster, seed: int) -> None:
     pool = f"faults-{seed}"
     await cluster.plane.create(ip_pool(pool, f"10.1.{seed}.2", 200, f"10.1.{seed}.1/24"))
@@ -178,6 +179,7 @@ async def test_no_address_is_held_twice_or_leaks_when_processes_die(cluster: Clu
         await stop(controller)
 
 
+@pytest.mark.daemons
 async def test_a_stateful_set_reserves_consecutive_addresses(cluster: Cluster) -> None:
     agent = PoolAllocator(cluster.agent, "a")
     await cluster.plane.create(ip_pool("sets", "10.2.0.1", 4, "10.2.0.254/24"))
@@ -201,6 +203,7 @@ async def test_a_stateful_set_reserves_consecutive_addresses(cluster: Cluster) -
         await stop(controller)
 
 
+@pytest.mark.daemons
 async def test_overlapping_pools_never_allocate_the_same_address(cluster: Cluster) -> None:
     agent = PoolAllocator(cluster.agent, "a")
 
@@ -223,6 +226,7 @@ async def test_overlapping_pools_never_allocate_the_same_address(cluster: Cluste
     assert await allocate("early", "e4") == "10.6.0.4"
 
 
+@pytest.mark.daemons
 async def test_200_pods_on_20_nodes_get_addresses_at_once(cluster: Cluster) -> None:
     await cluster.plane.create(ip_pool("burst", "10.3.0.0", 202, "10.3.0.1/24"))
     agents = [PoolAllocator(cluster.agent, f"node-{number}") for number in range(20)]
@@ -231,6 +235,7 @@ async def test_200_pods_on_20_nodes_get_addresses_at_once(cluster: Cluster) -> N
     assert {str(each.ip) for each in found} == {f"10.3.0.{n}" for n in range(2, 202)}
 
 
+@pytest.mark.daemons
 async def test_fixed_addresses_and_namespace_limits(cluster: Cluster) -> None:
     pool = ip_pool("limited", "10.4.0.2", 9, "10.4.0.1/24")
     pool["metadata"]["annotations"] = {NAMESPACE_LIMIT: "1"}
@@ -254,6 +259,7 @@ async def test_fixed_addresses_and_namespace_limits(cluster: Cluster) -> None:
     assert await cluster.holders("limited") == {}
 
 
+@pytest.mark.daemons
 async def test_the_plugin_takes_one_address_per_family_or_none(cluster: Cluster) -> None:
     await cluster.plane.create(
         ip_pool("small", "10.5.0.2", 1, "10.5.0.1/24"),

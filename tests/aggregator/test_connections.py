@@ -38,6 +38,8 @@ from tests.aggregator.records import START, record, whole
 from tests.aggregator.test_wire import decoded, template
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.daemons
+
 HOST = "127.0.0.1"
 CA = create_authority("ca")
 IDENTITY = Identity(CA.certificate, issue(CA, "server", names=["server", HOST]))

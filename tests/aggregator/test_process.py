@@ -81,6 +81,7 @@ async def send(lab: Lab, protocol: str, *records: Flow) -> None:
     await sender.close()
 
 
+@pytest.mark.daemons
 async def test_halves_over_grpc_and_ipfix_are_one_flow_in_the_api_and_in_antctl(
     lab: Lab, in_pod: Session, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -118,12 +119,14 @@ async def test_halves_over_grpc_and_ipfix_are_one_flow_in_the_api_and_in_antctl(
 
 
 @pytest.mark.usefixtures("in_pod")
+@pytest.mark.daemons
 def test_strangers_get_no_records(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ANTREA_RUN_DIR", "/nonexistent")
     for path in ("/flowrecords", "/apis/flow.antrea.io/v1alpha1/flows"):
         assert Session(current()).request(path).status == 403
 
 
+@pytest.mark.daemons
 async def test_an_open_stream_port_warns_until_authentication_is_required(lab: Lab) -> None:
     async with lab.client() as kube:
         authority = (await agents_tls(kube)).ca
@@ -145,6 +148,7 @@ async def test_an_open_stream_port_warns_until_authentication_is_required(lab: L
     )
 
 
+@pytest.mark.daemons
 async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_restart(
     lab: Lab, in_pod: Session
 ) -> None:
@@ -181,6 +185,7 @@ async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_re
     assert "Traceback" not in log(lab)
 
 
+@pytest.mark.daemons
 async def test_no_collector_outlives_an_aggregator_that_is_killed(lab: Lab) -> None:
     await send(lab, "grpc", whole())
     [pid] = children("aggregator.collectors grpc", lab.process(NAME)["pid"])

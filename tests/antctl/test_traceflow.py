@@ -67,6 +67,7 @@ async def there(plane: ControlPlane) -> list[Case]:
 
 @MODULE
 @pytest.mark.parametrize("name", AT_ONCE)
+@pytest.mark.daemons
 async def test_what_it_makes(
     name: str, plane: ControlPlane, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -86,6 +87,7 @@ async def test_what_it_makes(
 
 @MODULE
 @pytest.mark.parametrize("name", WAITING)
+@pytest.mark.daemons
 async def test_what_it_prints_at_the_end(
     name: str, plane: ControlPlane, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -105,6 +107,7 @@ async def test_what_it_prints_at_the_end(
 
 
 @MODULE
+@pytest.mark.daemons
 async def test_an_unknown_form_is_refused_before_anything_is_made(
     plane: ControlPlane, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -199,6 +202,7 @@ POD, SERVICE = ({"namespace": "shop", kind: "api-1"} for kind in ("pod", "servic
         ("front-1 [2001:db8::1]:53/udp", {"ip": "2001:db8::1"}, {"udp": {"dstPort": 53}}),
     ],
 )
+@pytest.mark.daemons
 async def test_the_syntax_of_explain_works_in_the_namespace_of_the_context(
     words: str, destination: Case, transport: Case, plane: ControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -226,6 +230,7 @@ async def test_the_syntax_of_explain_works_in_the_namespace_of_the_context(
         ("front-1 api-1:80 -D api-1", "either as SRC DST:PORT or with -S and -D"),
     ],
 )
+@pytest.mark.daemons
 async def test_an_invalid_connection_is_rejected(
     words: str,
     error: str,

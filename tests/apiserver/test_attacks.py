@@ -176,6 +176,7 @@ async def gone(one: socket.socket) -> bool:
     return True
 
 
+@pytest.mark.daemons
 async def test_thousands_of_half_open_handshakes() -> None:
     async with attacked(Limits(handshake_seconds=2.0, handshakes=600)) as server:
         hello = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + random.randbytes(200)
@@ -194,6 +195,7 @@ async def test_thousands_of_half_open_handshakes() -> None:
         assert (counters["shaking"], counters["open"]) == (0, 0)
 
 
+@pytest.mark.daemons
 async def test_slow_heads_bodies_and_silence_after_the_handshake() -> None:
     async with attacked(Limits(head_seconds=2.0, idle_seconds=3.0)) as server:
         finished = b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -221,6 +223,7 @@ async def test_slow_heads_bodies_and_silence_after_the_handshake() -> None:
         assert (await server.counters())["open"] <= 2
 
 
+@pytest.mark.daemons
 async def test_one_address_cannot_take_all_connections() -> None:
     async with attacked(Limits(connections=150, connections_per_peer=50)) as server:
 
@@ -247,6 +250,7 @@ async def ended_within(one: socket.socket, seconds: float) -> bool:
         return False
 
 
+@pytest.mark.daemons
 async def test_a_client_that_stops_reading_its_watch_is_cut_off() -> None:
     async with attacked(Limits(stuck_seconds=2.0)) as server:
         raw = socket.socket()
@@ -298,6 +302,7 @@ def dense(path: str, size: int) -> bytes:
     return f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body
 
 
+@pytest.mark.daemons
 async def test_a_flood_of_reviews_does_not_delay_those_of_the_front_proxy() -> None:
     review = b'{"request":{"object":{"a":"%s"}}}' % (b"x" * 100_000)
     async with attacked(Limits()) as server:

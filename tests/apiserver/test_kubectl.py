@@ -14,7 +14,10 @@ import pytest
 from apiserver.listener import Listener
 from tests.apiserver.cluster import make_cluster
 
-pytestmark = pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
+pytestmark = [
+    pytest.mark.daemons,
+    pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed"),
+]
 
 MANIFEST = """
 apiVersion: v1

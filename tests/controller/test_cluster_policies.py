@@ -22,6 +22,8 @@ from tests.controller.control_plane import ControlPlane, running
 from tests.controller.test_native_policies import applied, native, node, pod, report, status
 from tests.support.waiting import API_ERRORS, eventually
 
+pytestmark = pytest.mark.daemons
+
 DEFINITIONS = Path(__file__).parents[1] / "data" / "network-policy-api"
 GATES = {"ClusterNetworkPolicy": True, "AdminNetworkPolicy": True}
 PLACES = {

@@ -116,6 +116,7 @@ def changes(ec2):
 
 
 @pytest.mark.parametrize(("ip", "calls"), [(IP, 4), (IPV6, 6)])
+@pytest.mark.daemons
 async def test_the_address_follows_its_node_although_descriptions_are_stale(
     plane, ec2, monkeypatch, ip, calls
 ):
@@ -132,6 +133,7 @@ async def test_the_address_follows_its_node_although_descriptions_are_stale(
     assert len(changes(ec2)) == calls
 
 
+@pytest.mark.daemons
 async def test_addresses_that_others_assigned_are_neither_taken_nor_released(plane, ec2):
     ec2.addresses[2].append(IP)
     async with leader(plane):
@@ -141,6 +143,7 @@ async def test_addresses_that_others_assigned_are_neither_taken_nor_released(pla
             assert ec2.holder(IP) == 2
 
 
+@pytest.mark.daemons
 async def test_only_an_instance_in_the_pool_gets_the_address(plane, ec2):
     async with leader(plane):
         for number, reason in ((5, "NoEgressNode"), (4, "InstanceNotFound")):
@@ -149,6 +152,7 @@ async def test_only_an_instance_in_the_pool_gets_the_address(plane, ec2):
     assert changes(ec2) == []
 
 
+@pytest.mark.daemons
 async def test_capacity_is_published_and_respected_and_full_nodes_can_swap(plane, ec2):
     ec2.addresses[1] += ["10.0.0.11", "10.0.0.12"]
     ec2.addresses[2] += ["10.0.0.21", "10.0.0.22"]
@@ -167,6 +171,7 @@ async def test_capacity_is_published_and_respected_and_full_nodes_can_swap(plane
         await eventually(lambda: (ec2.holder(IP), ec2.holder("10.0.0.101")) == (2, 1), "they are swapped")
 
 
+@pytest.mark.daemons
 async def test_failures_are_reported_and_lost_addresses_are_restored(plane, ec2, monkeypatch):
     monkeypatch.setattr(addresses, "PROPAGATION", 0)
     ec2.refusal = "UnauthorizedOperation"
@@ -185,6 +190,7 @@ async def test_failures_are_reported_and_lost_addresses_are_restored(plane, ec2,
     assert ec2.holder(IP) == 2
 
 
+@pytest.mark.daemons
 async def test_a_replica_without_the_lease_changes_nothing(plane, ec2):
     await place(plane, IP, 1)
     async with leader(plane, lambda: False):
@@ -192,6 +198,7 @@ async def test_a_replica_without_the_lease_changes_nothing(plane, ec2):
     assert changes(ec2) == []
 
 
+@pytest.mark.daemons
 async def test_no_address_leaks_despite_throttling_lost_replies_and_new_leaders(plane, ec2):
     chance, owners = random.Random(7), {}
     ec2.fault_rate = 0.05
@@ -207,6 +214,7 @@ async def test_no_address_leaks_despite_throttling_lost_replies_and_new_leaders(
         await eventually(lambda: {ip: ec2.holder(ip) for ip in owners} == owners, "EC2 matches")
 
 
+@pytest.mark.daemons
 async def test_a_malformed_response_is_an_ec2_error(ec2):
     with closing(EC2(REGION)) as client:
         for status, body in (

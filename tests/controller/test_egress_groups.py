@@ -5,10 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from client.resources import CP_EGRESS_GROUPS, EGRESSES
 from tests.controller.control_plane import ControlPlane, running, watching
 from tests.controller.test_native_policies import node, pod
 from tests.support.waiting import API_ERRORS, eventually
+
+pytestmark = pytest.mark.daemons
 
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io, application/json"
 

@@ -16,6 +16,7 @@ from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
 
 
+@pytest.mark.daemons
 async def test_a_feature_brings_what_it_follows_serves_admits_and_does_while_it_leads(tmp_path: Path) -> None:
     plane = ControlPlane(tmp_path)
     plane.program = ("-m", "tests.controller.greeting")

@@ -6,6 +6,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from client.errors import ApiError
 from client.resources import (
     CLUSTER_GROUPS,
@@ -19,6 +21,8 @@ from client.resources import (
 )
 from tests.controller.control_plane import ControlPlane, running
 from tests.support.waiting import API_ERRORS, eventually
+
+pytestmark = pytest.mark.daemons
 
 API = "crd.antrea.io/v1beta1"
 

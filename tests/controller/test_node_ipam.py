@@ -104,6 +104,7 @@ async def allocated(plane: ControlPlane, name: str) -> Any:
         {"fd00::/48": "fd00:0:0:1::/64", "10.0.0.0/16": "10.0.3.0/24"},
     ],
 )
+@pytest.mark.daemons
 async def test_existing_cidrs_and_services_are_left_out(
     plane: ControlPlane, expected: dict[str, str]
 ) -> None:
@@ -115,6 +116,7 @@ async def test_existing_cidrs_and_services_are_left_out(
 
 
 @shared_loop
+@pytest.mark.daemons
 async def test_exhaustion_is_reported_until_a_node_is_deleted(plane: ControlPlane) -> None:
     async def notes() -> list[str]:
         events = (await plane.json(GROUP_EVENTS.path(namespace="default")))["items"]
@@ -133,6 +135,7 @@ async def test_exhaustion_is_reported_until_a_node_is_deleted(plane: ControlPlan
 
 
 @shared_loop
+@pytest.mark.daemons
 async def test_metrics_count_allocations_and_releases(plane: ControlPlane) -> None:
     def values() -> list[float | None]:
         names = (
@@ -153,6 +156,7 @@ async def test_metrics_count_allocations_and_releases(plane: ControlPlane) -> No
 
 
 @shared_loop
+@pytest.mark.daemons
 async def test_a_former_leaders_delayed_write_is_rejected(plane: ControlPlane) -> None:
     await check_takeover(plane)
 
@@ -171,6 +175,7 @@ async def check_takeover(plane: ControlPlane) -> None:
 
 @shared_loop
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.daemons
 async def test_no_history_duplicates_or_leaks_a_cidr(plane: ControlPlane, seed: int) -> None:
     chance, names = random.Random(seed), "abcdefgh"  # as many as the range has CIDRs
     async with UnreliableClient(plane) as client:

@@ -20,7 +20,7 @@ from tests.controller.objects import namespace
 from tests.deploy import monitoring
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
 POLICY = """
 apiVersion: crd.antrea.io/v1beta1

@@ -15,6 +15,8 @@ from tests.controller.objects import namespace, policy
 from tests.controller.test_processes import CP, internal_policies, populate, web_policy
 from tests.support.waiting import API_ERRORS, eventually
 
+pytestmark = pytest.mark.daemons
+
 GROUP = "/apis/reachability.antrea.io/v1alpha1"
 
 

@@ -53,6 +53,7 @@ def test_a_namespace_with_too_many_selectors_widens_only_its_own():
     assert policy_subjects.decode(policy_subjects.encode({*many, small})) == [Subject("big"), small]
 
 
+@pytest.mark.daemons
 async def test_the_gate_follows_what_the_controller_published(tmp_path):
     plane = ControlPlane(tmp_path)
     try:

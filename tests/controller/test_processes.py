@@ -41,6 +41,8 @@ from tests.controller.objects import allow_from, namespace, node, pod, policy
 from tests.support.patience import stretched
 from tests.support.waiting import API_ERRORS, eventually
 
+pytestmark = pytest.mark.daemons
+
 AT_ONCE = {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0}  # no kubelet is here
 CP = "/apis/controlplane.antrea.io/v1beta2"
 

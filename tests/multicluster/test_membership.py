@@ -26,6 +26,8 @@ from client.resources import (
 from multicluster.leader import members
 from tests.multicluster.clusters import Cluster, ClusterSet, expect
 
+pytestmark = pytest.mark.daemons
+
 EAST, WEST = "10.1.1.5", "10.2.1.5"
 
 

@@ -19,6 +19,8 @@ from multicluster.member import policies
 from multicluster.store import Document
 from tests.multicluster.clusters import Cluster, ClusterSet, expect
 
+pytestmark = pytest.mark.daemons
+
 SHOP = "ns:kubernetes.io/metadata.name=shop"
 IMPORT, COPY = "deny-antreaclusternetworkpolicy", "antrea-mc-deny"
 SPEC = {"priority": 1, "appliedTo": [{"podSelector": {}}], "ingress": [{"action": "Drop"}]}

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import copy
 
+import pytest
+
 from apis.multicluster import names
 from client.resources import (
     ENDPOINT_SLICES,
@@ -16,6 +18,8 @@ from client.resources import (
     Resource,
 )
 from tests.multicluster.clusters import HTTP, ClusterSet
+
+pytestmark = pytest.mark.daemons
 
 DNS = {"name": "dns", "port": 53, "protocol": "UDP"}
 EAST, WEST = "10.1.1.5", "10.2.1.5"

@@ -60,11 +60,13 @@ REST = [case for _, case in recorded.plain() if case["name"] in OTHERWISE]
 @pytest.mark.parametrize(
     "case", [pytest.param(case, id=f"{subject}-{case['name']}") for subject, case in CASES]
 )
+@pytest.mark.daemons
 def test_the_lab_answers_as_recorded(api: Api, case: Case) -> None:
     recorded.replay(api, case)
 
 
 @pytest.mark.parametrize("case", REST, ids=lambda case: f"{case['name']}: {OTHERWISE[case['name']]}")
+@pytest.mark.daemons
 def test_what_the_lab_answers_otherwise(api: Api, case: Case) -> None:
     answer = recorded.put(api, case)
     assert answer.status == (405 if case["name"] == "group-without-namespace" else case["status"])
@@ -72,6 +74,7 @@ def test_what_the_lab_answers_otherwise(api: Api, case: Case) -> None:
         recorded.check(case, answer)
 
 
+@pytest.mark.daemons
 def test_objects_that_the_released_version_stored_stay_whole(api: Api) -> None:
     stored = apply.read([STORED])
     assert len({document["kind"] for document in stored}) == 9
@@ -83,6 +86,7 @@ def test_objects_that_the_released_version_stored_stay_whole(api: Api) -> None:
         assert {**document, "metadata": None} == {**kept, "metadata": None}
 
 
+@pytest.mark.daemons
 def test_server_side_apply_merges_lists_by_their_keys(api: Api) -> None:
     for case in recorded.server_side_apply():
         recorded.replay(api, case)
@@ -90,16 +94,19 @@ def test_server_side_apply_merges_lists_by_their_keys(api: Api) -> None:
 
 
 @pytest.mark.parametrize("rule", unrecorded.REFUSED, ids=lambda rule: f"{rule[0]}-{rule[1]}")
+@pytest.mark.daemons
 def test_rules_without_a_recording(api: Api, rule: tuple[str, str, Any, str]) -> None:
     unrecorded.check_refused(api, *rule)
 
 
 @pytest.mark.parametrize("default", unrecorded.DEFAULTED, ids=lambda default: f"{default[0]}-{default[3]}")
+@pytest.mark.daemons
 def test_defaults_without_a_recording(api: Api, default: tuple[str, str, Any, str, Any]) -> None:
     unrecorded.check_defaulted(api, *default)
 
 
 @pytest.mark.parametrize("kind", recorded.TABLES, ids=lambda kind: kind["kind"])
+@pytest.mark.daemons
 def test_the_lab_gives_the_recorded_tables(api: Api, kind: Object) -> None:
     made = [api.create(document) for document in kind["objects"]]
     try:

@@ -9,7 +9,7 @@ import pytest
 from tests.watchcheck import checker, replica
 from tests.watchcheck.model import Violation
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.daemons, pytest.mark.timeout(1200)]
 
 
 async def test_no_event_is_missing_repeated_or_out_of_order(tmp_path):

@@ -72,6 +72,7 @@ def test_a_primary_that_runtimes_would_take_instead_is_named(
     assert caplog.text.count("00-theirs.conflist before 05-antrea.conflist") == 1
 
 
+@pytest.mark.daemons
 def test_the_copy_is_repaired_until_the_end(tmp_path: Path) -> None:
     directory = tmp_path / "etc/cni/net.d"
     directory.mkdir(parents=True)

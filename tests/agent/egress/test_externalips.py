@@ -33,6 +33,8 @@ from tests.agent.pipeline.nodes import NODE1
 from tests.lab.api.process import LabApi
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.daemons
+
 ROOT = Path(__file__).parents[3]
 MANIFESTS = (ROOT / "openapi" / "crds", ROOT / "deploy" / "base" / "access-agent.yaml")
 KEY = bytes(range(32))

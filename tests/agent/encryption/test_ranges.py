@@ -28,6 +28,7 @@ def config_map(name: str, file: str, text: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {file: text}}
 
 
+@pytest.mark.daemons
 async def test_the_best_source_that_fits_this_node_counts_and_is_remembered(tmp_path: Path) -> None:
     async def after(*documents: dict[str, Any]) -> str:
         await apply.apply_all(plane.kube, documents)

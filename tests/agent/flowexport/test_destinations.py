@@ -31,6 +31,8 @@ from tests.aggregator.collector import Collector, collecting
 from tests.lab.api.process import LabApi
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.daemons
+
 TLS = {
     "caConfigMap": {"namespace": "default", "name": "ca"},
     "clientSecret": {"namespace": "default", "name": "client"},

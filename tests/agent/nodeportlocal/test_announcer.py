@@ -17,6 +17,8 @@ from client.rest import RestClient
 from tests.lab.api.process import LabApi
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.daemons
+
 ENTRIES = (Entry(61000, "IPv4", 80, "192.0.2.1", "tcp"),)
 PATH = PODS.path("web", "default")
 

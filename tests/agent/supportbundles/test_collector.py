@@ -28,7 +28,7 @@ from tests.controller.control_plane import ControlPlane
 from tests.support.fileserver import FileServer, documented, file_server
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
 GATES = {"SupportBundleCollection": True}
 

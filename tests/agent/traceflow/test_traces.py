@@ -33,7 +33,7 @@ from tests.agent.traceflow.test_observations import Policies
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 TAG = 11
 CLIENT = pod_interface("shop", "client", 4, "10.77.1.9")
 WEB = pod_interface("shop", "web", 5, "10.77.2.9")

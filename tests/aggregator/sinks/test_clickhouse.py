@@ -26,7 +26,7 @@ from tests.aggregator.sinks.servers import ClickHouse
 from tests.aggregator.store.shop import HTTP, NASTY, NOW, decided, flow, put
 from tests.support.waiting import eventually
 
-pytestmark = servers.needs_servers
+pytestmark = [pytest.mark.daemons, servers.needs_servers]
 SHIPPED = Path(__file__).parents[3] / "deploy/clickhouse"
 
 

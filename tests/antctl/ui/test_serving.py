@@ -80,6 +80,7 @@ def ask(ui: Served, path: str, headers: dict[str, str], method: str = "GET") -> 
     return found
 
 
+@pytest.mark.daemons
 def test_the_wheel_has_all_files_and_serves_all_that_a_page_names(ui: Served, home: Path) -> None:
     for file in (home / "source/antctl").rglob("*"):
         assert (home / "installed" / file.relative_to(home / "source")).exists()
@@ -102,6 +103,7 @@ def test_the_wheel_has_all_files_and_serves_all_that_a_page_names(ui: Served, ho
         (SOCKET + "websocket", 101),
     ],
 )
+@pytest.mark.daemons
 def test_every_route_checks_host_origin_and_token(ui: Served, path: str, status: int) -> None:
     cookie = ask(ui, ui.address, {})[1]
     own = {"Cookie": cookie, "Origin": ui.origin, **(UPGRADE if status == 101 else {})}
@@ -116,6 +118,7 @@ def test_every_route_checks_host_origin_and_token(ui: Served, path: str, status:
         assert ask(ui, path, own | wrong)[0] in (401, 403), wrong
 
 
+@pytest.mark.daemons
 def test_another_site_may_link_to_a_view_and_nothing_else(ui: Served) -> None:
     own = {"Cookie": ask(ui, ui.address, {})[1]}
     for purpose, status in (("document", 200), ("iframe", 403), ("script", 403)):
@@ -124,6 +127,7 @@ def test_another_site_may_link_to_a_view_and_nothing_else(ui: Served) -> None:
     assert ask(ui, SOCKET + "websocket", own | UPGRADE)[0] == 403
 
 
+@pytest.mark.daemons
 def test_the_browser_is_opened_with_a_token_that_works_once(ui: Served, home: Path) -> None:
     with open(home / "opened", "rb", buffering=0) as pipe:
         address = pipe.read(1000).decode()

@@ -6,6 +6,7 @@ import asyncio
 from typing import Any
 
 import msgspec
+import pytest
 
 from client.resources import TIERS
 from client.rest import RestClient
@@ -29,6 +30,7 @@ def tiers(client: RestClient) -> BuiltInTiers:
     return BuiltInTiers(client, Backoff(initial=0.05, maximum=0.1))
 
 
+@pytest.mark.daemons
 async def test_all_six_are_made(bare: ControlPlane) -> None:
     await with_definition(bare)
 
@@ -50,6 +52,7 @@ async def test_all_six_are_made(bare: ControlPlane) -> None:
     }
 
 
+@pytest.mark.daemons
 async def test_a_wrong_priority_is_put_right_and_a_description_left(bare: ControlPlane) -> None:
     await with_definition(bare)
     document = {
@@ -65,6 +68,7 @@ async def test_a_wrong_priority_is_put_right_and_a_description_left(bare: Contro
     assert (await present(bare.kube))["platform"] == {"priority": 200, "description": "ours"}
 
 
+@pytest.mark.daemons
 async def test_without_the_definition_it_waits_and_is_no_problem(bare: ControlPlane) -> None:
     work = tiers(bare.kube)
     running = asyncio.create_task(work.run())

@@ -220,6 +220,7 @@ def pool(name: str, cidr: str) -> dict[str, Any]:
     }  # fmt: skip
 
 
+@pytest.mark.daemons
 async def test_what_has_not_been_heard_of_is_looked_up(bare: ControlPlane) -> None:
     await bare.bootstrap()
     await bare.kube.create("/apis/crd.antrea.io/v1beta1/externalippools", pool("ex1", "10.30.0.0/24"))

@@ -72,6 +72,7 @@ def under_way(document: dict[str, Any]) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(("name", "case"), cases(*ASKING))
+@pytest.mark.daemons
 async def test_the_answer_is_the_recorded_one_with_the_cluster_asked(
     plane: ControlPlane, name: str, case: Case
 ) -> None:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from client.resources import TIERS
 from lab import apply
 from lab.bootstrap import MANIFESTS
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
+
+pytestmark = pytest.mark.daemons
 
 
 async def test_custom_resources_may_come_after_the_controller(bare: ControlPlane) -> None:

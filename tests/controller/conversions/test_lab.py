@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.controller.admission import end_to_end
 from tests.openapi.recorded import Api
+
+pytestmark = pytest.mark.daemons
 
 SEEDS = Path(__file__).parents[2] / "data" / "seeds"
 POOLS = "/apis/crd.antrea.io/{}/externalippools/one-address"

@@ -17,7 +17,7 @@ from client.resources import EGRESSES, EXTERNAL_IP_POOLS, SERVICES
 from tests.controller.externalips.cluster import Cluster, assigning
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
 RANGES = {
     "p": [{"start": "1.0.0.1", "end": "1.0.0.3"}, {"cidr": "1.0.1.0/30"}],

@@ -12,7 +12,7 @@ from client.rest import MERGE_PATCH, RestClient
 from tests.controller.externalips.cluster import ALLOCATED, FULL, Cluster, assigning, refused
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
 TEN = "10.10.0.11-10.10.0.20"
 

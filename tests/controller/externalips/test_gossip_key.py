@@ -48,6 +48,7 @@ async def content(plane: ControlPlane) -> bytes:
     return base64.b64decode(document["data"]["keys"])
 
 
+@pytest.mark.daemons
 async def test_it_is_made_and_put_back_as_it_was(plane: ControlPlane) -> None:
     async with looked_after(plane):
         made = await content(plane)
@@ -64,6 +65,7 @@ async def test_it_is_made_and_put_back_as_it_was(plane: ControlPlane) -> None:
         assert len(base64.b64decode((await content(plane)).split()[0])) in (16, 32)
 
 
+@pytest.mark.daemons
 async def test_what_cannot_be_read_is_left_as_it_is(
     plane: ControlPlane, caplog: pytest.LogCaptureFixture
 ) -> None:

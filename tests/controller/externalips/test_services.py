@@ -9,7 +9,7 @@ import pytest
 from client.resources import EXTERNAL_IP_POOLS, SERVICES
 from tests.controller.externalips.cluster import FULL, Cluster, assigning, refused
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
 TWO = "1.2.3.4-1.2.3.5"
 

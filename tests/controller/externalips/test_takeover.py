@@ -21,7 +21,7 @@ from tests.controller.externalips.cluster import Cluster, assigning
 from tests.support.patience import stretched
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
 TEN = "10.10.0.11-10.10.0.20"
 

@@ -63,6 +63,7 @@ async def has_entities(plane: ControlPlane, node: str, expected: dict[str, Any])
     await eventually(so, f"{node} has {expected}", ignoring=API_ERRORS)
 
 
+@pytest.mark.daemons
 async def test_the_entity_follows_its_node(plane: ControlPlane) -> None:
     path = EXTERNAL_NODES.path("vm", "default")
     await register(plane, "vm", ips=["192.0.2.1"])
@@ -78,6 +79,7 @@ async def test_the_entity_follows_its_node(plane: ControlPlane) -> None:
     await has_entities(plane, "vm", {})
 
 
+@pytest.mark.daemons
 async def test_a_machine_that_appears_twice_keeps_its_policies(plane: ControlPlane) -> None:
     await register(plane, "one", ips=["2001:db8::1"])
     await says(plane, "one", "EntityCreated")
@@ -89,6 +91,7 @@ async def test_a_machine_that_appears_twice_keeps_its_policies(plane: ControlPla
     await says(plane, "one", "EntityCreated")
 
 
+@pytest.mark.daemons
 async def test_the_address_of_a_pod(plane: ControlPlane) -> None:
     await register(plane, "inside", ips=["10.10.1.5"])
     await says(plane, "inside", "EntityCreated")
@@ -100,6 +103,7 @@ async def test_the_address_of_a_pod(plane: ControlPlane) -> None:
     await says(plane, "inside", "EntityCreated")
 
 
+@pytest.mark.daemons
 async def test_where_there_can_be_no_entity(plane: ControlPlane) -> None:
     await register(plane, "bare", name="eth0")
     message = await says(plane, "bare", "NoAddress")
@@ -125,6 +129,7 @@ async def test_where_there_can_be_no_entity(plane: ControlPlane) -> None:
         ("ExternalEntity", {"ports": [{"protocol": "ICMP"}]}, 'Unsupported value: "ICMP"'),
     ],
 )
+@pytest.mark.daemons
 async def test_refusals(plane: ControlPlane, kind: str, spec: dict[str, Any], message: str) -> None:
     with pytest.raises(ApiError, match=message):
         await create(plane, kind, "refused", spec)

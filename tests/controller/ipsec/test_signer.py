@@ -32,7 +32,7 @@ from tests.controller.control_plane import ControlPlane
 from tests.kubernetes.cluster import running
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
 NAMESPACE = "kube-system"
 

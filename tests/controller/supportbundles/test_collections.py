@@ -26,7 +26,7 @@ from controller.supportbundles.collections import Collections
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
 CRD = "crd.antrea.io/v1alpha1"
 

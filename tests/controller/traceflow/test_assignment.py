@@ -20,7 +20,7 @@ from controller.traceflow import assignment
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 DELIVERED = {
     "node": "node-1",
     "role": "Sender",

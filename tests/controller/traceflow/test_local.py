@@ -15,7 +15,7 @@ from client.resources import LOCAL_TRACEFLOWS, TRACEFLOWS
 from tests.controller.control_plane import ControlPlane, watching
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 Document = dict[str, Any]
 SPEC = {"source": {"pod": "client"}, "destination": {"ip": "10.0.0.9"}, "timeout": 300}
 FOREIGN = {"namespace": "bank", "pod": "vault"}

@@ -101,6 +101,7 @@ def account_token(api: LabApi, namespace: str, name: str = "default") -> str:
     return str(answer.json["status"]["token"])
 
 
+@pytest.mark.daemons
 def test_service_account_tokens(api: LabApi) -> None:
     path = api.namespace("tokens")
     token = account_token(api, "tokens")
@@ -136,6 +137,7 @@ def test_service_account_tokens(api: LabApi) -> None:
 
 
 @pytest.mark.parametrize("token", ["nonsense", "a.b.c", "e30.e30.e30", "é"])
+@pytest.mark.daemons
 def test_bad_tokens(api: LabApi, token: str) -> None:
     sent = token.encode().decode("latin-1")
     answer = api.get("/api/v1/pods", token=sent)
@@ -147,12 +149,14 @@ def test_bad_tokens(api: LabApi, token: str) -> None:
     assert status["error"]
 
 
+@pytest.mark.daemons
 def test_a_forged_token(api: LabApi) -> None:
     head, body, signature = account_token(api, "default").split(".")
     forged = base64.urlsafe_b64encode(base64.urlsafe_b64decode(body + "===").replace(b"default", b"kube-sys"))
     assert api.get("/api/v1/pods", token=f"{head}.{forged.decode().rstrip('=')}.{signature}").status == 401
 
 
+@pytest.mark.daemons
 def test_anonymous_users_see_little(api: LabApi) -> None:
     assert api.get("/version", token="").status == 200
     assert api.get("/readyz", token="").status == 200
@@ -160,6 +164,7 @@ def test_anonymous_users_see_little(api: LabApi) -> None:
     assert api.get("/apis", token="").status == 403
 
 
+@pytest.mark.daemons
 def test_client_certificates(api: LabApi) -> None:
     path = api.state / "bob.kubeconfig"
     credentials.write_user(api.state, api.url, path, "bob", ["builders"])
@@ -184,12 +189,14 @@ def _post_with(api: LabApi, context: ssl.SSLContext, path: str, body: Any) -> An
     return json.loads(connection.getresponse().read())
 
 
+@pytest.mark.daemons
 def test_kubeconfigs_are_private(api: LabApi) -> None:
     assert (api.state / "kubeconfig").stat().st_mode & 0o777 == 0o600
     for name in ("ca.key", "sa.key", "admin.token", "serving.key", "front-proxy-client.key"):
         assert (api.state / "pki" / name).stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.daemons
 def test_a_service_account_kubeconfig(api: LabApi) -> None:
     account = wait_until(
         lambda: api.get("/api/v1/namespaces/default/serviceaccounts/default").json.get("metadata")
@@ -208,6 +215,7 @@ def review(api: LabApi, user: str, groups: tuple[str, ...] = (), **attributes: s
     return bool(answer.json["status"]["allowed"])
 
 
+@pytest.mark.daemons
 def test_access_reviews(api: LabApi) -> None:
     assert review(api, "x", ("system:masters",), verb="delete", resource="nodes")
     assert not review(api, "x", verb="delete", resource="nodes")
@@ -218,6 +226,7 @@ def test_access_reviews(api: LabApi) -> None:
     assert empty.status == 422
 
 
+@pytest.mark.daemons
 def test_aggregated_roles(api: LabApi) -> None:
     """edit includes view, admin includes edit; a role with the label joins at once."""
     rules = {name: api.get(f"{RBAC}/clusterroles/{name}").json["rules"] for name in ("view", "edit", "admin")}
@@ -231,6 +240,7 @@ def test_aggregated_roles(api: LabApi) -> None:
     wait_until(lambda: extra not in api.get(f"{RBAC}/clusterroles/admin").json["rules"])
 
 
+@pytest.mark.daemons
 def test_impersonation(api: LabApi) -> None:
     path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
     answer = api.post(path, {}, headers={"Impersonate-User": "eve", "Impersonate-Group": "g"})
@@ -240,6 +250,7 @@ def test_impersonation(api: LabApi) -> None:
     assert (refused.status, refused.json["reason"]) == (403, "Forbidden")
 
 
+@pytest.mark.daemons
 def test_nobody_grants_what_they_have_not(api: LabApi) -> None:
     api.namespace("granting")
     token = account_token(api, "granting")

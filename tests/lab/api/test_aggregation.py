@@ -19,6 +19,8 @@ from lab.api.pki import Authority
 from tests.lab.api.process import LabApi
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.daemons
+
 SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 RESOURCES = {
     "kind": "APIResourceList",

@@ -164,6 +164,7 @@ def path_of(kind: Kind, namespace: str) -> str:
     return f"{prefix}/namespaces/{namespace}/{kind.plural}" if kind.namespaced else f"{prefix}/{kind.plural}"
 
 
+@pytest.mark.daemons
 def test_the_whole_road(own_api: LabApi) -> None:
     """Written, changed, shown and deleted over HTTP, with every controller looking on: no internal errors."""
     api = own_api

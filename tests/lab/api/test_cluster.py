@@ -13,6 +13,8 @@ from tests.lab.api.conftest import node
 from tests.lab.api.process import LabApi
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.daemons
+
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
 
 

@@ -14,6 +14,8 @@ from tests.lab.api.test_custom_resources import DEFINITIONS, definition, establi
 from tests.lab.api.webhook import Review, WebhookServer
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.daemons
+
 OLD = "/apis/example.com/v1alpha2/pools"
 NEW = "/apis/example.com/v1/pools"
 SUBNET = {"type": "object", "properties": {"gateway": {"type": "string"}}}

@@ -62,6 +62,7 @@ def antrea(api: LabApi) -> LabApi:
     return api
 
 
+@pytest.mark.daemons
 def test_columns_of_controller_info(antrea: LabApi) -> None:
     path = "/apis/crd.antrea.io/v1beta1/antreacontrollerinfos"
     body = {
@@ -93,6 +94,7 @@ def test_columns_of_controller_info(antrea: LabApi) -> None:
 # --- life of a definition ---
 
 
+@pytest.mark.daemons
 def test_a_definition_lives_and_ends_with_its_objects(api: LabApi) -> None:
     schema = {
         "type": "object",
@@ -115,6 +117,7 @@ def test_a_definition_lives_and_ends_with_its_objects(api: LabApi) -> None:
     assert api.get(path).status == 404
 
 
+@pytest.mark.daemons
 def test_status_is_a_subresource_where_it_is_declared(api: LabApi) -> None:
     parts = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     schema = {"type": "object", "properties": {"spec": parts, "status": parts}}
@@ -128,6 +131,7 @@ def test_status_is_a_subresource_where_it_is_declared(api: LabApi) -> None:
     assert api.merge(f"{path}/s", {"spec": {"a": 2}}).json["metadata"]["generation"] == 2
 
 
+@pytest.mark.daemons
 def test_updates_of_custom_resources_name_their_version(api: LabApi) -> None:
     establish(api, definition("Strict", {"type": "object", "x-kubernetes-preserve-unknown-fields": True}))
     path = "/apis/example.com/v1/namespaces/default/stricts"
@@ -149,6 +153,7 @@ def test_updates_of_custom_resources_name_their_version(api: LabApi) -> None:
     )
 
 
+@pytest.mark.daemons
 def test_two_versions_share_their_objects(api: LabApi) -> None:
     body = definition("Twin", {"type": "object", "x-kubernetes-preserve-unknown-fields": True})
     body["spec"]["versions"].append({**body["spec"]["versions"][0], "name": "v1beta1", "storage": False})
@@ -158,6 +163,7 @@ def test_two_versions_share_their_objects(api: LabApi) -> None:
     assert (seen["apiVersion"], seen["a"]) == ("example.com/v1", 1)
 
 
+@pytest.mark.daemons
 def test_a_name_that_is_taken(api: LabApi) -> None:
     first = definition("Taken", {"type": "object"})
     establish(api, first)
@@ -185,6 +191,7 @@ def test_a_name_that_is_taken(api: LabApi) -> None:
         ({"names": {"plural": "wrong", "kind": "Bads"}}, 'must be spec.names.plural+"."+spec.group'),
     ],
 )
+@pytest.mark.daemons
 def test_bad_definitions(api: LabApi, change: dict[str, Any], message: str) -> None:
     body = definition("Bad", {"type": "object"})
     body["spec"] |= change

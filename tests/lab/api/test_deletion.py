@@ -9,6 +9,8 @@ import pytest
 from tests.lab.api.process import LabApi
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.daemons
+
 HOLD = "example.com/hold"
 
 

@@ -17,7 +17,7 @@ from tests.lab.api.process import LabApi
 from tests.support.patience import stretched
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.skipif(
+pytestmark = [pytest.mark.daemons, pytest.mark.skipif(]
     shutil.which("kubectl") is None,
     reason="there is no kubectl on this machine: these tests drive the real one",
 )

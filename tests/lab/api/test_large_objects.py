@@ -13,6 +13,8 @@ import pytest
 from tests.lab.api.process import Answer, LabApi
 from tests.support.patience import stretched
 
+pytestmark = pytest.mark.daemons
+
 COUNT = 30_000
 APPLY = "application/apply-patch+yaml"
 

@@ -283,6 +283,7 @@ def test_wrong_types_are_not_decoded(spec: dict[str, Any], sentence: str) -> Non
     assert str(raised.value) == sentence
 
 
+@pytest.mark.daemons
 def test_the_answer_names_every_wrong_field(api: LabApi) -> None:
     spec = ingress(ports=[{"port": 0}], **{"from": [{}]})
     answer = api.post(PATH, {"metadata": {"name": "bad"}, "spec": spec})
@@ -325,6 +326,7 @@ def test_the_answer_names_every_wrong_field(api: LabApi) -> None:
         ("Ignore", 201, ""),
     ],
 )
+@pytest.mark.daemons
 def test_unknown_fields(api: LabApi, wish: str, status: int, text: str) -> None:
     name = f"unknown-{wish.lower()}"
     body = {"metadata": {"name": name}, "spec": {"podSelector": {}, "ingress": [{"bogus": 1}]}}
@@ -340,6 +342,7 @@ def test_unknown_fields(api: LabApi, wish: str, status: int, text: str) -> None:
         assert answer.json["spec"]["ingress"] == [{}]
 
 
+@pytest.mark.daemons
 def test_an_ambiguous_cidr_is_warned_of(api: LabApi) -> None:
     body = {"metadata": {"name": "ambiguous"}, "spec": ingress(**{"from": [block("10.1.2.3/8")]})}
     answer = api.post(PATH, body)

@@ -9,6 +9,8 @@ import pytest
 
 from tests.lab.api.process import LabApi
 
+pytestmark = pytest.mark.daemons
+
 POLICIES = "/apis/networking.k8s.io/v1/namespaces/{}/networkpolicies"
 
 

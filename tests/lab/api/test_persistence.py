@@ -28,6 +28,7 @@ def policy(name: str) -> dict[str, Any]:
     return {"metadata": {"name": name}, "spec": {"podSelector": {}}}
 
 
+@pytest.mark.daemons
 def test_everything_survives_sigkill(own_api: LabApi) -> None:
     api = own_api
     made = [api.create(POLICIES, policy(f"p{i}")) for i in range(5)]
@@ -77,6 +78,7 @@ def test_everything_survives_sigkill(own_api: LabApi) -> None:
     assert api.put(f"{POLICIES}/p2", {**made[2], "spec": {"podSelector": {}}}).status == 200
 
 
+@pytest.mark.daemons
 def test_what_was_answered_is_never_lost(own_api: LabApi) -> None:
     """Killed in the middle of writes, again and again: every acknowledged object is there afterwards."""
     api = own_api
@@ -110,6 +112,7 @@ def file_limit(api: LabApi, size: int) -> None:
     resource.prlimit(api.process.pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
 
 
+@pytest.mark.daemons
 def test_a_change_that_the_disk_does_not_take_is_refused_and_nothing_is_lost(own_api: LabApi) -> None:
     api = own_api
     api.create(POLICIES, policy("before"))
@@ -151,6 +154,7 @@ def test_a_change_that_the_disk_does_not_take_is_refused_and_nothing_is_lost(own
     assert present == {"before", *made, "after"}
 
 
+@pytest.mark.daemons
 def test_controllers_try_again_once_the_disk_has_room(own_api: LabApi) -> None:
     api = own_api
     (journal,) = (api.state / "objects").glob("journal-*")
@@ -207,6 +211,7 @@ def test_on_a_disk_that_is_really_full(tmp_path: pathlib.Path) -> None:
     assert done.stdout.startswith("kept ")
 
 
+@pytest.mark.daemons
 def test_sigterm_ends_it_within_five_seconds_and_streams_cleanly(own_api: LabApi) -> None:
     api = own_api
     events = api.events("/api/v1/namespaces?watch=1", 100)
@@ -215,6 +220,7 @@ def test_sigterm_ends_it_within_five_seconds_and_streams_cleanly(own_api: LabApi
     assert "Traceback" not in (api.state / "log").read_text()
 
 
+@pytest.mark.daemons
 def test_manifests_are_loaded_once_and_saved_at_the_end(tmp_path: pathlib.Path) -> None:
     source, target = tmp_path / "in", tmp_path / "out"
     source.mkdir()
@@ -285,6 +291,7 @@ def test_a_bad_command_line_is_refused_with_a_sentence(
     assert "Traceback" not in result.stderr
 
 
+@pytest.mark.daemons
 def test_an_inherited_socket(tmp_path: pathlib.Path) -> None:
     """The supervisor's socket outlives the process: connections wait while it is restarted."""
     listening = socket.create_server(("127.0.0.1", 0))

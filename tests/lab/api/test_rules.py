@@ -108,6 +108,7 @@ GIVEN: list[tuple[dict[str, Any], list[str]]] = [
 
 
 @pytest.mark.parametrize(("spec", "refused"), GIVEN)
+@pytest.mark.daemons
 def test_rules_speak_as_kube_apiserver_does(
     captures: LabApi, spec: dict[str, Any], refused: list[str]
 ) -> None:
@@ -121,6 +122,7 @@ def test_rules_speak_as_kube_apiserver_does(
     assert causes == refused
 
 
+@pytest.mark.daemons
 def test_rules_about_the_old_value(captures: LabApi) -> None:
     spec = {"source": {"pod": {}}, "number": 1, "gateway": "10.0.0.1", "bridges": [{"bridgeName": "a"}]}
     captures.create(PATH, {"metadata": {"name": "st"}, "spec": spec})
@@ -214,6 +216,7 @@ def test_items_of_keyed_lists_have_an_old_value_and_others_have_none() -> None:
         ({"type": "string", rules.KEY: [{"rule": "true", "reason": "Odd"}]}, 'Unsupported value: "Odd"'),
     ],
 )
+@pytest.mark.daemons
 def test_definitions_with_what_cannot_be_read_are_refused(
     api: LabApi, part: dict[str, Any], words: str
 ) -> None:
@@ -252,6 +255,7 @@ def test_an_expensive_rule_is_refused_and_the_next_one_is_answered(rule: str) ->
     assert ENGINE.compile(["self == 1"]) == [None]
 
 
+@pytest.mark.daemons
 def test_the_api_answers_while_a_rule_runs_out_of_its_time(api: LabApi) -> None:
     numbers = {"type": "array", "items": {"type": "integer"}}
     slow = {

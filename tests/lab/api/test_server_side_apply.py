@@ -41,6 +41,7 @@ def config(api: LabApi, request: pytest.FixtureRequest) -> Applier:
     return Applier(api, f"{api.namespace(name)}/configmaps/c", "ConfigMap", "v1")
 
 
+@pytest.mark.daemons
 def test_two_appliers_share_an_object(config: Applier) -> None:
     assert config("one", data={"a": "1", "b": "1"}).status == 201
     assert config("two", data={"c": "2"}).json["data"] == {"a": "1", "b": "1", "c": "2"}
@@ -60,6 +61,7 @@ def test_two_appliers_share_an_object(config: Applier) -> None:
     }
 
 
+@pytest.mark.daemons
 def test_the_same_value_may_have_two_owners(config: Applier) -> None:
     config("one", data={"a": "1"})
     assert config("two", data={"a": "1"}).status == 200
@@ -67,6 +69,7 @@ def test_the_same_value_may_have_two_owners(config: Applier) -> None:
     assert "data" not in config("two").json
 
 
+@pytest.mark.daemons
 def test_applying_the_same_again_changes_nothing(config: Applier) -> None:
     first = config("one", data={"a": "1"}).json
     assert (
@@ -75,6 +78,7 @@ def test_applying_the_same_again_changes_nothing(config: Applier) -> None:
     )
 
 
+@pytest.mark.daemons
 def test_a_plain_write_takes_over_what_it_changes(config: Applier) -> None:
     config("one", data={"a": "1", "b": "1"}, metadata={"labels": {"l": "1"}})
     config.api.merge(f"{config.path}?fieldManager=hand", {"data": {"a": "2"}})
@@ -90,6 +94,7 @@ def test_a_plain_write_takes_over_what_it_changes(config: Applier) -> None:
     assert config.managers() == {}
 
 
+@pytest.mark.daemons
 def test_who_creates_an_object_owns_its_fields(config: Applier) -> None:
     collection = f"{config.path.rpartition('/')[0]}?fieldManager=hand"
     config.api.create(collection, {"metadata": {"name": "c"}, "data": {"a": "1"}})
@@ -99,6 +104,7 @@ def test_who_creates_an_object_owns_its_fields(config: Applier) -> None:
     assert config("one", data={"b": "2"}).json["data"] == {"a": "1", "b": "2"}
 
 
+@pytest.mark.daemons
 def test_bad_configurations(config: Applier) -> None:
     nameless = config.api.request("PATCH", config.path, config.head, media=APPLY)
     assert (nameless.status, "fieldManager" in nameless.json["message"]) == (422, True)
@@ -109,6 +115,7 @@ def test_bad_configurations(config: Applier) -> None:
     assert config("x", metadata={"resourceVersion": "1"}, data={}).status in (201, 409)
 
 
+@pytest.mark.daemons
 def test_lists_of_built_in_kinds_merge_by_their_keys(api: LabApi) -> None:
     service = Applier(api, f"{api.namespace('keyed')}/services/s", "Service", "v1")
     service("one", spec={"ports": [{"name": "a", "port": 80}]})
@@ -118,6 +125,7 @@ def test_lists_of_built_in_kinds_merge_by_their_keys(api: LabApi) -> None:
     assert [(p["port"], p["protocol"]) for p in left["spec"]["ports"]] == [(80, "TCP")]
 
 
+@pytest.mark.daemons
 def test_lists_of_custom_resources_merge_as_their_schema_says(api: LabApi) -> None:
     text = {"type": "string"}
     element = {
@@ -203,6 +211,7 @@ def same(first: Any, second: Any) -> bool:
 
 @settings(max_examples=100, deadline=None)
 @given(objects, objects)
+@pytest.mark.daemons
 def test_a_merged_configuration_is_in_the_result(live: Any, config: Any) -> None:
     merged = fieldsets.merge(SHAPE, live, config)
     wanted = set(fieldsets.leaves(fieldsets.fields_of(SHAPE, config)))
@@ -216,6 +225,7 @@ def test_a_merged_configuration_is_in_the_result(live: Any, config: Any) -> None
 
 @settings(max_examples=100, deadline=None)
 @given(objects, objects)
+@pytest.mark.daemons
 def test_taking_away_what_was_added_gives_what_was(live: Any, config: Any) -> None:
     before = set(fieldsets.leaves(fieldsets.fields_of(SHAPE, live)))
     after = fieldsets.merge(SHAPE, live, config)

@@ -9,6 +9,8 @@ import pytest
 from tests.lab.api.process import LabApi
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.daemons
+
 
 @pytest.mark.parametrize("deleted", ["secrets", "serviceaccounts"])
 def test_a_token_is_valid_until_its_secret_or_account_is_deleted(api: LabApi, deleted: str) -> None:

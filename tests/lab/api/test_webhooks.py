@@ -17,6 +17,8 @@ from tests.lab.api.test_custom_resources import definition, establish
 from tests.lab.api.webhook import WebhookServer, patched
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.daemons
+
 GROUP = "/apis/admissionregistration.k8s.io/v1"
 VALIDATING = f"{GROUP}/validatingwebhookconfigurations"
 MUTATING = f"{GROUP}/mutatingwebhookconfigurations"
