@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.cluster import controlplane, programs
+from tests.cluster import programs
 from tests.cluster.antrea import flowvisibility, standins
 from tests.cluster.cluster import Cluster, running
 from tests.cluster.machine import Machine
@@ -205,7 +205,7 @@ class Bed:
             "KUBECONFIG": str(plane.admin),
             "CONTROL_PLANE_NODE": self._cluster.nodes[0].name,
             "CONTROL_PLANE_FLAGS": json.dumps(
-                [f"--cluster-cidr={controlplane.PODS}", f"--service-cluster-ip-range={controlplane.SERVICES}"]
+                [f"--cluster-cidr={plane.pods}", f"--service-cluster-ip-range={plane.services}"]
             ),
         }
         enter = ["nsenter", "--target", str(plane.machine.pid), "--net", "--"]
