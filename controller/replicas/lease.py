@@ -48,6 +48,10 @@ class _Lease(msgspec.Struct):
     spec: _Spec = msgspec.field(default_factory=_Spec)
 
 
+class _LeaseList(msgspec.Struct):
+    items: list[_Lease]
+
+
 _decode = msgspec.json.Decoder(_Lease).decode
 
 
@@ -132,11 +136,12 @@ class Leadership:
             return
         # A renewal that was cancelled may have succeeded, and so have changed the resourceVersion.
         with suppress(*_ERRORS):
-            lease = _decode(await self._client.get(LEASES.path(self._lease, self._namespace)))
-            if lease.spec.holder_identity == self.name:
-                await self._write(
-                    msgspec.structs.replace(claim, instead=int(lease.metadata.resource_version))
-                )
+            query = {"fieldSelector": f"metadata.name={self._lease}"}  # the role allows list, but not get
+            body = await self._client.get(LEASES.path(namespace=self._namespace), query)
+            for lease in msgspec.json.decode(body, type=_LeaseList).items:
+                if lease.spec.holder_identity == self.name:
+                    version = int(lease.metadata.resource_version)
+                    await self._write(msgspec.structs.replace(claim, instead=version))
 
     async def _take_part(self) -> None:
         while True:

@@ -7,9 +7,10 @@ from collections.abc import Iterator
 import pytest
 
 from tests.cluster.cluster import Cluster, running
+from tests.support import periods
 
 
 @pytest.fixture(scope="session")
 def cluster() -> Iterator[Cluster]:
-    with running() as started:
+    with running(settings=periods.ASSIGNMENTS) as started:
         yield started

@@ -29,6 +29,7 @@ from lab import apply
 from lab.bootstrap import MANIFESTS, direct_to
 from lab.ports import reserve
 from tests.kubernetes.cluster import TOKEN_SECONDS, Cluster
+from tests.support import periods
 from tests.support.forked import LAB_API, Forked
 from tests.support.lab import command
 from tests.support.patience import stretched
@@ -136,6 +137,7 @@ class ControlPlane:
             "apiPort": self.controller_port,
             "apiAddress": "127.0.0.1",
             "runDir": str(self.run_dir),
+            **periods.CONTROLLER,
             **settings,
         }
         path.write_text(yaml.safe_dump(configuration))

@@ -23,6 +23,7 @@ from lab.ports import reserve
 from tests.docs.pages import ROOT
 from tests.kubernetes.accounts import kubernetes_api
 from tests.kubernetes.cluster import Cluster, running
+from tests.support import periods
 from tests.support.waiting import eventually
 
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/{}webhookconfigurations"
@@ -99,6 +100,7 @@ class Site:
         config = settings.read(self.kube, namespace) | {
             "webhook": {"host": "127.0.0.1", "port": port},
             "health": {"healthProbeBindAddress": f"127.0.0.1:{reserve()}"},
+            **periods.CONTROLLER,
         }
         (directory / f"{role}.yaml").write_text(yaml.safe_dump(config))
         kubeconfig = (await self.cluster.account(CONTROLLER, namespace)).rename(

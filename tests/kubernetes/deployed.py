@@ -35,6 +35,7 @@ from client.resources import (
     CONFIG_MAPS,
     CONTROLLER_INFOS,
     GATEWAYS,
+    LEASES,
     NODES,
     PODS,
     SECRETS,
@@ -42,6 +43,7 @@ from client.resources import (
     TIERS,
 )
 from client.rest import RestClient
+from runtime import yamlwriting
 from tests.docs.pages import code
 from tests.kubernetes.cluster import CONTROLLERS, Cluster
 from tests.kubernetes.external_node import Server
@@ -50,6 +52,7 @@ from tests.kubernetes.ip_pools import allocate_from_pool
 from tests.kubernetes.kubelet import Kubelet
 from tests.kubernetes.ordinary_pods import OrdinaryPods, cni
 from tests.kubernetes.packet_capture import capture
+from tests.support import periods
 from tests.support.fileserver import documented, file_server
 from tests.support.patience import stretched
 from tests.support.waiting import eventually
@@ -82,6 +85,7 @@ SETTINGS = {
         "{", "{TrafficControl: true, NodeLatencyMonitor: true, Multicluster: true, "
     ),
     "antrea-controller.conf": "multicluster: {enableStretchedNetworkPolicy: true}\n"
+    + yamlwriting.dump(periods.CONTROLLER)
     + GATES.replace("{", "{AntreaIPAM: true, ExternalNode: true, Multicluster: true, "),
 }
 
@@ -677,6 +681,15 @@ class Scenario:
 
         await self.expect(gone, "the AntreaAgentInfo of the Node is gone")
 
+    async def lease_renewed(self) -> None:
+        """Wait for the long Lease's first renewal, which uses the controller's right to patch it."""
+
+        async def is_renewed() -> bool:
+            spec = (await self.cluster.get(LEASES.path("antrea-controller", "kube-system")))["spec"]
+            return spec["renewTime"] != spec["acquireTime"]
+
+        await self.expect(is_renewed, "the Lease is renewed")
+
     def evidence(self) -> None:
         """What the audit log says of the accounts: refused requests, and everything that was asked."""
         for component in ("antrea-controller", "antrea-agent"):
@@ -720,6 +733,7 @@ async def main(directory: Path) -> dict[str, Any]:
     scenario = Scenario(directory)
     try:
         await scenario.run()
+        await scenario.lease_renewed()
         scenario.evidence()
     finally:
         try:

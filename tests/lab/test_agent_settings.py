@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from agent import config, registry
+from controller import config as controller_config
 from controller.features import FEATURES
 from lab import agentsettings, gates
 from lab.directory import LabDirectory, LabFacts
@@ -60,3 +61,22 @@ def test_each_daemon_gets_the_gates_that_it_heeds() -> None:
     assert gates.of_controller(facts).keys() == {*controllers, "AllBeta"}
     assert gates.of_agents(facts).keys() >= {*agents, "AllBeta"}
     assert "ClusterNetworkPolicy" not in gates.of_agents(facts)
+
+
+def test_controller_uses_the_settings_of_a_file_except_the_labs_own(tmp_path: Path) -> None:
+    file = tmp_path / "antrea-controller.conf"
+    file.write_text("apiPort: 9\nleaderElection: {leaseDuration: 15s}\nfeatureGates: {Egress: false}")
+    given = agentsettings.read_controller(file)
+    directory, facts = LabDirectory("lab", tmp_path), LabFacts("lab", "t", controller_settings=given)
+    directory.create(facts)
+    found = controller_config.load(plan.controller(directory, directory.facts()).argv[-1], FEATURES)
+    assert (found.config.leader_election.lease_seconds, found.config.api_port) == (15, facts.controller_port)
+    assert not found.gates.enabled("Egress")
+    assert agentsettings.overridden_keys(plan.own_controller_settings(directory, facts), given) == ["apiPort"]
+
+
+def test_misspelled_controller_key_is_rejected(tmp_path: Path) -> None:
+    file = tmp_path / "antrea-controller.conf"
+    file.write_text("leaderElection: {leaseDurations: 15s}")
+    with pytest.raises(LabError, match=r"did you mean leaderElection\.leaseDuration"):
+        agentsettings.read_controller(file)

@@ -31,6 +31,7 @@ from multicluster.leader.role import run_leader
 from multicluster.member.role import run_member
 from multicluster.store import Document, decode, delete_if_present
 from tests.lab.api.process import ROOT, LabApi
+from tests.support import periods
 from tests.support.patience import stretched
 
 NUMBERS = {
@@ -148,7 +149,8 @@ class Cluster:
         """Run the controller as a process, in place of `start`."""
         file = self.api.state / "controller.yaml"
         listeners = {"webhook": {"host": "127.0.0.1", "port": 0}, "health": {"healthProbeBindAddress": "0"}}
-        file.write_text(json.dumps({"serviceCIDR": self.config.service_cidr, **listeners, **settings}))
+        defaults = {"serviceCIDR": self.config.service_cidr, **listeners, **periods.CONTROLLER}
+        file.write_text(json.dumps(defaults | settings))
         program = "from multicluster.commands import controller; controller()"
         arguments = [
             "member" if self.number else "leader",

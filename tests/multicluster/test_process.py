@@ -15,6 +15,7 @@ from multicluster import config
 from multicluster.member.discovery import discover_service_cidr
 from runtime.errors import ConfigurationError
 from tests.multicluster.clusters import ClusterSet, reserved_port
+from tests.support import periods
 
 
 @pytest.mark.parametrize(
@@ -45,6 +46,8 @@ async def test_the_process_serves_its_endpoints_and_takes_the_lease(clusters: Cl
             await leader.expect_condition(CLUSTER_SETS, "set", "Ready True")
             await leader.expect(CONFIG_MAPS, "antrea-mc-ca", "kind", "ConfigMap")
             assert await leader.get(LEASES, "antrea-mc-controller", "spec", "holderIdentity")
+            seconds = await leader.get(LEASES, "antrea-mc-controller", "spec", "leaseDurationSeconds")
+            assert seconds == periods.LEASE_SECONDS
             assert await (await http.get(f"http://{health}/readyz")).text() == "ok"
             assert 'name="mc-members"' in await (await http.get(f"http://{metrics}/metrics")).text()
     assert process.returncode == 0

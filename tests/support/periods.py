@@ -13,6 +13,7 @@ from pathlib import Path
 
 from lab import agentsettings
 from runtime import yamlwriting
+from runtime.periods import LEASE, PERIODS
 
 LEASE_SECONDS = 60
 FAILURE_SECONDS = 30
@@ -23,6 +24,8 @@ AGENT = {
     "memberlist": {"gossipFailureTimeout": f"{FAILURE_SECONDS}s"},
     "multicluster": {"gatewayFailureTimeout": f"{FAILURE_SECONDS}s"},
 }
+# For `antctl install --set`.
+ASSIGNMENTS = [f"{key}={LEASE_SECONDS if key == LEASE.key else FAILURE_SECONDS}s" for key in PERIODS]
 
 
 @contextmanager

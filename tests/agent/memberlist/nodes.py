@@ -11,6 +11,7 @@ from pathlib import Path
 
 from agent.features.egress.memberlist.client import Memberlist
 from agent.net.model import IPAddress
+from tests.support.periods import FAILURE_SECONDS
 from tests.support.waiting import eventually
 
 KEY = bytes(range(32))
@@ -23,17 +24,20 @@ def address(name: str) -> IPAddress:
 class Nodes:
     """``port``: of all of them. Those in ``others`` are known to exist and are run by somebody else."""
 
-    def __init__(self, *others: str, memory: Path | None = None) -> None:
+    def __init__(
+        self, *others: str, memory: Path | None = None, failure_timeout: float = FAILURE_SECONDS
+    ) -> None:
         self.port = random.randint(20000, 30000)
         self.running: dict[str, tuple[Memberlist, asyncio.Task[None]]] = {}
         self._others = others
         self._memory = memory
+        self._failure_timeout = failure_timeout
 
     def start(self, *names: str, key: bytes | None = KEY, verify: tuple[bool, bool] = (True, True)) -> None:
         everybody = {*self._others, *self.running, *names}
         for name in names:
             memory = self._memory / name if self._memory is not None else None
-            member = Memberlist(name, address(name), self.port, *verify, memory)
+            member = Memberlist(name, address(name), self.port, *verify, memory, self._failure_timeout)
             member.set_key(key)
             self.running[name] = member, asyncio.create_task(member.run())
         for name, (member, _) in self.running.items():
@@ -61,9 +65,11 @@ class Nodes:
 
 
 @asynccontextmanager
-async def nodes(*others: str, memory: Path | None = None) -> AsyncIterator[Nodes]:
+async def nodes(
+    *others: str, memory: Path | None = None, failure_timeout: float = FAILURE_SECONDS
+) -> AsyncIterator[Nodes]:
     """``memory``: the directory in which they remember one another."""
-    found = Nodes(*others, memory=memory)
+    found = Nodes(*others, memory=memory, failure_timeout=failure_timeout)
     try:
         yield found
     finally:

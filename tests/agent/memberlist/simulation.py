@@ -52,14 +52,15 @@ class Network:
         self._count += 1
         heapq.heappush(self._events, (when, self._count, what))
 
-    def start(self, *names: str, subnet: int = 0) -> None:
+    def start(self, *names: str, subnet: int = 0, timeout: float = timing.DEAD) -> None:
         """Nodes that know of one another as the Kubernetes API tells it."""
+        periods = timing.Periods.for_timeout(timeout)
         for name in names:
             number = int(name.rsplit("-", 1)[1])
             endpoint = (f"10.{subnet}.{number // 250}.{number % 250 + 1}", 10351)
             choice = random.Random(self.random.random())
             before = self.nodes[name].alive if name in self.nodes else ()
-            gossip = Gossip(name, endpoint, _EPOCH + int(self.now), self.now, choice, before)
+            gossip = Gossip(name, endpoint, _EPOCH + int(self.now), self.now, choice, before, periods)
             self.nodes[name] = Node(gossip, endpoint)
         everybody = {name: node.endpoint for name, node in self.nodes.items()}
         for name, node in self.nodes.items():

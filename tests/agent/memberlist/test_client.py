@@ -23,8 +23,9 @@ def dropped(reason: str) -> float:
     return DROPPED.labels(reason)._value.get()
 
 
-async def test_nodes_come_are_killed_and_leave(short_absence: None) -> None:
-    async with nodes() as ours:
+@pytest.mark.failover
+async def test_members_that_are_killed_or_leave_are_removed(short_absence: None) -> None:
+    async with nodes(failure_timeout=timing.DEAD) as ours:
         ours.start(*(f"node-{number}" for number in range(1, 6)))
         await ours.agree()
         changes: list[frozenset[str]] = []
@@ -66,9 +67,10 @@ async def test_without_a_key_nobody_is_alive(short_absence: None) -> None:
         await ours.agree()
 
 
-async def test_a_new_key_parts_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.failover
+async def test_key_rotation_loses_no_member(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sealing, "HANDOVER", 0.5)
-    async with nodes() as ours:
+    async with nodes(failure_timeout=timing.DEAD) as ours:
         ours.start("node-1", "node-2", "node-3")
         await ours.agree()
         changes: list[frozenset[str]] = []
@@ -123,9 +125,10 @@ async def test_idle_connections_are_limited_and_closed_after_2_seconds() -> None
             idle_writer.close()
 
 
-async def test_agents_that_are_restarted_together_have_each_other_from_the_start(tmp_path: Path) -> None:
+@pytest.mark.failover
+async def test_agents_that_restart_together_remember_all_members(tmp_path: Path) -> None:
     names = ("node-1", "node-2", "node-3")
-    async with nodes(*names, memory=tmp_path) as ours:
+    async with nodes(*names, memory=tmp_path, failure_timeout=timing.DEAD) as ours:
         ours.start(*names)
         await ours.agree()
         changes: list[frozenset[str]] = []
@@ -162,9 +165,10 @@ async def test_a_port_that_is_taken_is_an_error() -> None:
             await task
 
 
-async def test_a_loop_that_is_held_up_loses_nobody() -> None:
+@pytest.mark.failover
+async def test_stalled_event_loop_loses_no_member() -> None:
     """All nodes share it; so each of them has to see that it was held up itself."""
-    async with nodes() as ours:
+    async with nodes(failure_timeout=timing.DEAD) as ours:
         ours.start("node-1", "node-2", "node-3")
         await ours.agree()
         changes: list[str] = []

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from agent.features.egress.memberlist import timing
 from tests.agent.memberlist.nodes import KEY, Nodes, address, nodes
 from tests.kubernetes import binaries, clients
 from tests.support.waiting import eventually
@@ -88,8 +89,11 @@ async def upstream(ours: Nodes, name: str, *options: str, key: bytes | None = KE
         await member.kill()
 
 
-async def test_it_joins_sees_ours_come_and_go_and_is_missed_when_it_is_killed(short_absence: None) -> None:
-    async with nodes("node-9") as ours:
+@pytest.mark.failover
+async def test_upstream_member_sees_joins_and_failures_and_is_removed_when_killed(
+    short_absence: None,
+) -> None:
+    async with nodes("node-9", failure_timeout=timing.DEAD) as ours:
         ours.start("node-1", "node-2")
         await ours.agree()
         async with upstream(ours, "node-9") as theirs:
@@ -120,8 +124,9 @@ async def test_ours_find_it_without_being_asked_and_hear_it_leave() -> None:
             await ours.agree("node-1", "node-2")
 
 
-async def test_nobody_is_taken_for_dead_as_long_as_upstream_needs_to_notice() -> None:
-    async with nodes("node-8", "node-9") as ours:
+@pytest.mark.failover
+async def test_healthy_mixed_cluster_loses_no_member_within_upstreams_timeout() -> None:
+    async with nodes("node-8", "node-9", failure_timeout=timing.DEAD) as ours:
         ours.start("node-1", "node-2")
         async with upstream(ours, "node-8") as one, upstream(ours, "node-9") as other:
             await ours.agree("node-1", "node-2", "node-8", "node-9")

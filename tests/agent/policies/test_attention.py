@@ -58,3 +58,10 @@ async def test_heartbeat_factor_multiplies_timeout() -> None:
     with takes(5 + heartbeat.GRACE), pytest.raises(Silent, match="for 5 s"):
         async with HeartbeatMonitor().monitor(stream(), lambda: True, factor=10) as chunks:
             await anext(aiter(chunks))
+
+
+@pytest.mark.parametrize(("synced", "factor", "timeout"), [(True, 1, 4), (False, 1, 4), (True, 10, 5)])
+async def test_configured_timeout_replaces_only_shorter_ones(synced: bool, factor: int, timeout: int) -> None:
+    with takes(timeout + heartbeat.GRACE), pytest.raises(Silent):
+        async with HeartbeatMonitor(min_timeout=4).monitor(stream(), lambda: synced, factor) as chunks:
+            await anext(aiter(chunks))

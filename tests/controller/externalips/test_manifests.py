@@ -6,15 +6,13 @@ import re
 from pathlib import Path
 
 import yaml
+from prometheus_client.parser import text_string_to_metric_families
 
-from client.resources import SECRETS
+from client.resources import CONTROLLER_INFOS, SECRETS
 from lab import apply
 from tests.controller.admission.end_to_end import installed, start
 from tests.controller.externalips.cluster import Cluster, refused
 from tests.support.waiting import API_ERRORS, eventually
-
-# On a busy machine, a write can time out or outlast the Lease. The controller then retries it.
-TIMEOUTS = ("no answer in time", "this replica does not lead for certain")
 
 # The Egresses name a pool that comes last.
 OF_VERSION_1 = """
@@ -80,7 +78,7 @@ spec: {type: LoadBalancer, selector: {app: yelb-ui}, ports: [{port: 80}]}
 """
 
 
-async def test_manifests_of_both_versions(tmp_path: Path) -> None:
+async def test_manifests_of_both_api_versions_get_addresses_without_a_failed_write(tmp_path: Path) -> None:
     async with installed(tmp_path) as plane:
         await start(plane)
         cluster = Cluster(plane)
@@ -107,6 +105,15 @@ async def test_manifests_of_both_versions(tmp_path: Path) -> None:
 
         path = SECRETS.path("antrea-memberlist-keys", "kube-system")
         await eventually(lambda: plane.json(path), "agents have a key", ignoring=API_ERRORS)
-        failures = re.findall("Cannot write .*", plane.log("controller"))
-        rejected = [line for line in failures if not line.endswith(TIMEOUTS)]
-        assert not rejected, "\n".join(rejected)
+        info = CONTROLLER_INFOS.path("antrea-controller")
+        await eventually(lambda: plane.json(info), "the controller has reported itself", ignoring=API_ERRORS)
+        metrics = (await plane.direct.get("/metrics", accept="*/*")).decode()
+        errors = {
+            sample.labels["name"]: sample.value
+            for family in text_string_to_metric_families(metrics)
+            for sample in family.samples
+            if sample.name == "antrea_reconcile_errors_total"
+        }
+        assert errors["gossip-key"] == errors["ip-pool-status"] == 0
+        # For address writes, the metric also counts harmless conflicts. Only the log distinguishes them.
+        assert re.findall("Cannot write .*", plane.log("controller")) == []

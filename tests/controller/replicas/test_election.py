@@ -207,10 +207,10 @@ class World:
 
 
 class Candidate:
-    def __init__(self, world: World, name: str) -> None:
+    def __init__(self, world: World, name: str, lease_seconds: int = SECONDS) -> None:
         self.world = world
         self.offset = world.chance.uniform(-1e6, 1e6)
-        self.election = Election(name, spread=world.chance.uniform(0, SPREAD))
+        self.election = Election(name, spread=world.chance.uniform(0, SPREAD), lease_seconds=lease_seconds)
         self.alive = True
         self.awake = 0.0  # the process is stopped until then
         self._told = 0.0
@@ -310,3 +310,27 @@ def test_the_lease_is_longer_in_a_large_cluster(nodes: int, seconds: int) -> Non
     assert claim.seconds == seconds
     election.won(claim, 1, 0, 0)
     assert election.left(0.8 * seconds) > 0
+
+
+@pytest.mark.parametrize(("nodes", "configured", "seconds"), [(0, 10, 10), (5000, 10, 15), (5000, 60, 60)])
+def test_configured_duration_is_the_minimum_of_the_lease(nodes: int, configured: int, seconds: int) -> None:
+    election = Election("a_1", lease_seconds=configured)
+    election.cluster_size = nodes
+    election.heard(0, "", 0, 0, now=0)
+    assert election.claim(0).seconds == seconds
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_terms_do_not_overlap_when_replicas_have_different_durations(seed: int) -> None:
+    """Each leader stops renewing but keeps running. `World.run` checks that at most one replica may write."""
+    world = World(random.Random(seed), slowness=0.05, loss=0, pauses=0)
+    for number, seconds in enumerate((SECONDS, 15, LONGEST)):
+        Candidate(world, f"pod-{number}_{number}", seconds)
+    world.run(5)
+    for _ in world.candidates:
+        [leader] = [each for each in world.candidates if each.may_write]
+        while leader.writing:
+            world.run(0.05)
+        leader.writing = True  # like a request that hangs
+        world.run(world.lease.seconds + 2)
+        assert not leader.may_write

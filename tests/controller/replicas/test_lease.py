@@ -10,23 +10,28 @@ from pathlib import Path
 
 import pytest
 
+from client import kubeconfig
 from client.errors import ConnectionFailed
 from client.resources import CONFIG_MAPS, LEASES
 from client.rest import RestClient
+from controller.replicas.election import SECONDS
 from controller.replicas.leader_tasks import LeadersClient, LeaderTasks
 from controller.replicas.lease import LEASE, Leadership
 from tests.controller.control_plane import ControlPlane
+from tests.support import periods
 from tests.support.waiting import API_ERRORS, eventually
 
-NAMESPACE = "default"
+pytestmark = pytest.mark.daemons
+
+NAMESPACE = "kube-system"
 MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"generateName": "written-"}}
 
 
 class Replica:
     """``working``: whether its duty runs."""
 
-    def __init__(self, kube: RestClient, name: str) -> None:
-        self.leadership = Leadership(kube, NAMESPACE, name)
+    def __init__(self, kube: RestClient, name: str, lease_seconds: int = periods.LEASE_SECONDS) -> None:
+        self.leadership = Leadership(kube, NAMESPACE, name, lease_seconds=lease_seconds)
         self.writer = LeadersClient(kube.endpoint, name, self.leadership)
         self.working = False
         duties = LeaderTasks(self.leadership, self.writer, {"work": self._work})
@@ -61,8 +66,11 @@ async def plane(tmp_path: Path) -> AsyncIterator[ControlPlane]:
         await started.end()
 
 
-async def test_one_leads_and_writes_and_the_next_takes_over(plane: ControlPlane) -> None:
-    replicas = [Replica(plane.kube, f"replica-{number}") for number in range(3)]
+@pytest.mark.failover
+async def test_only_the_leader_writes_and_another_replica_takes_over_when_it_ends(
+    plane: ControlPlane,
+) -> None:
+    replicas = [Replica(plane.kube, f"replica-{number}", SECONDS) for number in range(3)]
     left = list(replicas)
     try:
         for orderly in (True, False):
@@ -84,8 +92,9 @@ async def test_one_leads_and_writes_and_the_next_takes_over(plane: ControlPlane)
             await one.end()
 
 
-async def test_without_the_api_nobody_writes_and_with_it_the_same_one_does(plane: ControlPlane) -> None:
-    one = Replica(plane.kube, "replica-0")
+@pytest.mark.failover
+async def test_leader_stops_writing_during_an_api_outage_and_resumes_afterwards(plane: ControlPlane) -> None:
+    one = Replica(plane.kube, "replica-0", SECONDS)
     try:
         await eventually(lambda: one.leadership.left() > 0, "it leads")
         os.kill(plane.processes["api"].pid, signal.SIGSTOP)
@@ -101,7 +110,7 @@ async def test_without_the_api_nobody_writes_and_with_it_the_same_one_does(plane
         await one.end()
 
 
-async def test_a_lease_that_somebody_deletes_is_made_again(plane: ControlPlane) -> None:
+async def test_leader_recreates_a_deleted_lease(plane: ControlPlane) -> None:
     one = Replica(plane.kube, "replica-0")
     try:
         await eventually(lambda: one.working, "it leads")
@@ -113,3 +122,50 @@ async def test_a_lease_that_somebody_deletes_is_made_again(plane: ControlPlane) 
         assert one.working, "and the work goes on"
     finally:
         await one.end()
+
+
+async def holder(plane: ControlPlane) -> str:
+    return (await plane.json(LEASES.path(LEASE, NAMESPACE)))["spec"].get("holderIdentity", "")
+
+
+@pytest.mark.parametrize("successor", ["", "replica-1_0"], ids=["renewed", "taken over"])
+async def test_release_after_an_unseen_write_frees_only_its_own_lease(
+    plane: ControlPlane, successor: str
+) -> None:
+    await plane.bootstrap()
+    async with RestClient(await kubeconfig.load(str(await plane.account("antrea-controller")))) as client:
+        one = Replica(client, "replica-0")
+        try:
+            await eventually(lambda: one.working, "it leads")
+        finally:
+            await one.end(orderly=False)
+        spec = {"holderIdentity": successor or one.leadership.name, "leaseDurationSeconds": 59}
+        await plane.kube.patch(LEASES.path(LEASE, NAMESPACE), {"spec": spec})
+        await one.leadership.release()
+    assert await holder(plane) == successor
+
+
+async def test_long_lease_survives_a_pause_and_delays_no_restart_or_handover(plane: ControlPlane) -> None:
+    before_expiry = periods.LEASE_SECONDS / 3
+    await plane.bootstrap()
+    await plane.start_controller()
+    killed = await eventually(lambda: holder(plane), timeout=before_expiry, ignoring=API_ERRORS)
+    await plane.kill("controller")
+    await plane.start_controller()
+
+    async def has_new_holder() -> bool:
+        return await holder(plane) != killed
+
+    await eventually(has_new_holder, timeout=before_expiry)
+    restarted = await holder(plane)
+    rival = Replica(plane.kube, "rival", SECONDS)
+    try:
+        await eventually(lambda: rival.leadership.holder, equals=restarted)
+        plane.signal("controller", signal.SIGSTOP)
+        await asyncio.sleep(SECONDS + 1)
+        assert await holder(plane) == restarted
+        plane.signal("controller", signal.SIGCONT)
+        plane.signal("controller", signal.SIGTERM)
+        await eventually(lambda: rival.working, "the rival leads", timeout=before_expiry)
+    finally:
+        await rival.end()
