@@ -104,8 +104,9 @@ def pytest_runtestloop(session: pytest.Session) -> None:
         kernel.build()
         for package in guest.CHECKOUT.glob("*/__init__.py"):  # the guest would compile at every start
             compileall.compile_dir(package.parent, quiet=1)
-        if release.why_not() is None:
-            release.source()
+        for commit in (release.FIRST, release.V0_2_0):
+            if release.why_not(commit) is None:
+                release.source(commit)
         with contextlib.suppress(binaries.Unavailable):
             binaries.require("kube-proxy")
             if any("containers" in item.name for item in session.items) and image.why_not() is None:

@@ -1,4 +1,4 @@
-"""From the present version back to the released one and up again, on the kernel datapath, while pods talk.
+"""From the present version back to a released one and up again, on the kernel datapath, while pods talk.
 
 An agent's Pod has Open vSwitch in it there, so an upgrade ends both. What the kernel forwards meanwhile was
 put there by the other version, and so were the marks of the connections that it tracks.
@@ -23,10 +23,10 @@ from tests.kernel.test_restarts import denied_streams, enforce_policies, start_v
 from tests.support import release
 from tests.support.lab import print_logs, running_lab
 
+RELEASES = (release.FIRST, release.V0_2_0)  # one for each Node
 pytestmark = [
     pytest.mark.kernel,
     pytest.mark.timeout(900),
-    pytest.mark.skipif(release.why_not() is not None, reason=release.why_not() or ""),
 ]
 PRESENT = Path(sys.executable).parents[1]
 PATIENCE = 8.0  # two labs share the guest's only processor
@@ -37,7 +37,8 @@ OPENING = Operation("delete", "z", "closing", CLOSING.manifest)
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with running_lab("upgrade", datapath="kernel") as made:
+    # Released agents lack the settings for long periods.
+    with running_lab("upgrade", datapath="kernel", failover=True) as made:
         yield made
 
 
@@ -61,29 +62,33 @@ def replace(lab: Lab, node: str, environment: Path) -> float:
     return starting
 
 
+@pytest.mark.skipif(any(map(release.why_not, RELEASES)), reason=release.NO_HISTORY)
 async def test_neither_an_upgrade_nor_the_way_back_breaks_a_connection(
     arena: Arena, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # An agent that starts has the processor: what waits meanwhile must fit into a socket.
     monkeypatch.setenv("ECHO_INTERVAL", str(INTERVAL))
     lab, nodes = arena.lab, arena.lab.directory.nodes()
-    released = tmp_path / "released"
-    installation = release.Installation(released)
+    installations = {
+        node: release.Installation(tmp_path / node, release.source(commit))
+        for node, commit in zip(nodes, RELEASES, strict=True)
+    }
     await enforce_policies(arena)
     denied = denied_streams(arena, nodes[0])
     try:
-        for environment in (released, PRESENT):
+        for released in (True, False):
             starting = 0.0  # tunnelled packets can be lost while ovs-vswitchd starts
             with conversations(arena) as talking:
                 for node, change in zip(nodes, (CLOSING, OPENING), strict=True):
+                    environment = tmp_path / node if released else PRESENT
                     starting += await asyncio.to_thread(replace, lab, node, environment)
                     await arena.operate(change)
                     assert await arena.disagreements([("TCP", 80)]) == []
                     pid = lab.process(f"{node}/antrea-agent")["pid"]
-                    assert installation.runs(pid) == (environment == released)
+                    assert installations[node].runs(pid) == released
                 found = await asyncio.to_thread(lambda: [(each.name, each.end()) for each in talking])
             for name, counted in found:
-                print(environment.name, name, counted, f"{starting=:.1f}")
+                print(name, counted, f"{released=} {starting=:.1f}")
                 if name.endswith("tcp"):
                     assert counted["echoed"] == counted["sent"], f"{name} broke: {counted}"
                 else:

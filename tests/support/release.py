@@ -1,4 +1,4 @@
-"""Install the released version alongside the current one.
+"""Install a released version alongside the current one.
 
 Its source is extracted from git history into a cache, and its dependencies come from this interpreter. An
 ``Installation`` is only a few small files, so each lab can have its own and swap commands while running, as
@@ -10,6 +10,7 @@ from __future__ import annotations
 import compileall
 import os
 import shlex
+import shutil
 import site
 import subprocess
 import sys
@@ -17,40 +18,39 @@ import tempfile
 import tomllib
 from pathlib import Path
 
-COMMIT = "caef2daf7c7e6925833d4181d7d1186275724f60"
-LATEST = "b467740bbf28fdd47b8543bc195c65e2e68e8d69"  # the most recent release
+FIRST = "caef2daf7c7e6925833d4181d7d1186275724f60"
+V0_1_0 = "b467740bbf28fdd47b8543bc195c65e2e68e8d69"
+V0_2_0 = "811ed81385233cc869dc64a880ecedfe1cdd632a"
+LATEST = V0_1_0  # to which the chaos run rolls back
 CHECKOUT = Path(__file__).resolve().parents[2]
-FOLDERS = (
-    "agent", "antctl", "apis", "apiserver", "client", "computation", "controller", "deploy", "lab", "openapi",
-    "runtime", "pyproject.toml",
-)  # fmt: skip
+NOT_INSTALLED = ("benchmarks", "docs", "tests", "tools")
+NO_HISTORY = "running an old release needs git and a clone with the full history"
 
 
 def _git(*arguments: str) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(["git", "-C", str(CHECKOUT), *arguments], capture_output=True, timeout=60)
 
 
-def why_not(commit: str = COMMIT) -> str | None:
+def why_not(commit: str = FIRST) -> str | None:
     """Return the reason why the release cannot be installed, or None if it can."""
-    if _source_directory(commit).exists() or _git("cat-file", "-e", f"{commit}^{{commit}}").returncode == 0:
+    if _source_directory(commit).exists():
         return None
-    return (
-        f"the released version is taken from this checkout's history, which lacks {commit[:7]}: "
-        "`git fetch --unshallow` brings it"
-    )
+    # Without .git, git would use the repository of a parent directory.
+    is_clone = shutil.which("git") and (CHECKOUT / ".git").exists()
+    return None if is_clone and _git("cat-file", "-e", f"{commit}^{{commit}}").returncode == 0 else NO_HISTORY
 
 
-def _source_directory(commit: str = COMMIT) -> Path:
+def _source_directory(commit: str = FIRST) -> Path:
     base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
     return Path(base, "antrea-py", "releases", commit[:12])
 
 
-def source(commit: str = COMMIT) -> Path:
+def source(commit: str = FIRST) -> Path:
     """Return the cached source directory of the release, extracting it if needed."""
     target = _source_directory(commit)
     if not target.exists():
         target.parent.mkdir(parents=True, exist_ok=True)
-        packed = _git("archive", commit, "--", *FOLDERS, *(() if commit == COMMIT else ("aggregator",)))
+        packed = _git("archive", commit, "--", *(f":!{folder}" for folder in NOT_INSTALLED))
         packed.check_returncode()
         made = Path(tempfile.mkdtemp(dir=target.parent))
         subprocess.run(["tar", "-x", "-C", made], input=packed.stdout, check=True)
@@ -60,13 +60,14 @@ def source(commit: str = COMMIT) -> Path:
         except OSError:  # another process extracted it first
             if not target.exists():
                 raise
+            shutil.rmtree(made)
     return target
 
 
 class Installation:
     """An environment with the released commands, which ``replace`` swaps for current ones.
 
-    ``tree`` selects a source tree other than the release.
+    ``tree`` selects a source tree other than the first release.
     """
 
     def __init__(self, directory: Path, tree: Path | None = None) -> None:
