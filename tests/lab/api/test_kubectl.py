@@ -17,10 +17,13 @@ from tests.lab.api.process import LabApi
 from tests.support.patience import stretched
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.daemons, pytest.mark.skipif(]
-    shutil.which("kubectl") is None,
-    reason="there is no kubectl on this machine: these tests drive the real one",
-)
+pytestmark = [
+    pytest.mark.daemons,
+    pytest.mark.skipif(
+        shutil.which("kubectl") is None,
+        reason="there is no kubectl on this machine: these tests drive the real one",
+    ),
+]
 Kubectl = Callable[..., str]
 POLICY = """
 apiVersion: networking.k8s.io/v1
