@@ -17,10 +17,10 @@ from client.rest import RestClient
 
 
 @pytest.fixture
-async def server(tmp_path: Path) -> AsyncIterator[tuple[LocalServer, int]]:
+async def server(token_file: Path) -> AsyncIterator[tuple[LocalServer, int]]:
     """A local API whose Kubernetes API is out of reach: whatever asked it would be answered 503."""
     async with RestClient(Endpoint("http://127.0.0.1:1")) as kube:
-        server = LocalServer(kube, tmp_path / "token")
+        server = LocalServer(kube, token_file)
 
         async def secret(ctx: Context) -> aiohttp.web.StreamResponse:
             return aiohttp.web.Response(text="secret")

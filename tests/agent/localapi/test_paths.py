@@ -103,7 +103,7 @@ def address(text: str) -> IPAddress:
 
 
 @pytest.fixture
-async def world(tmp_path: Path) -> AsyncIterator[World]:
+async def world(tmp_path: Path, token_file: Path) -> AsyncIterator[World]:
     import ipaddress
 
     recorded = documents("podinterfaces")
@@ -142,7 +142,6 @@ async def world(tmp_path: Path) -> AsyncIterator[World]:
     reviews: list[dict[str, Any]] = []
     runner, kube_port = await kubernetes(reviews)
     kube = RestClient(Endpoint(f"http://127.0.0.1:{kube_port}"))
-    token_file = tmp_path / "apiserver" / "loopback-client-token"
     server = LocalServer(kube, token_file)
     info = AgentInfo(
         Sources(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import ipaddress
 
 from hypothesis import given
@@ -16,6 +17,7 @@ KEYS = st.builds(PortKey, st.just("default"), st.sampled_from("abc"), st.just(""
 IPS = {4: [ip("192.0.2.1"), ip("192.0.2.2")], 6: [ip("2001:db8::1"), ip("2001:db8::2")]}
 
 
+@functools.cache  # building a strategy costs much more than drawing from it
 def balanced(key: PortKey) -> st.SearchStrategy[tuple[PortKey, BalancedPort | None]]:
     external = st.sampled_from([FrontendType.EXTERNAL_IP, FrontendType.LOAD_BALANCER])
     frontends = st.one_of(
