@@ -1,4 +1,4 @@
-"""Two hundred pods that come, talk and go on one node, through the real agent, plugin and Open vSwitch.
+"""Pods that come, talk and go on one node, through the real agent, plugin and Open vSwitch.
 
 Given two pods that stay, nothing else may stay: no port, device, address, namespace, connection, descriptor
 or thread, and memory no more than a bounded amount. Neither an address nor a port number comes back while
@@ -30,9 +30,7 @@ from tests.support.ovs import Namespace
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 
-LIVES = 200
-WARM_UP = 40  # lives after which the process counts as settled
-GROWTH = 15.0  # MB of resident memory that the rest may cost
+GROWTH = 15.0  # MB of resident memory that the Pods after the warm-up may cost
 
 
 @dataclass
@@ -176,24 +174,26 @@ def live(pods: Pods, number: int) -> None:
     pods.remove(pod)
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(900)
-def test_two_hundred_lives_leave_nothing_behind(pods: Pods) -> None:
+@pytest.mark.lab
+@pytest.mark.parametrize(
+    ("lives", "warm_up"), [(16, 8), pytest.param(200, 40, marks=[pytest.mark.soak, pytest.mark.timeout(900)])]
+)
+def test_deleted_pods_leak_no_resources(pods: Pods, lives: int, warm_up: int) -> None:
     for name in ("stay-0", "stay-1"):
         pods.add(name)
-    for number in range(WARM_UP):
+    for number in range(warm_up):
         live(pods, number)
     before, memory = footprint(pods.node), resident(pods.node)
-    for number in range(WARM_UP, LIVES):
+    for number in range(warm_up, lives):
         live(pods, number)
     assert footprint(pods.node) == before
     growth = resident(pods.node) - memory
     for command, seconds in pods.seconds.items():
-        cuts = statistics.quantiles(seconds[WARM_UP:], n=100)
+        cuts = statistics.quantiles(seconds[warm_up:], n=100)
         print(f"{command}: p50 {cuts[49] * 1000:.0f} ms, p99 {cuts[98] * 1000:.0f} ms")
-    print(f"resident memory: {memory:.1f} MB after {WARM_UP} lives, {growth:+.1f} MB after {LIVES}")
+    print(f"resident memory: {memory:.1f} MB after {warm_up} lives, {growth:+.1f} MB after {lives}")
     assert growth < GROWTH
     for given in (pods.addresses, pods.numbers):
-        assert len(set(given.values())) == LIVES + 2, f"something came back while others were free: {given}"
+        assert len(set(given.values())) == lives + 2, f"something came back while others were free: {given}"
     gone = {address for pod, address in pods.addresses.items() if pod not in pods.namespaces}
     assert established(pods.node, gone) == []
