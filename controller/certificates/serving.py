@@ -109,7 +109,7 @@ class Certificates:
         self._tls: ServingTLS
         self._stock: RotationState
         self._serving: Identity
-        self._overlap: tuple[bytes, float] | None = None  # the previous CA, and when it was first seen
+        self._overlap: tuple[bytes, float] | None = None  # a rotation, and when it was first seen
         self._published: dict[bytes, float] = {}  # publication time, by CA
         self._complete = b""  # the last fully published bundle
         self._loop = ReconcileLoop(
