@@ -35,6 +35,7 @@ def test_a_bad_setting_is_named(tmp_path: Path, text: str, message: str) -> None
         config.load(str(tmp_path / "config"), "member")
 
 
+@pytest.mark.daemons
 async def test_the_process_serves_its_endpoints_and_takes_the_lease(clusters: ClusterSet) -> None:
     leader = clusters.leader
     await leader.stop()

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from multiprocessing.connection import Connection
 from pathlib import Path
 
+from tests.support.daemons import forbid_in_unit_tier
 from tests.support.podnet import inside
 
 LAB_API, MINI_AGENT = "lab.api.process", "tests.support.mini_agent"
@@ -22,6 +23,7 @@ class Forked:
     """Runs the module's ``main``, and behaves like a ``subprocess.Popen``. Its stderr goes to ``log``."""
 
     def __init__(self, module: str, arguments: Sequence[str], log: Path, netns: str | None = None) -> None:
+        forbid_in_unit_tier(module)
         self.args = [module, *arguments]
         log.touch()
         _CONTEXT.set_forkserver_preload([__name__, "pytest", LAB_API, MINI_AGENT])

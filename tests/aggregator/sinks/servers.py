@@ -24,6 +24,7 @@ import pytest
 from aggregator import config, outputs
 from apiserver.issuing import create_authority, issue
 from lab.ports import reserve
+from tests.support.daemons import forbid_in_unit_tier
 
 SERVER = shutil.which("clickhouse-server", path=os.environ["PATH"] + ":/usr/sbin")
 INSTALLED = bool(SERVER) and all(map(importlib.util.find_spec, ("chdb", "moto", "clickhouse_driver")))
@@ -107,6 +108,7 @@ class ClickHouse:
 
 @contextmanager
 def debians_clickhouse(folder: Path) -> Iterator[ClickHouse]:
+    forbid_in_unit_tier("ClickHouse")
     ports = {scheme: reserve() for scheme in ("tcp", "tls", "http", "https")}
     authority = create_authority("clickhouse-ca")
     pair = issue(authority, "clickhouse", names=["127.0.0.1"])

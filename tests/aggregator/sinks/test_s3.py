@@ -18,7 +18,7 @@ from apis.flow.record import Flow
 from tests.aggregator.sinks import servers
 from tests.aggregator.store.shop import NASTY, NOW, flow, put
 
-pytestmark = servers.needs_servers
+pytestmark = [pytest.mark.daemons, servers.needs_servers]
 
 
 @pytest.fixture(scope="module", autouse=True)

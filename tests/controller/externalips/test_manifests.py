@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -13,6 +14,8 @@ from lab import apply
 from tests.controller.admission.end_to_end import installed, start
 from tests.controller.externalips.cluster import Cluster, refused
 from tests.support.waiting import API_ERRORS, eventually
+
+pytestmark = pytest.mark.daemons
 
 # The Egresses name a pool that comes last.
 OF_VERSION_1 = """
