@@ -236,11 +236,11 @@ class Bench:
             await servers.generator(
                 "watch",
                 target=target,
-                watches=[{"path": query}] * watchers,
+                watches=[{"path": query}] * common.size(watchers, smoke=1),
                 until="headers",
                 accept=JSON_FORM,
             )
-            await asyncio.sleep(1)
+            await common.pause(1)
             seen = []
             for number in range(3 + 5 * self._repeat):
                 written: dict[str, Any] = {"method": "POST", "path": served.CHANGE, "body": "{}"}
@@ -283,7 +283,7 @@ class Bench:
                 path=f"{path}/{servers.names[0]}",
                 accept=JSON_FORM,
                 connections=connections,
-                seconds=SECONDS,
+                seconds=common.size(SECONDS, smoke=0.1),
             )
             rows.append(
                 {

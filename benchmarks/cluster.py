@@ -96,6 +96,8 @@ class Process:
 
     async def idle(self, share: float) -> bool:
         """Return whether the process uses less than this share of a core in the next two seconds."""
+        if common.is_smoke_run():
+            return True
         before = self.cpu()
         await asyncio.sleep(2)
         return self.cpu() - before < 2 * share
@@ -125,7 +127,7 @@ class Bench:
     def __init__(
         self,
         cluster: Cluster,
-        plane: ControlPlane,
+        plane: InstalledPlane,
         generator: load.Load,
         size: filling.Size,
         progress: Progress,
@@ -281,7 +283,7 @@ class Bench:
     async def connect(self) -> common.Row:
         await self._running()
         watches = await self._watches(self._content.nodes)
-        await asyncio.sleep(2)
+        await common.pause(2)
         controller = self.controller
         controller.forget_peak()
         before = controller.megabytes("VmRSS")
@@ -307,7 +309,7 @@ class Bench:
             "retries": found["retries"],
         }
         await self.generator("leave")
-        await asyncio.sleep(2)
+        await common.pause(2)
         return row
 
     # --- policy ---
@@ -315,7 +317,7 @@ class Bench:
     async def policy(self, samples: int) -> common.Row:
         await self._running()
         await self._connect(WATCHERS)
-        await asyncio.sleep(1)
+        await common.pause(1)
         cpu = self.controller.cpu()
         cuts = statistics.quantiles(await self._events(samples), n=100)
         cpu = (self.controller.cpu() - cpu) / (WARM_UP + samples)
@@ -388,14 +390,16 @@ class Bench:
                 interval=0.05,
                 ignoring=API_ERRORS,
             )
-        runs = [await asyncio.to_thread(self._command, *line.split()) for _ in range(3)]
+        runs = [await asyncio.to_thread(self._command, *line.split()) for _ in range(common.size(3, smoke=1))]
         return medians(runs)
 
     def _command(self, name: str, *arguments: str) -> common.Row:
         program = binaries.require(name) if name == "kubectl" else self._programs / name
         environment = {"KUBECONFIG": str(self._cluster.kubeconfig), "HOME": str(self.plane.directory)}
         began, own, controller = time.perf_counter(), _children_cpu(), self.controller.cpu()
-        subprocess.run([program, *arguments], env=environment, stdout=subprocess.DEVNULL, check=True)
+        subprocess.run(
+            [program, *arguments], env=environment, stdout=subprocess.DEVNULL, check=True, timeout=PATIENCE
+        )
         return {
             "s": time.perf_counter() - began,
             "command CPU s": _children_cpu() - own,

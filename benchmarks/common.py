@@ -1,24 +1,62 @@
 """Shared command line, progress reporting and result table of the benchmarks.
 
 A benchmark is a list of named rows and a function that measures one. Each accepts ``--json FILE`` (a list of
-rows keyed by column name) and ``--only ROW`` (repeatable; matches a substring).
+rows keyed by column name), ``--only ROW`` (repeatable; matches a substring) and ``--smoke`` (see `size`).
 """
 
 from __future__ import annotations
 
 import argparse
+import asyncio
 import json
 import math
 import os
 import platform
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 Row = dict[str, Any]
+T = TypeVar("T")
+TIMEOUT = 600.0  # seconds
+_SMOKE = "ANTREA_BENCHMARK_SMOKE"  # an environment variable, so that child processes use the same sizes
+
+
+def is_smoke_run() -> bool:
+    return _SMOKE in os.environ
+
+
+def size(full: T, *, smoke: T) -> T:
+    """Return a count or duration: ``smoke`` with ``--smoke``, otherwise ``full``.
+
+    Call it after the arguments are parsed, not at import time.
+    """
+    return smoke if is_smoke_run() else full
+
+
+async def pause(seconds: float) -> None:
+    """Sleep for the sake of accurate results, which a smoke run does not need."""
+    await asyncio.sleep(size(seconds, smoke=0.1))
+
+
+class _EnableSmoke(argparse.Action):
+    def __call__(self, *arguments: object, **options: object) -> None:
+        os.environ[_SMOKE] = "1"
+
+
+@asynccontextmanager
+async def waiting_for(what: str, seconds: float = TIMEOUT) -> AsyncIterator[None]:
+    """Like ``asyncio.timeout``, but the TimeoutError names the condition."""
+    try:
+        async with asyncio.timeout(seconds) as limit:
+            yield
+    except TimeoutError as error:
+        if not limit.expired():
+            raise
+        raise TimeoutError(f"timed out after {seconds:.0f} s waiting for {what}") from error
 
 
 class Progress:
@@ -49,6 +87,12 @@ def parser(description: str, rows: Sequence[str]) -> argparse.ArgumentParser:
     made = argparse.ArgumentParser(description=description, epilog="Rows: " + "; ".join(rows))
     made.add_argument("--json", metavar="FILE", type=_output_file, help="write the rows to FILE as well")
     made.add_argument("--only", metavar="ROW", action="append", help="measure only rows that contain ROW")
+    made.add_argument(
+        "--smoke",
+        action=_EnableSmoke,
+        nargs=0,
+        help="only check that the benchmark works: minimize the sizes that have no flag of their own",
+    )
     return made
 
 
@@ -137,6 +181,8 @@ def print_table(title: str, columns: Sequence[str], rows: Sequence[Mapping[str, 
     columns = [column for column in columns if any(row.get(column) is not None for row in rows)]
     cells = [[text(row.get(column)) for column in columns] for row in rows]
     widths = [max(len(line[index]) for line in [list(columns), *cells]) for index in range(len(columns))]
+    if is_smoke_run():
+        print("Smoke run: the sizes are smaller than stated, so do not use these results.")
     print(title)
     for line in [list(columns), ["-" * width for width in widths], *cells]:
         padded = [

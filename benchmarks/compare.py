@@ -34,6 +34,7 @@ UNITS = frozenset({"s", "seconds", "ms", "us", "MB"})  # a column with one of th
 NOISE = 1.05
 # These use only APIs that every revision has, so the checkout's version measures both sides.
 FROM_CHECKOUT = (
+    "common.py",
     "imports.py",
     "answers.py",
     "cluster.py",
@@ -44,6 +45,13 @@ FROM_CHECKOUT = (
     "shapes.py",
     "footprint.py",
     "policies.py",
+)
+# The test code that those import. Both sides also use the same kube-apiserver and load generator.
+_SUPPORT_FROM_CHECKOUT = (
+    "tests/kubernetes/binaries.py",
+    "tests/kubernetes/clients.py",
+    "tests/support/patience.py",
+    "tests/support/waiting.py",
 )
 
 Figures = dict[tuple[str, str], float]  # by row and column
@@ -75,7 +83,7 @@ BENCHMARKS = (
             "external entity",
             "50 tiers",
             "one pod changes",
-            "steps",
+            "steps, 25k",  # up to 0.2.0, the steps of the second shape need over 10 GB
             "connect",
         ),
         "--repeat 1 --data {data}",
@@ -181,20 +189,28 @@ def _verdict(ratios: Sequence[float]) -> str:
     return "WORSE" if min(ratios) > NOISE else "better" if max(ratios) < 1 / NOISE else ""
 
 
+def why_not() -> str | None:
+    """Return the reason why no revision can be extracted, or None."""
+    if shutil.which("git") is None:
+        return "benchmarks.compare needs git to extract the revision: install git"
+    if not (CHECKOUT / ".git").exists():
+        return f"benchmarks.compare needs the git history, which {CHECKOUT} lacks: run it in a clone"
+    return None
+
+
 def export(revision: str, target: Path) -> Path:
-    """Extract the revision's files into ``target``. Exit if the revision is unknown."""
+    """Extract the revision's files into ``target``. Exit without git, or if the revision is unknown."""
+    if reason := why_not():
+        sys.exit(reason)
     command = ["git", "-C", str(CHECKOUT), "archive", "--end-of-options", revision]
     packed = subprocess.run(command, capture_output=True)
     if packed.returncode:
         sys.exit(f"{revision} is no revision of this checkout: name a commit, branch or tag of `git log`")
-    (target / "benchmarks").mkdir(parents=True)
+    target.mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "-x", "-C", str(target)], input=packed.stdout, check=True)
-    for name in FROM_CHECKOUT:
-        shutil.copy(CHECKOUT / "benchmarks" / name, target / "benchmarks")
-    # Both sides use the same kube-apiserver and load generator, and the revision builds none of its own.
-    (target / "tests/kubernetes").mkdir(parents=True, exist_ok=True)
-    for name in ("binaries.py", "clients.py"):
-        shutil.copy(CHECKOUT / "tests/kubernetes" / name, target / "tests/kubernetes")
+    for path in (*(f"benchmarks/{name}" for name in FROM_CHECKOUT), *_SUPPORT_FROM_CHECKOUT):
+        (target / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(CHECKOUT / path, target / path)
     return target
 
 

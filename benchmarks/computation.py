@@ -212,7 +212,7 @@ def measure_change(directory: Path) -> dict[str, Any]:
     page = next(iter(shapes.pages(directory, "pods")))
     pods = PODS.page(page)[1]
     times = []
-    for number in range(4000):
+    for number in range(common.size(4000, smoke=100)):
         pod = pods[number % len(pods)]
         address = f"192.0.2.{number // len(pods) + 1}"  # a new IP on each pass over the Pods
         moved = msgspec.structs.replace(pod.status, pod_ips=(PodIP(address),))
@@ -289,7 +289,7 @@ class Bench:
         return self._steps[shape]
 
     def _directory(self, shape: str, progress: common.Progress) -> Path:
-        directory = self._data / str(list(shapes.SHAPES).index(shape))
+        directory = self._data / common.size("", smoke="smoke") / str(list(shapes.SHAPES).index(shape))
         if not directory.exists():
             progress("  generating its JSON lists (not measured)")
             # Use a separate process, so that the generator's memory is not measured.

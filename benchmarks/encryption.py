@@ -10,6 +10,7 @@ from __future__ import annotations
 import secrets
 import socket
 import statistics
+import struct
 import subprocess
 import sys
 import tempfile
@@ -89,6 +90,9 @@ def turn(place: Cluster) -> tuple[float, float]:
     with listener, inside(place.a.netns):
         client, server = socket.create_connection(listener.getsockname()), listener.accept()[0]
     with client, server:
+        for sock in (client, server):  # unlike settimeout, this adds no system call to each round trip
+            for option in (socket.SO_RCVTIMEO, socket.SO_SNDTIMEO):
+                sock.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", int(common.TIMEOUT), 0))
         trips = []
         for _ in range(TRIPS):
             began = time.perf_counter()
@@ -99,6 +103,7 @@ def turn(place: Cluster) -> tuple[float, float]:
 
         def send() -> None:
             block = bytes(1 << 17)
+            client.sendall(block)
             while time.perf_counter() < began + STREAM:
                 client.sendall(block)
             client.shutdown(socket.SHUT_WR)

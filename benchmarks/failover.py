@@ -43,7 +43,9 @@ from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.supervisor import bgp
 from tests.support.lab import running_lab
+from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import wait_until
 
 LOST, KILLED, STOPPED, BACK = "node lost", "agent killed", "agent stopped", "node comes back"
 PLANNED = "planned move"
@@ -147,7 +149,7 @@ class Bench:
         return str((egress.get("status") or {}).get("egressNode", ""))
 
     async def until(self, condition: Callable[[str], bool]) -> str:
-        async with asyncio.timeout(PATIENCE):
+        async with common.waiting_for("the Egress IP to move", stretched(PATIENCE)):
             while not condition(owner := await self.owner()):
                 await asyncio.sleep(0.02)
         return owner
@@ -165,7 +167,7 @@ class Bench:
             await asyncio.sleep(0.3)
             await asyncio.to_thread(step)
             await self.until(moved)
-            await asyncio.sleep(AFTER)
+            await common.pause(AFTER)
         finally:
             for each in asking:
                 await asyncio.to_thread(each.end)
@@ -173,14 +175,14 @@ class Bench:
 
     async def lost(self) -> Sample:
         found = await self.sample(lambda: self._cable("down"), self._elsewhere)
-        await asyncio.sleep(OBJECTION)
+        await common.pause(OBJECTION)
         await asyncio.to_thread(self._cable, "up")
         return found
 
     async def lost_behind_bgp(self) -> Sample:
         """Sample the loss of a node once the router has all BFD sessions and exactly one route to the IP."""
         router = bgp.router_files(self._lab.directory)
-        async with asyncio.timeout(PATIENCE):
+        async with common.waiting_for("the router's BGP and BFD sessions", stretched(PATIENCE)):
             for query, word, count in (
                 ("protocols", "Established", NODES),
                 ("bfd sessions", " Up ", NODES),
@@ -188,7 +190,7 @@ class Bench:
             ):
                 while sum(word in line for line in await router.command(f"show {query}")) != count:
                     await asyncio.sleep(0.1)
-        await asyncio.sleep(AFTER)
+        await common.pause(AFTER)
         return await self.lost()
 
     async def killed(self) -> Sample:
@@ -208,7 +210,7 @@ class Bench:
     async def back(self) -> Sample:
         await asyncio.to_thread(self._cable, "down")
         await self.until(self._elsewhere)
-        await asyncio.sleep(OBJECTION)
+        await common.pause(OBJECTION)
         return await self.sample(lambda: self._cable("up"), lambda owner: owner == self.home)
 
     async def _select_nodes(self, requirements: list[dict[str, Any]]) -> None:
@@ -216,10 +218,8 @@ class Bench:
         await self._client.patch(EXTERNAL_IP_POOLS.path("pool"), patch)
 
     def _wait_for_handover(self) -> None:
-        deadline = time.monotonic() + PATIENCE
-        while "handover" in self._lab.run_on_node(self.home, ["nft", "list tables"]).stdout:
-            assert time.monotonic() < deadline, "the handover does not end"
-            time.sleep(0.2)
+        list_tables = partial(self._lab.run_on_node, self.home, ["nft", "list tables"])
+        wait_until(lambda: "handover" not in list_tables().stdout, "the handover ends", interval=0.2)
 
     async def planned(self, rounds: int) -> Mapping[str, Any]:
         loop, lost = asyncio.get_running_loop(), [0]
@@ -262,7 +262,7 @@ class Bench:
             silences += found
             strange += odd
             await self.until(lambda owner: owner == self.home)
-            await asyncio.sleep(AFTER)
+            await common.pause(AFTER)
         return {
             "samples": len(silences),
             "silence p50 ms": statistics.median(silences),
@@ -274,7 +274,8 @@ class Bench:
 @asynccontextmanager
 async def running(progress: Progress, routed: bool = False) -> AsyncIterator[Bench]:
     progress(f"a lab of {NODES} nodes")
-    with running_lab("failover", nodes=NODES, feature_gates={"BGPPolicy": True} if routed else {}) as lab:
+    gates = {"BGPPolicy": True} if routed else {}
+    with running_lab("failover", nodes=NODES, feature_gates=gates, failover=True) as lab:
         async with lab.client() as client:
             nodes = [f"node-{number}" for number in range(1, NODES + 1)]
             wanted = [pods.pod(f"bench/on-{node}", {"app": "client"}, node=node) for node in nodes]
@@ -285,7 +286,7 @@ async def running(progress: Progress, routed: bool = False) -> AsyncIterator[Ben
             bench = Bench(lab, client, await lab.wait_pods_ready(client, names))
             address = ROUTED_ADDRESS if routed else ADDRESS
             bench.home = await bench.until(lambda owner: owner == Ring.of(nodes).owner(address))
-            await asyncio.sleep(AFTER)
+            await common.pause(AFTER)
             yield bench
 
 

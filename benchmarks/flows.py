@@ -66,6 +66,7 @@ NODE = NodeConfig(
 
 def rules(count: int, peers: int) -> list[PolicyRule]:
     """Return ingress rules for one Pod, each with unique peers and a unique port."""
+    count = common.size(count, smoke=10)
     base = int(ipaddress.ip_address("10.128.0.0"))
     target = frozenset({OFPort(1)})
     return [
@@ -99,6 +100,7 @@ class Side:
 
 def ordered(count: int) -> list[PolicyRule]:
     """Return narrow Antrea-native rules with closely spaced priorities, in random order."""
+    count = common.size(count, smoke=10)
     places = random.Random(1).sample(range(count), count)
     return [
         replace(
@@ -153,13 +155,15 @@ async def restart(socket: str, run_dir: Path) -> dict[str, Any]:
     (run_dir / "rules").write_bytes(pickle.dumps(wanted))
     began = time.perf_counter()
     command = [sys.executable, "-m", "benchmarks.flows", "--successor", socket, str(run_dir)]
-    answer = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False)
+    answer = await asyncio.to_thread(
+        subprocess.run, command, capture_output=True, text=True, check=False, timeout=common.TIMEOUT
+    )
     if answer.returncode != 0:
         sys.exit(f"the second process failed: {answer.stderr}")
     found = json.loads(answer.stdout)
     return {
         "flows": flows,
-        "rules": 3000,
+        "rules": len(wanted),
         "s": found["ended"] - began,
         "mods": found["mods"],
         "CPU s": found["cpu"],

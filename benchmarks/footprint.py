@@ -18,7 +18,7 @@ from benchmarks.node import MANY, NODE, NodeBench, tail
 from benchmarks.realization import SPACE, TARGETS, policy
 from client.resources import PODS
 from lab import apply, pods
-from lab.handle import Lab
+from tests.support.lab import lab_of_checkout
 
 AGENT = f"{NODE}/antrea-agent"
 START = "start, until the switch is synchronized"
@@ -41,9 +41,9 @@ class Footprint(NodeBench):
         return 1000 * sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
     async def measure(self, row: str, repeat: int) -> common.Row:
-        async with asyncio.timeout(PATIENCE):
+        async with common.waiting_for(f"the row {row!r}", PATIENCE):
             if row == IDLE:
-                spent = await self.idle()
+                spent = await self.idle(common.size(IDLE_SECONDS, smoke=0.1))
             elif row == LABELS:
                 spent = await self.relabel(repeat)
             elif row == POLICIES:
@@ -64,7 +64,7 @@ class Footprint(NodeBench):
         return self.cpu()
 
     async def idle(self, seconds: float = IDLE_SECONDS) -> float:
-        await asyncio.sleep(5)  # let startup work finish
+        await common.pause(5)  # let startup work finish
         before, began = self.cpu(), time.monotonic()
         await asyncio.sleep(seconds)
         return (self.cpu() - before) / (time.monotonic() - began)
@@ -73,7 +73,8 @@ class Footprint(NodeBench):
         if not self.has_pods:
             self.has_pods = True
             made = [
-                pods.pod(f"{SPACE}/target-{i}", {"app": f"target-{i}"}, node=NODE) for i in range(TARGETS)
+                pods.pod(f"{SPACE}/target-{i}", {"app": f"target-{i}"}, node=NODE)
+                for i in range(common.size(TARGETS, smoke=1))
             ]
             await apply.apply_all(self.client, [pods.namespace(SPACE), *made])
             await self.lab.wait_pods_ready(self.client, timeout=PATIENCE)
@@ -94,19 +95,18 @@ class Footprint(NodeBench):
     async def add_policies(self) -> float:
         await self.add_pods()
         self.has_policies, before = True, self.cpu()
-        await self.create(range(MANY))
-        while await self.until_quiet() < 5 * MANY:
+        count = common.size(MANY, smoke=1)
+        await self.create(range(count))
+        while await self.until_quiet() < 5 * count:
             pass
         return self.cpu() - before
 
 
 @asynccontextmanager
 async def running(progress: common.Progress) -> AsyncIterator[Footprint]:
-    lab = Lab("bench-cost")
-    if lab.directory.exists:
-        await asyncio.to_thread(lab.down)
+    lab = await asyncio.to_thread(lab_of_checkout, "bench-cost")
     try:
-        await asyncio.to_thread(lab.up, 2, "ipv4", progress)
+        await asyncio.to_thread(lab.up, common.size(2, smoke=1), "ipv4", progress)
         async with lab.client() as client:
             yield Footprint(lab, client)
     finally:

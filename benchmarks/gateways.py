@@ -32,12 +32,12 @@ class Bench:
     server: LabPod
 
     async def _silence(self, gateway: str) -> float:
-        await asyncio.sleep(1)  # the gateway that failed last returns to use
+        await common.pause(1)  # the gateway that failed last returns to use
         probing = Asking(self.client, self.server.ips[0])
         try:
             async with traffic.cut_off(self.bed.lab(1), gateway):
                 await self.bed.expect(self.client, self.server)
-                await asyncio.sleep(1)
+                await common.pause(1)
         finally:
             probing.end()
         return probing.silence * 1000
@@ -50,7 +50,7 @@ class Bench:
 @asynccontextmanager
 async def running(progress: common.Progress) -> AsyncIterator[Bench]:
     progress("a lab of two clusters")
-    with running_clusterset() as clusters:
+    with running_clusterset(failover=True) as clusters:
         plain = clusters.cluster(1).add_node()
         await clusters.set_gateways(1, traffic.NODES)
         async with open_bed(clusters) as bed:

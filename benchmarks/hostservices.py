@@ -26,6 +26,7 @@ from benchmarks.node import percentiles
 from benchmarks.steps import Clock
 from tests.agent.proxy.hostworld import NODE, World, world
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 SERVICES = 10_000
 CHANGES = 100
@@ -44,9 +45,10 @@ def service(number: int, node_port: int = 0) -> tuple[PortKey, BalancedPort]:
 
 
 async def measured(there: World) -> dict[str, dict[str, Any]]:
-    nodes = [ipaddress.IPv4Address("172.16.0.1") + number for number in range(NODES)]
+    count, changes, node_count = common.size((SERVICES, CHANGES, NODES), smoke=(5, 2, 5))
+    nodes = [ipaddress.IPv4Address("172.16.0.1") + number for number in range(node_count)]
     host = HostServices(Netlink(), NODE, untouched=lambda: nodes)
-    services = dict(service(number) for number in range(SERVICES))
+    services = dict(service(number) for number in range(count))
     gc.collect()
     gc.freeze()
     clock = Clock()
@@ -55,8 +57,8 @@ async def measured(there: World) -> dict[str, dict[str, Any]]:
     found: dict[str, dict[str, Any]] = {}
 
     async def figures(row: str, **others: Any) -> None:
-        await asyncio.sleep(2)  # include handling the kernel's notifications
-        found[row] = {"Services": SERVICES, **others, "longest step ms": max(clock.steps) * 1000}
+        await common.pause(2)  # include handling the kernel's notifications
+        found[row] = {"Services": count, **others, "longest step ms": max(clock.steps) * 1000}
         clock.reset()
 
     began = time.perf_counter()
@@ -64,7 +66,7 @@ async def measured(there: World) -> dict[str, dict[str, Any]]:
     await figures(FIRST, s=time.perf_counter() - began)
 
     milliseconds = []
-    for number in range(CHANGES):
+    for number in range(changes):
         change = dict([service(number, 40_000 + number)])
         began = time.perf_counter()
         await host.apply(change)
@@ -73,8 +75,8 @@ async def measured(there: World) -> dict[str, dict[str, Any]]:
 
     await asyncio.to_thread(there.node.run, "nft", "flush", "ruleset")
     began = time.perf_counter()
-    while f" {40_000 + CHANGES - 1}" not in await asyncio.to_thread(there.rules):
-        await asyncio.sleep(0.05)
+    last_port = f" {40_000 + changes - 1}"
+    await eventually(lambda: last_port in there.rules(), "the rules return", interval=0.05, in_thread=True)
     await figures(FLUSHED, s=time.perf_counter() - began)
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)

@@ -7,6 +7,7 @@ import socket
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+from benchmarks.common import size
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
@@ -36,12 +37,12 @@ class IdleConnections(ExitStack):
                 Path("/proc/sys/net/netfilter/nf_conntrack_udp_timeout").write_text("600")
         with inside(str(path_of(lab.directory.control_netns))):
             listener = self.enter_context(socket.create_server((OUTSIDE[4], 0)))
-            self._servers = [self._udp_socket(OUTSIDE[4]) for _ in range(UDP_SERVERS)]
+            self._servers = [self._udp_socket(OUTSIDE[4]) for _ in range(size(UDP_SERVERS, smoke=2))]
         with inside(pod.netns):
-            for _ in range(TCP_CONNECTIONS):
+            for _ in range(size(TCP_CONNECTIONS, smoke=2)):
                 client = self.enter_context(socket.create_connection(listener.getsockname(), 5 * TIMEOUT))
                 self._streams.append((client, self.enter_context(listener.accept()[0])))
-            for _ in range(UDP_CLIENTS):
+            for _ in range(size(UDP_CLIENTS, smoke=2)):
                 client = self._udp_socket("")
                 for server in self._servers:
                     client.sendto(b"?", server.getsockname())

@@ -24,15 +24,16 @@ _INSIDE = "ANTREA_BENCHMARK_NETNS"
 
 
 async def measure() -> common.Row:
+    peers, ticks = common.size((PEERS, TICKS), smoke=(5, 1))
     prober, first = Prober(), ipaddress.ip_address("127.1.0.1")
-    await prober.configure(((f"node-{number}", first + number) for number in range(PEERS)), INTERVAL)
+    await prober.configure(((f"node-{number}", first + number) for number in range(peers)), INTERVAL)
     for _ in range(INTERVAL):  # reach the steady state
         await prober.tick()
     started = time.process_time()
-    for _ in range(TICKS):
+    for _ in range(ticks):
         await asyncio.sleep(TICK)
         await prober.tick()
-    probing = (time.process_time() - started) / (TICKS * TICK)
+    probing = (time.process_time() - started) / (ticks * TICK)
     started = time.process_time()
     report = msgspec.json.encode(await build_report("node", prober.targets.values()))
     reporting = (time.process_time() - started) / INTERVAL

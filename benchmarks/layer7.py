@@ -36,8 +36,9 @@ def _rounds(client: LabPod, server: LabPod, port: int, connections: int) -> list
     """Send rounds of one request per connection and return each round's duration in seconds."""
     with ExitStack() as stack:
         sockets = [stack.enter_context(connect(client, server.ips[0], port)) for _ in range(connections)]
-        taken, end = [], time.perf_counter() + SECONDS
-        while (began := time.perf_counter()) < end:
+        taken: list[float] = []
+        end = time.perf_counter() + common.size(SECONDS, smoke=0)
+        while (began := time.perf_counter()) < end or not taken:
             for sock in sockets:
                 sock.sendall(REQUEST)
             if not all(sock.recv(4096).startswith(b"HTTP/1.1 200") for sock in sockets):
@@ -52,7 +53,7 @@ def _compare(client: LabPod, server: LabPod) -> common.Row:
             sys.exit("the layer 7 rule is not enforced")
     rates: dict[int, list[float]] = {INSPECTED: [], PLAIN: []}
     single: dict[int, list[float]] = {INSPECTED: [], PLAIN: []}
-    for port in (INSPECTED, PLAIN) * TURNS:
+    for port in (INSPECTED, PLAIN) * common.size(TURNS, smoke=1):
         single[port] += _rounds(client, server, port, 1)
         taken = _rounds(client, server, port, CONNECTIONS)
         rates[port].append(CONNECTIONS * len(taken) / sum(taken))
@@ -72,7 +73,8 @@ async def _measure(lab: Lab) -> common.Row:
     server = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
     try:
         assert server.stdout is not None
-        await server.stdout.readline()
+        async with common.waiting_for("the HTTP server to start"):
+            await server.stdout.readline()
         return _compare(pods["a"], pods["b"])
     finally:
         server.kill()

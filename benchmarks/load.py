@@ -15,6 +15,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+from benchmarks import common
 from tests.kubernetes import clients
 from tests.kubernetes.cluster import Cluster
 
@@ -46,7 +47,8 @@ class Load:
         self._process.stdin.write(json.dumps({"do": do, **fields}).encode() + b"\n")
         await self._process.stdin.drain()
         while True:
-            line = await self._process.stdout.readline()
+            async with common.waiting_for(f"the load generator's command {do!r}"):
+                line = await self._process.stdout.readline()
             if not line:
                 raise LoadError(f"{do}: the load generator has ended")
             answer: Answer = json.loads(line)

@@ -50,7 +50,7 @@ async def first_answer(clusterset: ClusterSet, repeat: int) -> dict[str, Any]:
         await bed.expect(client, server)
         for number in range(repeat):
             began = time.perf_counter()
-            async with asyncio.timeout(60):
+            async with common.waiting_for("the exported Service to answer"):
                 await bed.export(2, f"web-{number}", selector={"app": "web"})
                 while not (
                     service := await bed.get(1, SERVICES.path(f"antrea-mc-web-{number}", bed.namespace))
@@ -85,7 +85,7 @@ async def memory(apis: Mapping[str, LabApi], services: int, identities: int) -> 
         async with (
             leader.process(enableStretchedNetworkPolicy=True) as leading,
             member.process(enableStretchedNetworkPolicy=True) as joining,
-            asyncio.timeout(1800),
+            common.waiting_for("all imports", 1800),
         ):
             for cluster, resource, count in (
                 (member, SERVICE_IMPORTS, services),

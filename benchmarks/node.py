@@ -25,6 +25,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+from benchmarks import common
 from benchmarks.realization import SPACE, TARGETS, one_of_many
 from client.resources import NETWORK_POLICIES, PODS
 from client.rest import RestClient
@@ -33,7 +34,10 @@ from lab.handle import Lab
 from lab.inventory import probe_between
 from lab.nodes import netns
 from lab.nodes.kubelet import config as kubelet_config
-from lab.probing import Prober
+from lab.probing import Prober, Stream
+from tests.support.lab import lab_of_checkout
+from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 NODE = "node-1"
 MANY = 3000
@@ -81,16 +85,20 @@ class NodeBench:
         wanted = [
             pods.pod(f"{SPACE}/client", {"app": "client"}, node=NODE),
             pods.pod(f"{SPACE}/server", {"app": "server"}, [("UDP", 80)], node=NODE),
-            *(pods.pod(f"{SPACE}/target-{i}", {"app": f"target-{i}"}, node=NODE) for i in range(TARGETS)),
+            *(
+                pods.pod(f"{SPACE}/target-{i}", {"app": f"target-{i}"}, node=NODE)
+                for i in range(common.size(TARGETS, smoke=1))
+            ),
         ]
-        await asyncio.sleep(2)
+        await common.pause(2)
         self.rows[IDLE] = self.memory(f"{NODE}/antrea-agent")
         await apply.apply_all(self.client, [pods.namespace(SPACE), *wanted])
-        await self.lab.wait_pods_ready(self.client, timeout=60)
+        await self.lab.wait_pods_ready(self.client, timeout=stretched(60))
         await self.cni()
-        await self.create(range(FEW))
+        few, many = common.size((FEW, MANY), smoke=(2, 4))
+        await self.create(range(few))
         await self.silence()
-        await self.create(range(FEW, MANY))
+        await self.create(range(few, many))
         await self.until_quiet()
         self.rows[LOADED] = self.memory(f"{NODE}/antrea-agent")
         self.rows[CONTROLLER] = self.memory("antrea-controller")
@@ -118,10 +126,11 @@ class NodeBench:
     async def until_quiet(self) -> int:
         """Wait until the flow count is stable for a second, and return it."""
         last, since = await self.flows(), time.monotonic()
-        while time.monotonic() - since < 1.0:
-            await asyncio.sleep(0.1)
-            if (now := await self.flows()) != last:
-                last, since = now, time.monotonic()
+        async with common.waiting_for("a stable number of flows"):
+            while time.monotonic() - since < 1.0:
+                await asyncio.sleep(0.1)
+                if (now := await self.flows()) != last:
+                    last, since = now, time.monotonic()
         return last
 
     async def restart(self) -> None:
@@ -130,7 +139,7 @@ class NodeBench:
         switch_log, agent_log = self.node.log / "ovs-vswitchd.log", self.node.log / "antrea-agent.log"
         flows = await self.until_quiet()
         seconds, mods = [], 0
-        for _ in range(5):
+        for _ in range(common.size(5, smoke=1)):
             await asyncio.to_thread(
                 self.lab.kill, f"{NODE}/antrea-agent", "SIGSTOP"
             )  # prevent a graceful shutdown
@@ -138,14 +147,18 @@ class NodeBench:
             before, offset = switch_log.stat().st_size, agent_log.stat().st_size
             started = time.monotonic()
             await asyncio.to_thread(self.lab.start_process, f"{NODE}/antrea-agent")
-            while b"has been synchronized" not in tail(agent_log, offset):
-                if time.monotonic() > started + 60:
-                    raise TimeoutError(f"the agent did not synchronize within 60 s; its log is {agent_log}")
-                await asyncio.sleep(0.005)
+            await eventually(
+                partial(_has_synchronized, agent_log, offset), "the agent synchronizes", interval=0.005
+            )
             seconds.append(time.monotonic() - started)
-            await asyncio.sleep(2.0)  # also count late modifications
+            await common.pause(2.0)  # also count late modifications
             mods += len(MODS.findall(tail(switch_log, before).decode(errors="replace")))
-        self.rows[RESTART] = {"flows": flows, "s": statistics.median(seconds), "mods": mods, "samples": 5}
+        self.rows[RESTART] = {
+            "flows": flows,
+            "s": statistics.median(seconds),
+            "mods": mods,
+            "samples": len(seconds),
+        }
 
     async def silence(self) -> None:
         found = {pod.key: pod for pod in await self.lab.pods(self.client)}
@@ -155,12 +168,14 @@ class NodeBench:
         gaps = []
         with Prober(self.lab.directory.probe_ports) as prober:
             stream = prober.stream(probe, 100.0, 0.3, repeat=False)
-            for _ in range(5):
-                await asyncio.sleep(2.0)
-                killed = time.monotonic()
+            for _ in range(common.size(5, smoke=1)):
+                await common.pause(2.0)
+                since = time.monotonic()
+                await _wait_for_reply(stream)
                 await asyncio.to_thread(self.lab.kill, f"{NODE}/ovs-vswitchd")
-                await asyncio.sleep(3.0)
-                answered = sorted(r.ended_at for r in stream.results(killed - 1.0) if r.allowed)
+                await common.pause(3.0)
+                await _wait_for_reply(stream)
+                answered = sorted(r.ended_at for r in stream.results(since - 1.0) if r.allowed)
                 gaps.append(1000 * max(b - a for a, b in pairwise(answered)))
             stream.stop()
         self.rows[SILENCE] = {"flows": flows, **percentiles(gaps)}
@@ -169,7 +184,7 @@ class NodeBench:
         """Time CNI ADD and DEL, one Pod at a time."""
         spent: dict[str, list[float]] = {"ADD": [], "DEL": []}
         async with self._without_kubelet() as config:
-            for number in range(runs):
+            for number in range(common.size(runs, smoke=3)):
                 async with self._sandbox(config, number) as environment:
                     for command, times in spent.items():
                         times.append(await asyncio.to_thread(run_plugin, config, command, environment))
@@ -178,7 +193,8 @@ class NodeBench:
     async def cni_burst(self) -> None:
         """Time concurrent CNI ADDs."""
         async with self._without_kubelet() as config, AsyncExitStack() as stack:
-            sandboxes = [await stack.enter_async_context(self._sandbox(config, i)) for i in range(BURST_PODS)]
+            numbers = range(common.size(BURST_PODS, smoke=2))
+            sandboxes = [await stack.enter_async_context(self._sandbox(config, i)) for i in numbers]
 
             def run_all(command: str) -> list[float]:
                 with ThreadPoolExecutor(BURST_PODS) as threads:
@@ -222,6 +238,15 @@ class NodeBench:
             await self.client.request("DELETE", PODS.path(name, SPACE), query={"gracePeriodSeconds": 0})
 
 
+def _has_synchronized(log: Path, offset: int) -> bool:
+    return b"has been synchronized" in tail(log, offset)
+
+
+async def _wait_for_reply(stream: Stream) -> None:
+    now = time.monotonic()
+    await eventually(lambda: any(result.allowed for result in stream.results(now)), "the server replies")
+
+
 def run_plugin(config: kubelet_config.KubeletConfig, command: str, environment: dict[str, str]) -> float:
     """Run the CNI plugin and return the elapsed ms. Raises RuntimeError with its output on failure."""
     started = time.perf_counter()
@@ -253,9 +278,7 @@ def measured() -> Rows:
         async with lab.client() as client:
             return await NodeBench(lab, client).run()
 
-    lab = Lab("bench-node")
-    if lab.directory.exists:
-        lab.down()
+    lab = lab_of_checkout("bench-node")
     try:
         lab.up(1, "ipv4")
         runner: Callable[[Coroutine[Any, Any, Rows]], Rows] = asyncio.run

@@ -26,14 +26,18 @@ SECONDS = 3
 BURST = 100
 
 
+def _packet_count(rate: int) -> int:
+    return common.size(rate * SECONDS, smoke=BURST)
+
+
 def send(sock: socket.socket, rate: int) -> float:
     """Send at this rate, and return the rate that was reached."""
     frame, began = Frame(size=1000).encode(), time.monotonic()
-    for sent in range(0, rate * SECONDS, BURST):
+    for sent in range(0, _packet_count(rate), BURST):
         time.sleep(max(0.0, began + sent / rate - time.monotonic()))
         for _ in range(BURST):
             sock.send(frame)
-    return rate * SECONDS / (time.monotonic() - began)
+    return _packet_count(rate) / (time.monotonic() - began)
 
 
 def children_cpu() -> float:
@@ -42,7 +46,7 @@ def children_cpu() -> float:
 
 
 async def capture(sock: socket.socket, directory: str, rate: int) -> dict[str, Any]:
-    job = Job(DEVICE, "pod", "udp", f"{directory}/a.pcapng", rate * SECONDS, 4 * SECONDS, 1 << 30)
+    job = Job(DEVICE, "pod", "udp", f"{directory}/a.pcapng", _packet_count(rate), 4 * SECONDS, 1 << 30)
     before = children_cpu()
     async with aclosing(run_recorder(job)) as reports:
         await anext(reports)

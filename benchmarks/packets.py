@@ -65,7 +65,7 @@ ROWS: dict[str, tuple[dict[int, int], Category, Packets]] = {
 
 
 async def measure(row: str) -> dict[str, Any]:
-    seconds = min([await once(row) for _ in range(5)])
+    seconds = min([await once(row) for _ in range(common.size(5, smoke=1))])
     share = f"{seconds / COUNT * RATE:.0%}"
     return {"packets": COUNT, "us": seconds / COUNT * 1e6, "of the processor": share}
 
@@ -110,8 +110,9 @@ async def once(row: str) -> float:
         pass
     if answers._held:
         task = asyncio.create_task(answers.run())
-        while answers._held:
-            await asyncio.sleep(0)
+        async with common.waiting_for("the release of the DNS responses"):
+            while answers._held:
+                await asyncio.sleep(0)
         task.cancel()
     seconds = time.process_time() - began
     assert len(sent) == COUNT, len(sent)

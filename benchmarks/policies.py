@@ -114,7 +114,8 @@ class Node:
         for name in (f"pod-{at}" for at in range(PODS)):
             self._chunks.put_nowait(wire.added(kind, wire.group_message(kind, name, [{"pod": ("ns", name)}])))
         self._chunks.put_nowait(wire.bookmark("1"))
-        await self._policies.synced.wait()
+        async with common.waiting_for("the initial policy state"):
+            await self._policies.synced.wait()
 
     async def _connect(self) -> Any:
         return self
@@ -152,7 +153,7 @@ def time_collections() -> list[float]:
     if find_spec("runtime.garbage"):  # benchmarks.compare runs this with older agents too
         from runtime import garbage
 
-        garbage.keep_collections_short()
+        garbage.keep_collections_short()  # type: ignore[attr-defined]  # its name in older revisions
     seconds = [0.0]
     gc.callbacks.append(
         lambda phase, _: seconds.append(time.thread_time() - (seconds.pop() if phase == "stop" else 0))
@@ -182,7 +183,7 @@ def shape(make: Callable[..., Events], count: int, **options: Any) -> Callable[[
         command = [sys.executable, "-m", "benchmarks.policies", "--agent", socket, str(run_dir)]
         pipe = asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe)
-        answer, _ = await process.communicate(pickle.dumps(make(count, **options)))
+        answer, _ = await process.communicate(pickle.dumps(make(common.size(count, smoke=10), **options)))
         return sys.exit("the agent's side failed") if process.returncode else json.loads(answer)
 
     return partial(with_bridge, measure)

@@ -27,6 +27,7 @@ import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +42,9 @@ from lab.handle import Lab
 from lab.inventory import probe_between
 from lab.nodes.ovs import program
 from lab.probing import Prober, Stream
+from tests.support.lab import lab_of_checkout
+from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 CREATE, UPDATE, DELETE, LABEL = "policy created", "policy updated", "policy deleted", "pod's labels changed"
 LARGE = "policy created, 100k pods"
@@ -65,6 +69,7 @@ RATE = 400.0  # probes per second
 PROBE_TIMEOUT = 0.1
 QUIET = 0.08  # seconds without a flow change after which one policy is complete
 QUIET_MANY = 1.5
+COUNTERS_LINGER = 4.0  # seconds until the agent has deleted the counter flows of deleted rules
 PATIENCE = 60.0
 LOAD_PATIENCE = 900.0
 WARM_UP = 3  # changes that are not counted
@@ -100,7 +105,7 @@ def one_of_many(index: int) -> Document:
         "kind": "NetworkPolicy",
         "metadata": {"name": f"many-{index}", "namespace": SPACE},
         "spec": {
-            "podSelector": {"matchLabels": {"app": f"target-{index % TARGETS}"}},
+            "podSelector": {"matchLabels": {"app": f"target-{index % common.size(TARGETS, smoke=1)}"}},
             "policyTypes": ["Ingress"],
             "ingress": [
                 {
@@ -144,12 +149,14 @@ class Bench:
         last = await asyncio.to_thread(self.monitor.wait_quiet, QUIET, PATIENCE)
         assert last is not None
         await asyncio.sleep(PROBE_TIMEOUT + 0.06)
-        results = sorted(self.stream.results(before), key=lambda result: result.sent_at)
-        old = [result.sent_at for result in results if result.passed == denied]
-        new = [result.sent_at for result in results if result.passed != denied]
-        treated = next((at for at in new if not old or at > old[-1]), None)
-        if treated is None:
-            raise LabError("no packet was treated by the new policy: probes and policy disagree")
+
+        def first_treated() -> float | None:
+            results = sorted(self.stream.results(before), key=lambda result: result.sent_at)
+            old = [result.sent_at for result in results if result.passed == denied]
+            new = [result.sent_at for result in results if result.passed != denied]
+            return next((at for at in new if not old or at > old[-1]), None)
+
+        treated = await eventually(first_treated, "packets get the verdict of the new policy")
         return (last - answered) * 1000, (treated - answered) * 1000
 
     async def flows(self) -> int:
@@ -176,9 +183,7 @@ def metric_tables(lab: Lab) -> list[int]:
 
 @contextmanager
 def lab_with(load: Path | None, progress: Progress) -> Iterator[Lab]:
-    lab = Lab("bench" if load is None else "bench-large")
-    if lab.directory.exists:
-        lab.down()
+    lab = lab_of_checkout("bench" if load is None else "bench-large")
     try:
         lab.up(1, "ipv4", progress, load=load)
         yield lab
@@ -194,23 +199,28 @@ async def bench_in(lab: Lab, progress: Progress) -> Any:
         wanted = [
             pods.pod(f"{SPACE}/client", {"app": "client"}, node=NODE),
             pods.pod(f"{SPACE}/server", {"app": "server"}, [("UDP", 80)], node=NODE),
-            *(pods.pod(f"{SPACE}/target-{i}", {"app": f"target-{i}"}, node=NODE) for i in range(TARGETS)),
+            *(
+                pods.pod(f"{SPACE}/target-{i}", {"app": f"target-{i}"}, node=NODE)
+                for i in range(common.size(TARGETS, smoke=1))
+            ),
         ]
         await apply.apply_all(client, [pods.namespace(SPACE), *wanted])
         names = [f"{SPACE}/{p['metadata']['name']}" for p in wanted]
-        running = {pod.key: pod for pod in await lab.wait_pods_ready(client, names, PATIENCE)}
+        running = {pod.key: pod for pod in await lab.wait_pods_ready(client, names, stretched(PATIENCE))}
         probe = probe_between(running[f"{SPACE}/client"], running[f"{SPACE}/server"], 80, "UDP", 4)
         assert probe is not None
         with (
             Prober(lab.directory.probe_ports) as prober,
             FlowMonitor(lab.directory.node(NODE).ovs, ignored_tables=metric_tables(lab)) as monitor,
         ):
-            stream = prober.stream(probe, RATE, PROBE_TIMEOUT, repeat=False)
-            await asyncio.sleep(1.0)
-            if not any(result.allowed for result in stream.results()):
-                raise LabError("the client does not reach the server before any policy")
+            stream = prober.stream(probe, common.size(RATE, smoke=20), PROBE_TIMEOUT, repeat=False)
+            await common.pause(1.0)
+            await eventually(
+                lambda: any(result.allowed for result in stream.results()),
+                "the client reaches the server before any policy",
+            )
             bench = Bench(lab, client, stream, monitor)
-            await created(bench, WARM_UP)  # a newly started controller is still syncing
+            await created(bench, common.size(WARM_UP, smoke=1))  # a newly started controller is still syncing
             yield bench
 
 
@@ -275,7 +285,15 @@ async def relabelled(bench: Bench, count: int) -> Samples:
 
 async def many(bench: Bench, progress: Progress) -> dict[str, Mapping[str, Any]]:
     """Create and then delete 3,000 policies, and return both rows."""
+    count = common.size(MANY, smoke=20)
+    await asyncio.sleep(COUNTERS_LINGER)
     before = await bench.flows()
+
+    async def is_realized(row: str) -> bool:
+        await asyncio.to_thread(bench.monitor.wait_quiet, QUIET_MANY, PATIENCE)
+        added = await bench.flows() - before
+        return added >= count if row == MANY_CREATED else added <= 0
+
     found: dict[str, Mapping[str, Any]] = {}
     for row, request in (
         (MANY_CREATED, lambda i: bench.client.create(bench.path, one_of_many(i))),
@@ -283,7 +301,7 @@ async def many(bench: Bench, progress: Progress) -> dict[str, Mapping[str, Any]]
     ):
         progress(row)
         begun = time.monotonic()
-        queue = iter(range(MANY))
+        queue = iter(range(count))
 
         async def worker(queue: Iterator[int] = queue, request: Callable[[int], Any] = request) -> None:
             for index in queue:
@@ -291,14 +309,11 @@ async def many(bench: Bench, progress: Progress) -> dict[str, Mapping[str, Any]]
 
         await asyncio.gather(*(worker() for _ in range(PARALLEL)))
         answered = time.monotonic()
+        await eventually(partial(is_realized, row), f"{row}: br-int has the expected number of flows")
         last = await asyncio.to_thread(bench.monitor.wait_quiet, QUIET_MANY, PATIENCE)
         assert last is not None
         flows = await bench.flows()
-        if row == MANY_CREATED and flows < before + MANY:
-            raise LabError(f"{MANY} policies made only {flows - before} flows: something is missing")
-        if row == MANY_DELETED and flows != before:
-            raise LabError(f"{flows - before} flows are left of {MANY} deleted policies")
-        progress(f"{MANY} requests took {answered - begun:.1f} s; br-int has {flows} flows, {before} before")
+        progress(f"{count} requests took {answered - begun:.1f} s; br-int has {flows} flows, {before} before")
         found[row] = {
             "settled s": max(0.0, last - answered),
             "flow changes": len(bench.monitor.events(begun)),
@@ -318,7 +333,7 @@ def summary(samples: Samples) -> dict[str, Any]:
 def write_pods(path: Path) -> None:
     """Write a List of 100,000 Pods with IPs, in 100 Namespaces, on nodes that run no agent."""
     items: list[Document] = []
-    for index in range(MANY_PODS):
+    for index in range(common.size(MANY_PODS, smoke=2)):
         space, node = f"load-{index % 100}", f"ghost-{index % 100}"
         if index < 100:
             items.append(pods.namespace(space))
@@ -366,9 +381,7 @@ def main() -> None:
     except LabError as error:
         sys.exit(f"benchmarks.realization: {error}")
     table = [{COLUMNS[0]: row, **found[row]} for row in rows]
-    common.print_table("From the API's answer to enforcement", COLUMNS, table)
-    if arguments.json:
-        Path(arguments.json).write_text(json.dumps(table, indent=2) + "\n")
+    common.finish("From the API's answer to enforcement", COLUMNS, table, arguments)
 
 
 if __name__ == "__main__":

@@ -23,8 +23,9 @@ from benchmarks.common import Progress
 from client.rest import RestClient
 from lab.handle import Lab
 from tests.support.lab import running_lab
+from tests.support.patience import stretched
 from tests.support.replicas import holder_of_the_lease, leader, listens_to
-from tests.support.waiting import eventually
+from tests.support.waiting import API_ERRORS, eventually
 
 SIGNALS = {"killed": "SIGKILL", "hangs": "SIGSTOP", "stopped": "SIGTERM"}
 ROWS = [f"{whose}: {what}" for whose in ("agent", "leader") for what in SIGNALS]
@@ -43,11 +44,17 @@ class Bench:
         log = self._lab.directory.node(NODE).log / "antrea-agent.log"
         return log.read_text(errors="replace").count("Connected to the controller")
 
+    def _only_controller(self) -> str | None:
+        controllers = listens_to(self._lab, NODE)
+        return controllers.pop() if len(controllers) == 1 else None
+
     async def agent(self, signal: str) -> tuple[str, float]:
         # Restart the agent, because its heartbeat timeout grows after each failover.
+        before = self._connections()
         self._lab.kill(f"{NODE}/antrea-agent")
-        await asyncio.sleep(SETTLED)
-        [heard] = await asyncio.to_thread(listens_to, self._lab, NODE)
+        await eventually(lambda: self._connections() > before, "the restarted agent connects")
+        await common.pause(SETTLED)
+        heard = await eventually(self._only_controller, "the agent uses one controller", in_thread=True)
         before = self._connections()
         self._lab.kill(heard, signal)
         began = time.monotonic()
@@ -61,10 +68,11 @@ class Bench:
         return heard, time.monotonic() - began
 
     async def leader(self, signal: str) -> tuple[str, float]:
-        first, lost = await holder_of_the_lease(self._client), await leader(self._client)
+        lost = await eventually(lambda: leader(self._client), "a controller leads", ignoring=API_ERRORS)
+        first = await holder_of_the_lease(self._client)
         self._lab.kill(lost, signal)
         began = time.monotonic()
-        async with asyncio.timeout(PATIENCE):
+        async with common.waiting_for("another controller to take the Lease", stretched(PATIENCE)):
             while await holder_of_the_lease(self._client) in ("", first):
                 await asyncio.sleep(0.005)
         return lost, time.monotonic() - began
@@ -78,16 +86,17 @@ class Bench:
             samples.append(seconds * 1000)
             if what == "hangs":
                 self._lab.kill(lost, "SIGCONT")
-            await asyncio.sleep(SETTLED)
+            await common.pause(SETTLED)
         return {"samples": rounds, "p50 ms": statistics.median(samples), "longest ms": max(samples)}
 
 
 @asynccontextmanager
 async def running(progress: Progress) -> AsyncIterator[Bench]:
     progress("a lab of two nodes and three controllers")
-    with running_lab("bench-replicas", nodes=2, controllers=3) as lab:
+    nodes, controllers = common.size((2, 3), smoke=(1, 2))
+    with running_lab("bench-replicas", nodes=nodes, controllers=controllers, failover=True) as lab:
         async with lab.client() as client:
-            await asyncio.sleep(SETTLED)
+            await common.pause(SETTLED)
             yield Bench(lab, client)
 
 

@@ -62,6 +62,10 @@ COLUMNS = (
 Ports = dict[PortKey, BalancedPort]
 
 
+def _service_count() -> int:
+    return common.size(SERVICES, smoke=10)
+
+
 def key(number: int) -> PortKey:
     return PortKey(f"namespace-{number // 100}", f"service-{number}", "http", 4)
 
@@ -117,7 +121,7 @@ class Side:
 async def _known(socket: str, run_dir: Path) -> tuple[Side, dict[str, Any], Clock]:
     """Install all Services and return the components, the measurements and the clock."""
     collections = time_collections()
-    ports = {key(number): port(number) for number in range(SERVICES)}
+    ports = {key(number): port(number) for number in range(_service_count())}
     clock = Clock()
     clock.start(turns=False)
     began = time.perf_counter()
@@ -126,7 +130,7 @@ async def _known(socket: str, run_dir: Path) -> tuple[Side, dict[str, Any], Cloc
     seconds = time.perf_counter() - began
     await asyncio.sleep(0)  # ends the last step
     return side, {
-        "Services": SERVICES, "flows": len(side.programmer._installer.installed),
+        "Services": len(ports), "flows": len(side.programmer._installer.installed),
         "groups": len(side.programmer.groups_there()), "mods": mods, "s": seconds,
         "longest step ms": max(clock.steps) * 1000, "collection ms": max(collections) * 1000,
         "MB": round(memory("VmRSS:")),
@@ -138,8 +142,8 @@ async def _changes(side: Side, clock: Clock) -> dict[str, Any]:
     clock.reset()
     chosen = random.Random(1)
     milliseconds, mods = [], 0
-    for replaced in range(1, CHANGES + 1):
-        number = chosen.randrange(SERVICES)
+    for replaced in range(1, common.size(CHANGES, smoke=2) + 1):
+        number = chosen.randrange(_service_count())
         change = {key(number): port(number, replaced)}
         began = time.perf_counter()
         side.services.apply(change)
@@ -153,7 +157,9 @@ async def measured(socket: str, run_dir: Path) -> dict[str, dict[str, Any]]:
     command = [sys.executable, "-m", "benchmarks.services", "--agent", socket, str(run_dir)]
     found = {}
     for row in (FIRST, RESTART):
-        answer = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False)
+        answer = await asyncio.to_thread(
+            subprocess.run, command, capture_output=True, text=True, check=False, timeout=common.TIMEOUT
+        )
         if answer.returncode != 0:
             sys.exit(f"the agent's side failed: {answer.stderr}")
         found[row], found[CHANGE] = json.loads(answer.stdout)
@@ -166,7 +172,7 @@ async def agent(socket: str, run_dir: Path) -> None:
     """Install all Services, change some, restore them and print the measurements."""
     side, start, clock = await _known(socket, run_dir)
     changes = await _changes(side, clock)
-    await side.apply({key(number): port(number) for number in range(SERVICES)})
+    await side.apply({key(number): port(number) for number in range(_service_count())})
     await side.programmer.commit()
     print(json.dumps([start, changes]), flush=True)
     await side.stop()

@@ -16,12 +16,18 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
+from benchmarks.common import size
+
 Document = dict[str, Any]
 Labels = dict[str, str]
 
 PAGE = 500
 NODES = 1000
 KINDS = ("namespaces", "pods", "networkpolicies")
+
+
+def node_count() -> int:
+    return size(NODES, smoke=5)
 
 
 class Cluster:
@@ -92,6 +98,7 @@ class Cluster:
     def raw_pods(self) -> Iterator[bytes]:
         """Yield the Pods as JSON, filled in from a shared template."""
         before, after = _pod_text()
+        nodes = node_count()
         for number, (namespace, labels) in enumerate(self.pods):
             address = self.address()
             head = {
@@ -103,7 +110,7 @@ class Cluster:
                 "labels": labels,
             }
             parts = before.replace("@META@", json.dumps(head, separators=(",", ":"))[1:-1])
-            tail = after.replace("@NODE@", f"Node-{self.random.randrange(NODES)}").replace("@IP@", address)
+            tail = after.replace("@NODE@", f"Node-{self.random.randrange(nodes)}").replace("@IP@", address)
             yield (parts + tail).encode()
 
 
@@ -114,8 +121,8 @@ def _selector(labels: Labels) -> Document:
     return {"matchLabels": labels} if labels else {}
 
 
-def _managed(field: str, size: int) -> Document:
-    entries: Document = {f"f:entry-{number}": {".": {}, "f:value": {}} for number in range(size)}
+def _managed(field: str, count: int) -> Document:
+    entries: Document = {f"f:entry-{number}": {".": {}, "f:value": {}} for number in range(count)}
     return {
         "manager": "kube-controller-manager",
         "operation": "Update",
@@ -229,7 +236,7 @@ def _pod_text() -> tuple[str, str]:
 
 
 def small_namespaces(cluster: Cluster, count: int = 25_000) -> None:
-    for _ in range(count):
+    for _ in range(size(count, smoke=20)):
         name = cluster.word()
         cluster.namespace(name, {"app": name})
         for app in ("1", "2"):
@@ -243,11 +250,11 @@ def small_namespaces(cluster: Cluster, count: int = 25_000) -> None:
 
 
 def large_namespaces(cluster: Cluster) -> None:
-    for _ in range(100):
+    for _ in range(size(100, smoke=2)):
         name = cluster.word()
         cluster.namespace(name, {"app": name})
         cluster.policy(name, "default-deny-all", {})
-        for number in range(100):
+        for number in range(size(100, smoke=3)):
             labels = {f"app-{number}": f"scale-{number}"}
             for _ in range(10):
                 cluster.pod(name, labels)
@@ -257,7 +264,7 @@ def large_namespaces(cluster: Cluster) -> None:
 def one_namespace(cluster: Cluster) -> None:
     name, labels = cluster.word(), {"app-1": "scale-1"}
     cluster.namespace(name, {"app": name})
-    for number in range(10_000):
+    for number in range(size(10_000, smoke=2)):
         cluster.pod(name, labels)
         cluster.policy(name, f"np-{number}", labels, ingress={"podSelector": _selector(labels)})
 
@@ -265,7 +272,7 @@ def one_namespace(cluster: Cluster) -> None:
 def policy_per_pod(cluster: Cluster) -> None:
     name = cluster.word()
     cluster.namespace(name, {"app": name})
-    for number in range(5_000):
+    for number in range(size(5_000, smoke=2)):
         one, two = {"app": f"scale-{cluster.word()}"}, {"app": f"scale-{cluster.word()}"}
         cluster.pod(name, one)
         cluster.pod(name, two)
@@ -276,7 +283,7 @@ def policy_per_pod(cluster: Cluster) -> None:
 def policy_per_entity(cluster: Cluster) -> None:
     namespace = cluster.word()
     cluster.namespace(namespace, {"app": namespace})
-    for number in range(5_000):
+    for number in range(size(5_000, smoke=2)):
         one, two = {"ee": f"scale-{cluster.word()}"}, {"ee": f"scale-{cluster.word()}"}
         for name, own, peer in ((f"a-{number}", one, two), (f"b-{number}", two, one)):
             entity = {"endpoints": [{"ip": cluster.address()}], "ports": [{"protocol": "TCP", "port": 8080}]}
@@ -290,7 +297,7 @@ def policy_per_entity(cluster: Cluster) -> None:
 
 
 def cluster_scoped(cluster: Cluster) -> None:
-    for number in range(1_000):
+    for number in range(size(1_000, smoke=2)):
         company = f"company-{number % 100}"
         name = f"{company}-{cluster.word()}"
         cluster.namespace(name, {"company": company})
@@ -306,7 +313,7 @@ def tiers(cluster: Cluster) -> None:
     """Add the groups of `cluster_scoped`, selected by Antrea ClusterNetworkPolicies."""
     for number in range(50):
         cluster.resource("tiers", {"priority": number + 1}, name=f"tier-{number}")
-    for number in range(1_000):
+    for number in range(size(1_000, smoke=2)):
         name = cluster.word()
         own, company = {"kubernetes.io/metadata.name": name}, {"company": f"company-{number % 100}"}
         cluster.namespace(name, own | company)

@@ -19,7 +19,7 @@ from typing import Any
 
 import msgspec
 
-from benchmarks import shapes
+from benchmarks import common, shapes
 from runtime import garbage
 
 NODES = [f"Node-{number}" for number in range(shapes.NODES)]
@@ -40,7 +40,8 @@ EVENTS = [
     "all pods are listed again",
     "all pods are gone",
 ]
-IDLE = 0.05  # seconds without a step after which the loop counts as idle
+IDLE = 0.05  # CPU seconds without a step after which the loop counts as idle
+MAX_SELECTED_PODS = 10  # by each of the 20,000 policies
 Document = dict[str, Any]
 
 
@@ -59,7 +60,7 @@ class Clock:
         self.turn = 0.0
         self._longest = (0.0, "")
         self.begun = self.last = time.perf_counter()
-        self._beat_at = time.thread_time()
+        self._beat_at = self._step_at = time.thread_time()
 
     def start(self, *, turns: bool = True) -> None:
         """Start timing steps. ``turns`` also times iterations, which keeps an idle loop spinning."""
@@ -69,7 +70,8 @@ class Clock:
             begun, self._collecting = cpu(), 0.0
             original(handle)
             if handle._callback != beat:
-                self.steps.append(cpu() - begun)
+                self._step_at = cpu()
+                self.steps.append(self._step_at - begun)
                 self.last = clock()
                 if self.steps[-1] > self._longest[0]:
                     collector = self._collecting > self.steps[-1] / 2
@@ -87,9 +89,8 @@ class Clock:
         now = time.thread_time()
         self.turn = max(self.turn, now - self._beat_at)
         self._beat_at = now
-        if self._idle is not None and time.perf_counter() - self.last > IDLE:
+        if self._idle is not None and not self._idle.done() and now - self._step_at > IDLE:
             self._idle.set_result(None)
-            self._idle = None
         self._loop.call_soon(self._beat)
 
     @property
@@ -100,7 +101,8 @@ class Clock:
     async def settled(self) -> dict[str, float]:
         """Wait until the loop is idle and return the measurements since the last `reset`."""
         self._idle = self._loop.create_future()
-        await self._idle
+        async with common.waiting_for("the event loop to become idle"):
+            await self._idle
         ordered = sorted(self.steps)
         return {
             "seconds": self.last - self.begun,
@@ -139,11 +141,11 @@ class Controller:
         from client.resources import NETWORK_POLICIES
         from computation.graph import Graph
         from controller.api.policies import AGENT_STORES
-        from controller.api.stats import Statistics
         from controller.informers import sources
         from controller.informers.batch_processor import BatchProcessor
         from controller.informers.markers import Markers
         from controller.informers.watches import Watches
+        from controller.statistics.counters import Statistics
 
         self._encoder, self._watcher, self._sender = BodyEncoder, Watcher, Sender
         self._selection, self._media = Selection, Media
@@ -199,7 +201,7 @@ class Controller:
 
     def connect(self, watches: list[list[str]], since: int | None = None) -> None:
         """Open all nodes' watches at once. ``watches`` lists the store names of each watch."""
-        for node in NODES:
+        for node in NODES[: shapes.node_count()]:
             for names in watches:
                 self.tasks.append(asyncio.create_task(self.join(node, names, since=since)))
 
@@ -248,10 +250,27 @@ def policy(namespace: str, peer: Document) -> Document:
     return {"metadata": metadata, "spec": spec}
 
 
-def all_but(namespace: str, app: str) -> Document:
-    selector = {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": [app]}]}
+def all_but(namespace: str, app: str, labels: shapes.Labels | None = None) -> Document:
+    selector = {
+        "matchLabels": labels or {},
+        "matchExpressions": [{"key": "app", "operator": "NotIn", "values": [app]}],
+    }
     metadata = {"name": app, "namespace": namespace, "uid": app, "generation": 1}
     return {"metadata": metadata, "spec": {"podSelector": selector, "policyTypes": ["Ingress"]}}
+
+
+def overlapping_policies(directory: Path, count: int) -> tuple[list[Document], Document]:
+    """Return policies with distinct selectors for the same few Pods, and one of those Pods with new labels.
+
+    In a large Namespace, they select only one application. Each policy has its own group, so selecting 1,000
+    Pods would make 20,000 policies send about 25 million events to the Pods' nodes.
+    """
+    first_page = [json.loads(bytes(item)) for item in next(pages(directory, "pods"))]
+    metadata = first_page[0]["metadata"]
+    pods = sum(each["metadata"]["namespace"] == metadata["namespace"] for each in first_page)
+    labels = metadata["labels"] if pods > MAX_SELECTED_PODS else {}
+    metadata |= {"labels": labels | {"app": "another"}, "resourceVersion": "another"}
+    return [all_but(metadata["namespace"], f"app-{number}", labels) for number in range(count)], first_page[0]
 
 
 @asynccontextmanager
@@ -264,16 +283,20 @@ async def loaded(directory: Path) -> AsyncIterator[tuple[Controller, Clock, dict
     await controller.list("nodes", ())
     for kind in shapes.KINDS:
         await controller.list(kind, pages(directory, kind))
-    await controller.pump.synced.wait()
+    async with common.waiting_for("the first computation"):
+        await controller.pump.synced.wait()
     first = await clock.settled()
     yield controller, clock, first
     await leave(controller.tasks)
 
 
 async def leave(tasks: list[asyncio.Task[None]]) -> None:
+    """Cancel the tasks. If one has failed, raise its exception, because its work was not measured."""
     for task in tasks:
         task.cancel()
-    await asyncio.wait(tasks)
+    for result in await asyncio.gather(*tasks, return_exceptions=True):
+        if isinstance(result, Exception):
+            raise result
 
 
 async def _steps(directory: Path) -> list[dict[str, Any]]:
@@ -343,9 +366,7 @@ async def _steps(directory: Path) -> list[dict[str, Any]]:
         await measured("1,000 nodes resume all of the history", resume)
         await leave(controller.tasks[kept:])
         del controller.tasks[kept:]
-        pod = json.loads(bytes(next(pages(directory, "pods"))[0]))
-        pod["metadata"] |= {"labels": {"app": "another"}, "resourceVersion": "another"}
-        crowd = [all_but(pod["metadata"]["namespace"], f"app-{number}") for number in range(20_000)]
+        crowd, pod = overlapping_policies(directory, common.size(20_000, smoke=20))
         await measured("20,000 policies select the same pods", told("networkpolicies", "ADDED", crowd))
         await measured("one of these pods gets other labels", told("pods", "MODIFIED", [pod]))
         await measured("all pods are listed again", lambda: controller.list("pods", pages(directory, "pods")))
@@ -368,7 +389,7 @@ async def _connect(directory: Path) -> dict[str, Any]:
         clock.reset()
         controller.connect([["addressgroups"], ["appliedtogroups"], ["networkpolicies"]])
         result = await clock.settled()
-        assert controller.initial == 3 * len(NODES)
+        assert controller.initial == 3 * shapes.node_count()
         return {**result, "sent MB": controller.sent / 1e6, "growth MB": memory("VmHWM:") - before}
 
 

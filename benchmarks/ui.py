@@ -26,6 +26,7 @@ from tests.controller.control_plane import ControlPlane
 from tests.kubernetes.cluster import running
 
 NAMESPACES, APPLICATIONS = 100, 50
+FILTERED = range(50, 55)  # the Namespaces that the filters search for
 # Each page's path, and a selector that matches once it has loaded.
 PAGES = {
     "Overview": ("/", ".tiles"),
@@ -47,15 +48,21 @@ FILTER = """async (text) => {
 }"""
 
 
-def jobs() -> Iterator[str]:
-    def selecting(number: int) -> dict[str, object]:
-        return {"podSelector": {"matchLabels": {"app": f"app-{number % APPLICATIONS}"}}}
+def _namespaces() -> range:
+    return common.size(range(NAMESPACES), smoke=FILTERED[:1])
 
-    for space in range(NAMESPACES):
+
+def jobs() -> Iterator[str]:
+    applications = common.size(APPLICATIONS, smoke=2)
+
+    def selecting(number: int) -> dict[str, object]:
+        return {"podSelector": {"matchLabels": {"app": f"app-{number % applications}"}}}
+
+    for space in _namespaces():
         yield load.job(("POST", "/api/v1/namespaces", json.dumps({"metadata": {"name": f"ns-{space}"}})))
     yield ""
-    for space in range(NAMESPACES):
-        for number in range(APPLICATIONS):
+    for space in _namespaces():
+        for number in range(applications):
             rule = {"from": [selecting(number - 1)], "ports": [{"port": 8080}]}
             policy = {"metadata": {"name": f"app-{number}"}, "spec": {**selecting(number), "ingress": [rule]}}
             yield load.job(
@@ -65,7 +72,7 @@ def jobs() -> Iterator[str]:
                     json.dumps(policy),
                 )
             )
-        for number in range(2 * APPLICATIONS):
+        for number in range(2 * applications):
             container = {"name": "main", "image": "app", "ports": [{"containerPort": 8080}]}
             pod = {
                 "metadata": {"name": f"pod-{number}", "labels": {"app": f"app-{number // 2}"}},
@@ -81,14 +88,14 @@ def times(browser: Browser, ui: Served, row: str, settle: float = 1.5) -> list[f
     path, selector = PAGES[name]
     with browser.new_context(viewport=DESK) as context:
         page = context.new_page()
-        time.sleep(settle)  # Chromium is busy with a new profile for a while
+        time.sleep(common.size(settle, smoke=0))  # Chromium is busy with a new profile for a while
         page.add_init_script(f"{UNTIL} window.there = until({selector!r});")
         page.goto(ui.address.replace("/?", f"{path}?"), timeout=120_000)
         first = page.evaluate("there")
         if what == "first page":
             return [first]
         page.wait_for_function("window.did_handshake")
-        return [page.evaluate(FILTER, f"ns-{number}/") for number in range(50, 55)]
+        return [page.evaluate(FILTER, f"ns-{number}/") for number in FILTERED if number in _namespaces()]
 
 
 def measure(kubeconfig: Path, rows: list[str], repeat: int) -> list[common.Row]:

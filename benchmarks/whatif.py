@@ -53,7 +53,7 @@ def measure(row: str, progress: common.Progress) -> dict[str, Any]:
         cluster, change = Path(scratch, "cluster"), Path(scratch, "change.yaml")
         cluster.mkdir()
         change.write_text(json.dumps(CHANGE))
-        for number in range(ROWS[row]):
+        for number in range(common.size(ROWS[row], smoke=1)):
             (cluster / f"{number}.yaml").write_text(
                 "\n---\n".join(map(json.dumps, manifests(f"ns-{number}")))
             )
@@ -63,6 +63,7 @@ def measure(row: str, progress: common.Progress) -> dict[str, Any]:
             [antctl, "what-if", "--from", cluster, "-f", change, "-o", "json"],
             stdout=subprocess.PIPE,
             check=False,
+            timeout=common.TIMEOUT,
         )
         seconds = time.monotonic() - began
     closing = sum(each["connections"] for each in json.loads(done.stdout)["changes"])

@@ -33,8 +33,11 @@ from client.flowsenders import ClientTLS
 from client.resources import CONFIG_MAPS, NAMESPACES, SECRETS
 from lab.handle import Lab
 from tests.support.lab import command, running_lab
+from tests.support.patience import stretched
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+ROWS = [f"{wire} to IPFIX" for wire in INPUTS]
+ROWS += [f"gRPC to {output}" for output in OUTPUTS if output != "IPFIX"]
 COLUMNS = ["way", "records/s", "least", "most", "10 % to 90 %", "processor µs a record", "peak MB", "lost"]
 PATIENCE = 12.0  # seconds without a record, after which the rest counts as lost
 
@@ -87,6 +90,7 @@ class Bench:
         wire, _, output = row.partition(" to ")
         with tempfile.TemporaryDirectory() as folder:
             async with (
+                common.waiting_for(f"the row {row!r}"),
                 OUTPUTS[output](Path(folder)) as destination,
                 self._running(program, destination, Path(folder)) as pid,
                 INPUTS[wire](load, await self._ready()) as send,
@@ -136,7 +140,7 @@ class Bench:
             await process.wait()
 
     async def _ready(self) -> ClientTLS:
-        async with self._lab.client() as kube, asyncio.timeout(30):
+        async with self._lab.client() as kube, common.waiting_for("the aggregator to listen", stretched(30)):
             while True:
                 await asyncio.sleep(0.5)
                 try:
@@ -151,14 +155,14 @@ class Bench:
                         writer.close()
                 except (ApiError, OSError):
                     continue
-                await asyncio.sleep(1)
+                await common.pause(1)
                 return tls
 
 
 async def _arrivals(destination: Destination, expected: int) -> list[tuple[float, int]]:
     """Poll the destination and return (elapsed seconds, records received) samples."""
     began, counts = time.monotonic(), [(0.0, 0)]
-    while counts[-1][1] < expected and time.monotonic() - began < counts[-1][0] + PATIENCE:
+    while counts[-1][1] < expected and time.monotonic() - began < counts[-1][0] + stretched(PATIENCE):
         await asyncio.sleep(0.05)
         if (count := await destination.count()) > counts[-1][1]:
             counts.append((time.monotonic() - began, count))
@@ -190,15 +194,13 @@ def _summary(runs: Sequence[dict[str, float]]) -> common.Row:
 
 
 def main() -> None:
-    ways = [f"{wire} to IPFIX" for wire in INPUTS]
-    ways += [f"gRPC to {output}" for output in OUTPUTS if output != "IPFIX"]
-    parser = common.parser(__doc__, ways)
+    parser = common.parser(__doc__, ROWS)
     parser.add_argument("--upstream", metavar="PROGRAM", action="append", default=[])
     parser.add_argument("--flows", type=int, default=200_000)
     parser.add_argument("--pairs", type=int, default=1000, help="of Pods, at most 65,536")
     parser.add_argument("--repeat", type=int, default=5)
     arguments = parser.parse_args()
-    chosen = common.chosen(ways, arguments.only)
+    chosen = common.chosen(ROWS, arguments.only)
     upstream.isolate()
     with running_lab("aggregation", nodes=0) as lab:
         rows = uvloop.run(_compare(lab, chosen, arguments))

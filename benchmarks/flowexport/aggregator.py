@@ -41,10 +41,14 @@ ROWS = [
 COLUMNS = ["what", "records/s", "records/processor s", "dropped", "MB/100,000 flows"]
 
 
+def _flow_count() -> int:
+    return common.size(FLOWS, smoke=10)
+
+
 @cache
 def messages(wire: str) -> list[bytes]:
     found, encoder = [], Encoder(1)
-    for both in halves.batches(FLOWS, PAIRS):
+    for both in halves.batches(_flow_count(), PAIRS):
         for batch in both:
             found += encoder.encode(batch, START) if wire == "IPFIX" else [protobuf.encode(batch, 1, START)]
     return found
@@ -66,7 +70,7 @@ async def sinks_named(name: str) -> AsyncIterator[dict[str, Sink]]:
 async def aggregate(wire: str, name: str) -> dict[str, float]:
     pipeline, incoming = Pipeline(Metadata(CLUSTER)), messages(wire)
     decoder = Decoder()
-    async with sinks_named(name) as sinks:
+    async with sinks_named(name) as sinks, common.waiting_for(f"the records to reach the sink {name!r}"):
         pipeline.sinks = sinks
         tasks = [asyncio.create_task(sink.run()) for sink in sinks.values()]
         began, before = time.perf_counter(), time.process_time() + store.children_seconds()
@@ -82,9 +86,10 @@ async def aggregate(wire: str, name: str) -> dict[str, float]:
             task.cancel()  # a sink flushes before it stops
             await asyncio.wait([task])
         took, used = time.perf_counter() - began, time.process_time() + store.children_seconds() - before
-    assert pipeline.exported == FLOWS
+    assert pipeline.exported == _flow_count()
+    records = 2 * pipeline.exported
     dropped = sum(sink.dropped for sink in sinks.values())
-    return {"records/s": 2 * FLOWS / took, "records/processor s": 2 * FLOWS / used, "dropped": dropped}
+    return {"records/s": records / took, "records/processor s": records / used, "dropped": dropped}
 
 
 def measure(row: str, progress: common.Progress) -> dict[str, float]:

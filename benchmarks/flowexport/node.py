@@ -21,6 +21,7 @@ import statistics
 import tempfile
 import time
 from collections.abc import Awaitable, Callable
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -112,7 +113,7 @@ async def _polls(
 
     watch, before, parts.backlog.living = Stopwatch(), _megabytes(), table.known
     chance = random.Random(0)
-    first, later = await poll(), [await poll(10) for _ in range(25)]
+    first, later = await poll(), [await poll(10) for _ in range(common.size(25, smoke=11))]
     return {
         "first poll s": first,
         "second poll s": later[0],
@@ -150,6 +151,7 @@ async def _userspace(parts: Parts, count: int) -> dict[str, Any]:
 
 
 def _row(datapath: str, count: int) -> dict[str, Any]:
+    count = common.size(count, smoke=1000)
     configure_gc()
     parts = Parts()
     if datapath == "userspace":
@@ -167,5 +169,5 @@ def _row(datapath: str, count: int) -> dict[str, Any]:
 
 def measure(row: str, progress: common.Progress) -> dict[str, Any]:
     """Measure a row in a new process, so that earlier rows do not affect its memory use."""
-    with multiprocessing.get_context("spawn").Pool(1) as pool:
-        return pool.apply(_row, ROWS[row])
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        return pool.submit(_row, *ROWS[row]).result()

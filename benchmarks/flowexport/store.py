@@ -62,8 +62,8 @@ def batches() -> Iterator[list[Any]]:
         sent = chance.randrange(100_000)
         return flow(source, to if peer else f"192.0.2.{other % 250}", 443, sent, throughput=sent * 8, **more)
 
-    for _ in range(RECORDS // BATCH):
-        yield [record() for _ in range(BATCH)]
+    for _ in range(common.size(RECORDS // BATCH, smoke=1)):
+        yield [record() for _ in range(common.size(BATCH, smoke=10))]
 
 
 @contextmanager
@@ -99,6 +99,7 @@ async def write(name: str, folder: Path) -> dict[str, float]:
             while sink.sent < due:
                 await sink.flush()
                 assert not sink.problem, sink.problem
+                assert not sink.dropped, f"the sink {name!r} dropped {sink.dropped} records"
             took, used = took + time.perf_counter() - began, used + time.process_time() - before
         before = children_seconds()
         sink.close()
@@ -109,7 +110,7 @@ async def write(name: str, folder: Path) -> dict[str, float]:
 @cache
 def filled() -> tempfile.TemporaryDirectory[str]:
     """Return the directory of a store populated by repeating the same records with later timestamps."""
-    folder, rounds = tempfile.TemporaryDirectory(), STORED // RECORDS
+    folder, rounds = tempfile.TemporaryDirectory(), common.size(STORED // RECORDS, smoke=2)
     asyncio.run(write("store", Path(folder.name)))
     with columnar.connect(f"{folder.name}/flows.duckdb") as database:
         for number in range(1, rounds):

@@ -11,7 +11,7 @@ All rows share one cluster (`benchmarks.scale.dataset`), whose Pods are replaced
 - **failover**: in the largest row with three replicas, a standby is killed and its agents move.
 - **all**: the health checks and Lease renewals during all of these.
 
-The exit status is 1 if a health check failed or the Lease was lost.
+The exit status is 1 if a health check failed or the Lease was lost, except with ``--smoke``.
 """
 
 from __future__ import annotations
@@ -69,7 +69,8 @@ def main() -> None:
         parser.error("--churn must be 0 or more")
     title, measured = asyncio.run(run(arguments))
     common.finish(title, COLUMNS, measured, arguments)
-    if any(row.get("failed probes") or row.get("Lease lost") for row in measured):
+    too_slow = any(row.get("failed probes") or row.get("Lease lost") for row in measured)
+    if too_slow and not common.is_smoke_run():
         sys.exit("A health check failed or the Lease was lost; see the table.")
 
 

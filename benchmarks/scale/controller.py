@@ -64,7 +64,7 @@ class Bench:
         for _ in range(count):
             replica = Replica(Path(mkdtemp(prefix="replica-", dir=self._cluster.directory)), self._cluster)
             self._replicas.append(replica)
-            await replica.start_controller(wait=False)
+            await replica.start_controller(wait=False, leaderElection={})  # the default Lease duration
             await eventually(
                 replica.has_computed,
                 "the state is computed",

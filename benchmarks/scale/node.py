@@ -86,7 +86,11 @@ class Bench(Footprint):
 
 
 async def _measure(lab: Lab, row: str, nodes: int, seconds: float) -> common.Row:
-    async with asyncio.timeout(PATIENCE), lab.client() as client, AsyncExitStack() as stack:
+    async with (
+        common.waiting_for(f"the row {row!r}", PATIENCE),
+        lab.client() as client,
+        AsyncExitStack() as stack,
+    ):
         bench, router = Bench(lab, client), lab.directory.control_netns
         await asyncio.to_thread(lab.stop_process, AGENT)
         addresses = await bench.add_nodes(nodes - 1)
@@ -116,6 +120,7 @@ def measure(row: str, nodes: int, seconds: float) -> common.Row:
     with running_lab(
         "bench-peers",
         nodes=1,
+        failover=True,  # the default periods determine the idle CPU use
         datapath="kernel" if row in ENCRYPTION else "userspace",
         encryption=ENCRYPTION.get(row, "none"),
         feature_gates={"Egress": row == "gossip", "ServiceExternalIP": False},

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from importlib import import_module
 from pathlib import Path
 
 import pytest
 
+from benchmarks import common, compare
 from benchmarks.compare import Benchmark, BenchmarkFailed, Side, compared, export
 
 TOY = """
@@ -43,6 +45,21 @@ def test_a_verdict_needs_all_rounds(after: list[float], ratio: float, spread: st
     assert (row.get("ratio"), row.get("spread"), row.get("verdict")) == (ratio, spread, verdict)
 
 
+@pytest.mark.parametrize("entry", compare.BENCHMARKS, ids=lambda entry: entry.module)
+def test_every_compared_row_exists_in_its_benchmark(entry: Benchmark) -> None:
+    module = import_module(f"benchmarks.{entry.module}")
+    rows = getattr(module, "ROWS", None) or [module.ROW]
+    for row in entry.quick + entry.slow:
+        assert common.chosen(list(rows), [row])
+
+
+def test_export_without_git_names_the_remedy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(SystemExit, match="install git"):
+        export("HEAD", tmp_path)
+
+
+@pytest.mark.skipif(bool(compare.why_not()), reason=compare.why_not() or "")
 def test_an_unknown_revision_is_named(tmp_path: Path) -> None:
     with pytest.raises(SystemExit, match="no-such-thing is no revision"):
         export("no-such-thing", tmp_path)

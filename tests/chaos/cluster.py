@@ -18,9 +18,9 @@ from lab.supervisor import flows
 from runtime import userfiles, yamlwriting
 from tests.chaos.schedule import AGENTS, AGGREGATOR, CONTROLLERS, NODES, Mode
 from tests.e2e.multicluster.testbed import running_clusterset
-from tests.e2e.test_native_sets import DEFINITIONS
 from tests.support import release
 from tests.support.lab import running_lab
+from tests.support.sharedlabs import DEFINITIONS
 from tests.support.smalldisk import PAGE, SmallDisk, small_disk
 
 GATES = (
@@ -94,6 +94,7 @@ def running_cluster(output: Path, mode: Mode = Mode.DEFAULT) -> Iterator[Cluster
         options: dict[str, Any] = {
             "nodes": 1,  # the others join once their disks are mounted
             "controllers": len(CONTROLLERS),
+            "failover": True,
             "proxy_all": True,
             "flows": True,
             "load": DEFINITIONS,

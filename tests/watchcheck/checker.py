@@ -37,17 +37,17 @@ class Checker:
             (node, (kind,)) for node in ("", "n1") for kind in KINDS
         ]
         self.watchers = [  # in pairs, because the server shares work between identical watches
-            Watcher(self._model, *scope, protobuf, self.counts)
-            for scope in scopes
+            Watcher(self._model, node, kinds, protobuf, self.counts)
+            for node, kinds in scopes
             for protobuf in (False, True) * 2
         ]
 
-    async def run(self, seconds):
+    async def run(self, seconds, rounds_per_fault=ROUNDS_PER_FAULT):
         """Run until each fault has occurred and the time has passed. Raises Violation."""
         faults = [self._kill_replica, self._terminate_replica, self._pause_replica, self._restart_api]
         deadline, upcoming = time.monotonic() + seconds, self._chance.sample(faults, len(faults))
         while upcoming or time.monotonic() < deadline:
-            await self.rounds(ROUNDS_PER_FAULT)
+            await self.rounds(rounds_per_fault)
             fault = upcoming.pop() if upcoming else self._chance.choice(faults)
             await fault(self._chance.choice(self._replicas))
             self.counts["faults"] += 1

@@ -91,13 +91,16 @@ class Model:
 
 def events_between(before, after, node):
     """Return the events of one write. Only a Node's watch gets changes of groups as patches."""
-    events = {Event("DELETED", *key, None) for key in before.keys() - after.keys()}
+    events = {Event("DELETED", kind, name, None) for kind, name in before.keys() - after.keys()}
     for key, value in after.items():
+        kind, name = key
         if key not in before:
-            events.add(Event("ADDED", *key, value))
+            events.add(Event("ADDED", kind, name, value))
         elif (old := before[key]) != value:
             events.add(
-                Event("MODIFIED", *key, (value - old, old - value) if node and key[0] != POLICY else value)
+                Event(
+                    "MODIFIED", kind, name, (value - old, old - value) if node and kind != POLICY else value
+                )
             )
     return events
 

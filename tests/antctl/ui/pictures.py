@@ -29,8 +29,9 @@ VIEWS = {
 DARK = ("graph", "trace")
 
 
-def photograph(page: Page, origin: str, folder: Path, every: bool) -> None:
-    for name, (path, complete) in VIEWS.items():
+def photograph(page: Page, origin: str, folder: Path, every: bool, only: list[str] | None = None) -> None:
+    for name in only or VIEWS:
+        path, complete = VIEWS[name]
         page.set_viewport_size(DESK)
         page.goto(origin + path)
         if name == "trace":
@@ -56,14 +57,16 @@ def photograph(page: Page, origin: str, folder: Path, every: bool) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--all", type=Path, metavar="FOLDER", help="each light and dark, wide and narrow")
-    every = parser.parse_args().all
+    parser.add_argument("--only", choices=VIEWS, action="append", help="take only this picture")
+    options = parser.parse_args()
+    folder = options.all or Path(__file__).parents[3] / "docs/pictures/ui"
     with shop() as scene, served("antrea-lab", "--name", scene.lab.name) as ui, chromium() as browser:
         scene.reaches("shop/web", "payments/gateway:8443")
         scene.reaches("payments/gateway", "outside:80")
         scene.reaches("office/client", "shop/web:80")
         page = browser.new_page()
         page.goto(ui.address)
-        photograph(page, ui.origin, every or Path(__file__).parents[3] / "docs/pictures/ui", bool(every))
+        photograph(page, ui.origin, folder, bool(options.all), options.only)
 
 
 if __name__ == "__main__":

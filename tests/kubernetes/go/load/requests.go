@@ -115,7 +115,7 @@ func rate(command Command) (Answer, error) {
 	until := began.Add(time.Duration(command.Seconds * float64(time.Second)))
 	for number, conn := range conns {
 		go func() {
-			for before := time.Now(); before.Before(until); {
+			for before := time.Now(); before.Before(until) || len(times[number]) == 0; {
 				if _, _, err := conn.do(request); err != nil {
 					failures <- err
 					return
