@@ -24,6 +24,7 @@ from lab.nodes.external import ExternalMachine
 from lab.probing import Outcome, Probe, Prober
 from tests.e2e.externalsets import NAMESPACE, Host, Manifest, documented
 from tests.support.lab import command, lab_of_checkout
+from tests.support.periods import lab_configs
 from tests.support.waiting import API_ERRORS, eventually
 
 PATIENCE = 60.0
@@ -48,8 +49,9 @@ def external_lab(directory: Path) -> Iterator[Lab]:
     settings.write_text(SETTINGS)
     options = ("--nodes", "1", "--external-nodes", "2", "--ip-family", "dual")
     try:
-        up = [command("antrea-lab"), "up", "--name", lab.name, "--agent-config", str(settings)]
-        subprocess.run([*up, *options], check=True)
+        with lab_configs(settings) as configs:
+            files = [f"--{name.replace('_', '-')}={path}" for name, path in configs.items()]
+            subprocess.run([command("antrea-lab"), "up", "--name", lab.name, *options, *files], check=True)
         yield lab
     finally:
         lab.down()

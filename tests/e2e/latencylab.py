@@ -10,6 +10,7 @@ from typing import Any
 from client.resources import NODE_LATENCY_MONITORS, NODE_LATENCY_STATS
 from client.rest import RestClient
 from lab.handle import Lab
+from tests.support.lab import agent_get
 
 RTT = "lastMeasuredRTTNanoseconds"
 
@@ -37,12 +38,9 @@ async def mesh(client: RestClient) -> dict[str, dict[str, list[dict[str, Any]]]]
 
 def metrics(lab: Lab) -> dict[str, float]:
     """Return node-1's IPv4 metrics for node-2, without their prefix."""
-    token = next(lab.directory.path.glob("**/node-1/**/loopback-client-token")).read_text().strip()
-    command = ["curl", "-sk", "--noproxy", "*", "--oauth2-bearer", token, "https://127.0.0.1:10350/metrics"]
     pattern = r'^antrea_agent_node_latency_(\w+)\{ip_family="v4",peer_node="node-2"\} (.*)'
     return {
-        name: float(value)
-        for name, value in re.findall(pattern, lab.run_on_node("node-1", command).stdout, re.M)
+        name: float(value) for name, value in re.findall(pattern, agent_get(lab, "node-1", "/metrics"), re.M)
     }
 
 

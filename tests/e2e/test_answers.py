@@ -27,9 +27,9 @@ from tests.e2e.pathsets import EGRESS_IP
 from tests.e2e.policysets import Generator, Operation
 from tests.e2e.runner import SETTLE, Arena, Cell
 from tests.e2e.test_audit_log import logged
-from tests.e2e.test_native_sets import DEFINITIONS, GATES
 from tests.e2e.test_policy_sets import seeds
-from tests.support.lab import command, lab_of_checkout
+from tests.support.lab import command, running_lab
+from tests.support.sharedlabs import DEFINITIONS, POLICY_API_GATES
 
 PATH = "/apis/reachability.antrea.io/v1alpha1/connectionreviews"
 AT_ONCE = 16
@@ -116,17 +116,9 @@ async def review(client: RestClient, cell: Cell) -> dict[str, Any]:
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    made = lab_of_checkout("e2e-answers")
-    made.up(
-        nodes=2,
-        feature_gates={**GATES, "NodeNetworkPolicy": True, "L7NetworkPolicy": True},
-        load=DEFINITIONS,
-        proxy_all=True,
-    )
-    try:
-        yield made
-    finally:
-        made.down()
+    gates = {**POLICY_API_GATES, "NodeNetworkPolicy": True, "L7NetworkPolicy": True}
+    with running_lab("answers", feature_gates=gates, load=DEFINITIONS, proxy_all=True) as running:
+        yield running
 
 
 @pytest_asyncio.fixture

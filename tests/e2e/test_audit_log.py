@@ -8,7 +8,7 @@ import json
 import re
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 
 import pytest
 
@@ -22,19 +22,13 @@ from tests.e2e.policysets import pod_manifest
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_cases import deny_all_ingress, expect
 from tests.e2e.test_faults import policy
-from tests.support.lab import command, running_lab
+from tests.support.lab import command
 from tests.support.patience import stretched
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("ipv4"), pytest.mark.timeout(600)]
 
 ANNOTATION = "networkpolicy.antrea.io/enable-logging"
-
-
-@pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
-    with running_lab("audit", nodes=2) as lab:
-        yield lab
 
 
 @pytest.fixture
@@ -54,12 +48,6 @@ def printed(lab: Lab, node: str) -> subprocess.CompletedProcess[str]:
         [command("antrea-lab"), "logs", "--name", lab.name, f"{node}/np.log", "-n", "100000"],
         capture_output=True, text=True, timeout=stretched(60), check=False,
     )  # fmt: skip
-
-
-def test_a_node_without_lines_says_what_is_logged(lab: Lab) -> None:
-    shown = printed(lab, "node-1")
-    assert (shown.returncode, shown.stdout) == (1, "")
-    assert "no connection has been logged on node-1 yet" in shown.stderr
 
 
 def logged(lab: Lab) -> list[str]:

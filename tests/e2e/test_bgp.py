@@ -10,13 +10,12 @@ import signal
 import socket
 import subprocess
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from agent.features.egress.ring import Ring
 from agent.net.wellknown import BIRD_CONFIG, EGRESS_LINK
 from client.resources import BGP_POLICIES, GROUP_EVENTS, NODES, SERVICES
 from lab import apply, pods
@@ -28,7 +27,7 @@ from lab.supervisor import bgp
 from tests.docs.reader import LabReader
 from tests.e2e.handover import MovingEgress
 from tests.e2e.test_egress import pool_and_egress
-from tests.support.lab import prioritize, running_lab
+from tests.support.lab import agent_get, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
@@ -128,9 +127,7 @@ class Site:
         return "\n".join(asyncio.run(bgp.router_files(self.lab.directory).command(command))) + "\n"
 
     def agent(self, path: str) -> str:
-        token = next(self.lab.directory.node("node-1").run.rglob("loopback-client-token")).read_text().strip()
-        curl = ["curl", "-sk", "--noproxy", "*", "--oauth2-bearer", token, f"https://127.0.0.1:10350{path}"]
-        return self.lab.run_on_node("node-1", curl, stretched(30)).stdout
+        return agent_get(self.lab, "node-1", path)
 
     def birds(self, node: str) -> list[str]:
         """Return the PIDs of the node's BIRD processes."""
@@ -139,12 +136,18 @@ class Site:
         return found.stdout.split()
 
 
+@contextmanager
+def running_site(failover: bool = False) -> Iterator[Site]:
+    assert bgp.is_installed(), bgp.NOT_INSTALLED
+    gates = {"BGPPolicy": True}
+    with running_lab("bgp", family="dual", proxy_all=True, feature_gates=gates, failover=failover) as lab:
+        yield Site(lab)
+
+
 @pytest.fixture(scope="module")
 def running() -> Iterator[Site]:
-    assert bgp.is_installed(), bgp.NOT_INSTALLED
-    with running_lab("bgp", family="dual", proxy_all=True, feature_gates={"BGPPolicy": True}) as lab:
-        prioritize(lab)
-        yield Site(lab)
+    with running_site() as site:
+        yield site
 
 
 @pytest.fixture
@@ -171,6 +174,7 @@ def test_the_manual(site: Site, tmp_path: Path) -> None:
     wait_until(site.routes, equals=POD_ROUTES, timeout=90)
 
 
+@pytest.mark.packets("BGPPolicy")
 def test_one_policy_for_all_nodes(site: Site) -> None:
     peers = [ROUTER, ROUTER | {"address": OUTSIDE[6]}]
     site.apply(policy(advertisements=SERVICE | {"pod": {}}, bgpPeers=peers))
@@ -331,19 +335,3 @@ def test_connections_survive_a_planned_move_of_advertised_egress_ips(site: Site)
             egress.move_to("node-2")
             wait_until(site.routes, equals={"198.18.0.50": {TWO}}, timeout=90)
             wait_until(lambda: site.routes(6), equals={"fd00:198:18::50": {"fd00:31::2"}}, timeout=90)
-
-
-def test_bfd_withdraws_a_dead_nodes_routes_and_its_egress_moves(site: Site) -> None:
-    ring = Ring.of({"node-1", "node-2"})
-    address = next(ip for n in range(100, 200) if ring.owner(ip := f"198.18.0.{n}") == "node-2")
-    peer = ROUTER | {"holdTimeSeconds": 240, "bfd": {"enabled": True, "detectionMultiplier": 10}}
-    site.apply(policy(advertisements={"egress": {}}, bgpPeers=[peer]), *pool_and_egress("web", address))
-    wait_until(site.routes, equals={address: {TWO}}, timeout=90)
-    wait_until(lambda: reply(site.pod.netns, OUTSIDE[4]), equals=address, timeout=90)
-    wait_until(lambda: site.router("show bfd sessions").count(" Up "), equals=2, timeout=90)
-    site.lab.run_on_node("node-2", ["ip", "link", "set", "eth0", "down"])
-    try:
-        wait_until(site.routes, equals={address: {ONE}}, timeout=90)
-        wait_until(lambda: reply(site.pod.netns, OUTSIDE[4]), equals=address, timeout=90)
-    finally:
-        site.lab.run_on_node("node-2", ["ip", "link", "set", "eth0", "up"])

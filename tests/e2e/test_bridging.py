@@ -195,6 +195,7 @@ async def test_cluster_ips_node_ports_and_host_ports_work(network: Network) -> N
                 await expect(target.key, source.netns, f"172.31.0.{name[-1]}", host_port)
 
 
+@pytest.mark.packets("AntreaIPAM")
 async def test_only_traffic_between_vlans_needs_the_router(network: Network) -> None:
     pods = network.pods
     run(

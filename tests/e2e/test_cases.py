@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import AsyncIterator
-from typing import Any
 
 import pytest
 
@@ -19,20 +18,11 @@ from lab.probing import Outcome, Probe
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import SETTLE, Arena, arena_of
 from tests.e2e.test_faults import policy
-from tests.support.lab import lab_of_checkout
 from tests.support.patience import stretched
 from tests.support.podnet import arrives, udp_socket
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
-
-
-@pytest.fixture(scope="module")
-def lab() -> Any:
-    made = lab_of_checkout("e2e-cases")
-    made.up(nodes=2, family="dual")
-    yield made
-    made.down()
+pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("dual"), pytest.mark.timeout(600)]
 
 
 @pytest.fixture
@@ -80,6 +70,7 @@ def deny_all_ingress(namespace: str) -> Operation:
     return policy(namespace, "deny-all", podSelector={}, policyTypes=["Ingress"])
 
 
+@pytest.mark.packets("NetworkPolicy", "encap")
 async def test_128_a_node_reaches_its_own_pods_under_deny_all_and_no_other_node_does(arena: Arena) -> None:
     here, there = arena.lab.directory.nodes()[:2]
     local = next(pod.key for pod in arena.pods if pod.namespace == "x" and pod.node == here)

@@ -106,6 +106,7 @@ async def test_the_policies_of_the_manual_hold_are_logged_and_are_explained(site
     assert "tp_dst=5432" not in flows, "that is another rule's"
 
 
+@pytest.mark.packets("ExternalNode")
 async def test_the_example_among_the_kinds_of_policies(site: Site) -> None:
     await site.enforce(yaml.safe_load(EXTERNAL_NODE))
     for (source, target), word in claims_of(EXTERNAL_NODE).items():

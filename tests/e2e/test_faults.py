@@ -1,15 +1,14 @@
 """While processes are killed, no denied pair is ever reached and every allowed pair answers again.
 
 Every denied pair is probed ten times a second, without a pause, with a fresh source port each time, while
-the controller, an agent and an ovs-vswitchd are killed with SIGKILL, in turn. Three rounds in `make test`,
-twenty in CI.
+the controller, an agent and an ovs-vswitchd are killed with SIGKILL, in turn. CI runs three rounds, and
+the soak test twenty.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -19,8 +18,9 @@ from lab.inventory import probe_between
 from lab.probing import Prober, Stream
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena, arena_of
-from tests.support.lab import running_lab
 from tests.support.patience import stretched
+
+pytestmark = pytest.mark.xdist_group("ipv4")
 
 RATE = 10.0  # probes a second for each denied pair; a quarter of it shows that the others answer
 RECOVERY = 5.0  # seconds from the restart until an allowed pair must have answered
@@ -67,12 +67,6 @@ POLICIES = [
         egress=[{"to": [{"namespaceSelector": {"matchLabels": {"ns": "x"}}}]}],
     ),
 ]
-
-
-@pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
-    with running_lab("faults") as made:
-        yield made
 
 
 async def endure(lab: Lab, rounds: int) -> None:

@@ -29,7 +29,7 @@ from tests.e2e.flowlab import PATIENCE, Collector, by_tshark, collecting, outsid
 from tests.e2e.layer7lab import HTTP, answered, policy, status, suricata_of
 from tests.e2e.policysets import Manifest
 from tests.e2e.test_layer7 import World, world  # noqa: F401
-from tests.support.lab import command, running_lab
+from tests.support.lab import agent_get, command, running_lab
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
 from tests.support.waiting import wait_until
@@ -248,6 +248,7 @@ def test_clients_outside_are_known_behind_a_node_port(lab: Lab, world: World, co
     collector.expect("node-2", flow.proxy_snat_port, source_ip=flow.proxy_snat_ip, destination_pod_name="b")
 
 
+@pytest.mark.packets("NodePortLocal")
 def test_a_node_port_local_connection_names_its_service(lab: Lab, world: World, collector: Collector) -> None:
     node, node_port = "172.31.0.1", 61000  # the first of the range
     spec = {"selector": {"pod": "a"}, "ports": [{"port": 80, "targetPort": HTTP}]}
@@ -268,6 +269,7 @@ def test_a_node_port_local_connection_names_its_service(lab: Lab, world: World, 
         wait_until(named, timeout=120)
 
 
+@pytest.mark.packets("L7FlowExporter")
 def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:
     a, b, c = (world.pods[name] for name in "abc")
 
@@ -312,6 +314,7 @@ def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector
         assert requests(odd)["0"]["http_user_agent"].startswith('=1+1,"')
 
 
+@pytest.mark.packets("FlowExporter")
 def test_denied_connections_name_who_denied(lab: Lab, world: World, collector: Collector) -> None:
     a, b, c = (world.pods[name] for name in "abc")
     spec = {"podSelector": {"matchLabels": {"pod": "c"}}, "policyTypes": ["Ingress", "Egress"]}
@@ -398,9 +401,7 @@ def test_what_waits_for_a_wrong_address_goes_to_the_corrected_one(
 
 def test_metrics(lab: Lab, world: World, collector: Collector) -> None:
     collector.expect("node-1", ask(world.pods["a"], world.pods["b"].ips[0]))
-    token = next(lab.directory.path.glob("**/node-1/**/loopback-client-token")).read_text().strip()
-    command = ["curl", "-sk", "--noproxy", "*", "--oauth2-bearer", token, "https://127.0.0.1:10350/metrics"]
-    text = lab.run_on_node("node-1", command).stdout
+    text = agent_get(lab, "node-1", "/metrics")
     assert monitoring.missing_metrics("agent", text) == set()
     found = dict(re.findall(r"^antrea_agent_(\S+) (.*)", text, re.M))
     ours, total, most = (float(found[f"conntrack_{n}_connection_count"]) for n in ("antrea", "total", "max"))
@@ -419,7 +420,6 @@ def test_counters_go_with_their_connections(lab: Lab, world: World, collector: C
     wait_until(lambda: "n_packets" not in flows_of(lab, match), timeout=120)
 
 
-@pytest.mark.soak
 def test_export_goes_on_after_restarts(lab: Lab, world: World, collector: Collector) -> None:
     a, b = world.pods["a"], world.pods["b"].ips[0]
 

@@ -224,6 +224,7 @@ def test_policies_and_statistics(cluster: Cluster) -> None:
     wait_until(lambda: cluster.members(public), equals=[])
 
 
+@pytest.mark.packets("Multicast")
 def test_egress_isolation_applies_to_sending_but_not_to_joining(cluster: Cluster) -> None:
     (pod,), allowed, denied = cluster.add_pods(isolated="node-1"), new_group(), new_group()
     allow = {"action": "Allow", "to": [{"ipBlock": {"cidr": f"{allowed}/32"}}]}

@@ -21,20 +21,13 @@ from lab.probing import Probe as Attempt
 from tests.agent.packets.test_fqdn import first_packet_passes, look_up
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_audit_log import find
-from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import Host, inside
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("ipv4-alpha"), pytest.mark.timeout(600)]
 
 API = "/apis/crd.antrea.io/v1beta1"
-
-
-@pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
-    with running_lab("native", nodes=2, feature_gates={"NodeNetworkPolicy": True}) as lab:
-        yield lab
 
 
 @pytest.fixture

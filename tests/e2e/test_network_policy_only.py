@@ -75,6 +75,7 @@ async def test_policies_hold_within_and_across_nodes_as_the_oracle_says(arena: A
     assert not wrong, f"ANTREA_SEED={BASE}\n" + "\n".join(wrong)
 
 
+@pytest.mark.packets("networkPolicyOnly")
 @pytest.mark.parametrize("version", FAMILIES)
 async def test_only_its_own_node_reaches_a_closed_pod(arena: Arena, version: int) -> None:
     """Kubelet's probes."""

@@ -53,11 +53,16 @@ from lab.inventory import LabPod
 from tests.agent.packetcapture.wire import tshark
 from tests.docs.reader import LabReader
 from tests.support.fileserver import PASSWORD, USER, FileServer, file_server
-from tests.support.lab import command, running_lab
+from tests.support.lab import command
 from tests.support.podnet import inside
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(400), pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.xdist_group("dual-alpha"),
+    pytest.mark.timeout(400),
+    pytest.mark.asyncio(loop_scope="module"),
+]
 
 Document = dict[str, Any]
 PATIENCE = 120.0
@@ -201,16 +206,6 @@ def sftp_on_node(lab: Lab, directory: Path) -> Iterator[FileServer]:
         thread.join()
 
 
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    config = tmp_path_factory.mktemp("capture") / "agent.conf"
-    config.write_text("packetCapture: {maxFileSize: 5}\nnamespaceLimits: {packetCaptures: 1}\n")
-    with running_lab(
-        "pcap", family="dual", feature_gates={"PacketCapture": True}, agent_config=config
-    ) as made:
-        yield made
-
-
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def prepared(lab: Lab) -> AsyncIterator[Shop]:
     async with lab.client() as client:
@@ -325,6 +320,7 @@ async def test_both_ends_show_a_loss_in_the_file_of_a_timeout(shop: Shop, tmp_pa
     assert await shop.names() == []
 
 
+@pytest.mark.packets("PacketCapture")
 async def test_packets_stream_from_both_ends_while_the_capture_runs(shop: Shop) -> None:
     await shop.add_pod("cache", "node-1")
     async with shop.antctl(f"shop/client shop/cache:{CLOSED_PORT}/udp -n 2 -p Both -o -") as process:

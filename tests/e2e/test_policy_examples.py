@@ -27,12 +27,10 @@ from tests.docs.reader import SKIP, LabReader
 from tests.e2e.examples import DOCS, EXAMPLES, blocks, claims_of
 from tests.e2e.policysets import ENFORCEMENT, Manifest, annotated
 from tests.e2e.test_audit_log import find
-from tests.e2e.test_native_sets import DEFINITIONS, GATES
-from tests.support.lab import lab_of_checkout
 from tests.support.patience import stretched
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("ipv4-alpha"), pytest.mark.timeout(600)]
 
 PATIENCE = 60.0
 
@@ -89,15 +87,10 @@ class Shop:
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
-    made = lab_of_checkout("e2e-examples")
-    made.up(nodes=2, feature_gates={**GATES, "NodeNetworkPolicy": True}, load=DEFINITIONS)
-    try:
-        command = ["kubectl", "--kubeconfig", made.kubeconfig, "apply", "-f", DOCS / "examples/shop.yaml"]
-        subprocess.run(command, check=True, timeout=120)
-        yield made
-    finally:
-        made.down()
+def lab(lab: Lab) -> Lab:
+    command = ["kubectl", "--kubeconfig", lab.kubeconfig, "apply", "-f", DOCS / "examples/shop.yaml"]
+    subprocess.run(command, check=True, timeout=120)
+    return lab
 
 
 @pytest.fixture
@@ -111,7 +104,15 @@ async def shop(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Shop]
             yield Shop(lab, client, prober, {pod.key: pod for pod in pods})
 
 
-@pytest.mark.parametrize("name", EXAMPLES)
+MARKS = {
+    "tenants": pytest.mark.packets("AntreaPolicy"),
+    "nodes": pytest.mark.packets("NodeNetworkPolicy"),
+    "monitoring": pytest.mark.packets("ClusterNetworkPolicy"),
+    "no-office": pytest.mark.packets("AdminNetworkPolicy"),
+}
+
+
+@pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, ())) for name in EXAMPLES | MARKS])
 async def test_example(shop: Shop, name: str) -> None:
     claims = {(source, target): word for (source, target), word in claims_of(EXAMPLES[name]).items()}
     sent = {ends: word == "allowed" for ends, word in claims.items() if shop.probe(*ends)}
@@ -130,6 +131,7 @@ async def test_a_misspelt_annotation_is_refused(shop: Shop) -> None:
             await apply_all(shop.client, [annotated(example(name), "adit")])
 
 
+@pytest.mark.packets("NetworkPolicyStats")
 async def test_from_staged_to_enforced(shop: Shop) -> None:
     client, web, node = (
         ("office/client", "shop/db:5432"),

@@ -1,13 +1,13 @@
 """Generated policy sets agree, cell by cell, between the oracle and real packets.
 
-28 sets run in `make test` and 72 more in CI. The seeds follow from ANTREA_SEED (default 0), which each
+CI runs 28 sets, and the soak tests 72 more. The seeds follow from ANTREA_SEED (default 0), which each
 failure names, so that `ANTREA_SEED=N pytest tests/e2e -k …` repeats it.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 import pytest
 
@@ -15,19 +15,9 @@ from lab.handle import Lab
 from tests.computation.oracle import Oracle
 from tests.e2e.policysets import Generator
 from tests.e2e.runner import arena_of
-from tests.support.lab import running_lab
+from tests.support.sharedlabs import in_labs
 
 BASE = int(os.environ.get("ANTREA_SEED", "0"))
-
-
-over_ipv4 = pytest.mark.parametrize("lab", ["ipv4"], indirect=True)
-over_both = pytest.mark.parametrize("lab", ["dual"], indirect=True)
-
-
-@pytest.fixture(scope="module")
-def lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
-    with running_lab("sets", family=request.param) as made:
-        yield made
 
 
 async def run_sets(
@@ -47,28 +37,28 @@ def seeds(first: int, count: int) -> list[int]:
     return list(range(BASE + first, BASE + first + count))
 
 
-@over_ipv4
+@in_labs("ipv4")
 @pytest.mark.lab
 @pytest.mark.timeout(900)
 async def test_20_sets_over_ipv4(lab: Lab) -> None:
     await run_sets(lab, seeds(0, 20))
 
 
-@over_ipv4
+@in_labs("ipv4")
 @pytest.mark.soak
 @pytest.mark.timeout(2400)
 async def test_50_more_sets_over_ipv4(lab: Lab) -> None:
     await run_sets(lab, seeds(20, 50))
 
 
-@over_both
+@in_labs("dual")
 @pytest.mark.lab
 @pytest.mark.timeout(900)
 async def test_8_sets_over_both_families(lab: Lab) -> None:
     await run_sets(lab, seeds(1000, 8))
 
 
-@over_both
+@in_labs("dual")
 @pytest.mark.soak
 @pytest.mark.timeout(2400)
 async def test_22_more_sets_over_both_families(lab: Lab) -> None:

@@ -1,5 +1,4 @@
-"""Three controllers: one writes for all of them, all answer the same, and whichever dies or hangs, no flow
-moves and the next change is in force."""
+"""Three controllers: one writes for all of them, and all give the same responses."""
 
 from __future__ import annotations
 
@@ -16,12 +15,10 @@ import pytest_asyncio
 from client.resources import CLUSTER_POLICIES, PODS
 from client.rest import RestClient
 from lab import apply, pods
-from lab.flowmonitor import FlowMonitor
 from lab.handle import Lab
 from tests.docs.reader import LabReader
 from tests.e2e.latencylab import RTT, ignoring_pings, mesh, metrics, monitoring
 from tests.support.lab import running_lab
-from tests.support.replicas import leader, listens_to
 from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
@@ -109,51 +106,6 @@ async def test_all_replicas_know_what_agents_have_told_one(lab: Lab, client: Res
         ("node-1", 1),
         ("node-2", 1),
     ]
-    await without_second(lab, client)
-
-
-@pytest.mark.parametrize("signal", ["SIGKILL", "SIGSTOP"])
-@pytest.mark.parametrize("whose", ["the leader", "the one that an agent listens to"])
-async def test_whichever_is_lost_nothing_moves_and_the_next_change_counts(
-    signal: str, whose: str, lab: Lab, client: RestClient
-) -> None:
-    first = await eventually(lambda: leader(client), "there is a leader", ignoring=API_ERRORS)
-    [heard] = await eventually(
-        lambda: len(found := listens_to(lab, "node-1")) == 1 and found, "the agent has one controller"
-    )
-    lost = first if whose == "the leader" else heard
-    with FlowMonitor(lab.directory.node("node-1").ovs) as monitor:
-        lab.kill(lost, signal)
-        try:
-            await eventually(
-                lambda: listens_to(lab, "node-1") - {lost},
-                "the agent listens to another one",
-                timeout=30,
-                in_thread=True,
-            )
-
-            async def led() -> bool:
-                return await leader(client) not in ("", lost) or (signal, lost) == ("SIGKILL", first)
-
-            if lost == first:
-                await eventually(led, "another replica leads", ignoring=API_ERRORS)
-            assert monitor.events() == [], "no flow changes"
-        finally:
-            if signal == "SIGSTOP":
-                web = pods.pod("default/web-2", {"app": "web"}, node="node-2")
-                await apply.apply_all(client, [web])
-                await eventually(
-                    lambda: in_force(client, 2),
-                    "the status counts the node of a new Pod",
-                    ignoring=API_ERRORS,
-                )
-                second = await leader(client)
-                lab.kill(lost, "SIGCONT")
-                assert await leader(client) == second, "who was away for a while does not lead any more"
-    await apply.apply_all(client, [pods.pod("default/web-2", {"app": "web"}, node="node-2")])
-    await eventually(
-        lambda: in_force(client, 2), "the status counts the node of a new Pod", ignoring=API_ERRORS
-    )
     await without_second(lab, client)
 
 

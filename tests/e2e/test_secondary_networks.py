@@ -184,6 +184,7 @@ async def test_the_manual(cluster: Cluster, tmp_path: Path) -> None:
         await asyncio.to_thread(reader.follow, page)
 
 
+@pytest.mark.packets("SecondaryNetwork", "AntreaNodeConfig", "NodeIPAM")
 async def test_vlans_connect_and_separate_pods_and_edits_apply(cluster: Cluster) -> None:
     await cluster.bridge("all", {"name": "trunk0"})
     static = {"type": "antrea", "addresses": [{"address": "10.102.0.5/24", "gateway": "10.102.0.1"}]}

@@ -13,6 +13,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from client.resources import NODES
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.pods import pod
@@ -43,7 +44,7 @@ AFTERWARDS = 2.0  # seconds after a restart in which an agent that found a diffe
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True}
+    gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True, "PreferSameTrafficDistribution": True}
     with running_lab("svc", nodes=2, family="dual", proxy_all=True, feature_gates=gates) as lab:
         yield lab
 
@@ -109,6 +110,44 @@ async def test_a_client_keeps_its_endpoint(world: ServiceLab) -> None:
             await world.expect("client", [ip], {await world.only_answer("client", ip)})
 
 
+@pytest.mark.packets("TopologyAwareHints", "ServiceTrafficDistribution", "PreferSameTrafficDistribution")
+async def test_endpoint_hints_select_by_node_and_then_by_zone(world: ServiceLab) -> None:
+    """The lab's API writes no hints, so the test writes the EndpointSlice."""
+
+    async def set_zone(zone: str | None) -> None:
+        labels = {"topology.kubernetes.io/zone": zone}
+        await world.client.patch(NODES.path("node-1"), {"metadata": {"labels": labels}})
+
+    hints = {
+        "one": {"forZones": [{"name": "west"}], "forNodes": [{"name": "node-1"}]},
+        "two": {"forZones": [{"name": "east"}], "forNodes": [{"name": "node-2"}]},
+    }
+
+    def endpoint_slice(*kinds: str) -> dict[str, object]:
+        return {
+            "apiVersion": "discovery.k8s.io/v1",
+            "kind": "EndpointSlice",
+            "metadata": {"name": "hinted", "labels": {"kubernetes.io/service-name": "hinted"}},
+            "addressType": "IPv4",
+            "ports": [{"name": "tcp", "port": 80}],
+            "endpoints": [
+                {"addresses": [world.pods[name].ip(4)], "hints": {kind: given[kind] for kind in kinds}}
+                for name, given in hints.items()
+            ],
+        }
+
+    await set_zone("east")
+    try:
+        async with world.service("hinted", selector={}, ipFamilyPolicy="SingleStack") as service:
+            async with world.given(endpoint_slice("forZones")):
+                await world.expect("client", service.ips, {"two"})
+                await world.expect("stranger", service.ips, {"one", "two"})  # its Node has no zone
+            async with world.given(endpoint_slice("forZones", "forNodes")):
+                await world.expect("client", service.ips, {"one"})
+    finally:
+        await set_zone(None)
+
+
 async def test_a_local_service_stays_on_the_node(world: ServiceLab) -> None:
     async with world.service("near", internalTrafficPolicy="Local") as near:
         await world.expect("client", near.ips, {"one"})
@@ -117,6 +156,7 @@ async def test_a_local_service_stays_on_the_node(world: ServiceLab) -> None:
         await world.expect("client", far.ips, {REFUSED}, times=2)
 
 
+@pytest.mark.packets("CleanupStaleUDPSvcConntrack")
 async def test_datagrams_move_on_when_their_endpoint_goes(world: ServiceLab) -> None:
     """The client goes on sending from one port: conntrack alone would lead it to nobody for ever."""
     async with world.service("web", type="ClusterIP") as web:
@@ -144,6 +184,7 @@ async def test_datagrams_move_on_when_their_endpoint_goes(world: ServiceLab) -> 
         assert {before, after} == {"default/one", "default/two"}
 
 
+@pytest.mark.packets("AntreaProxy", "EndpointSlice")
 async def test_policies_recognize_services(world: ServiceLab) -> None:
     """The same pods stay within reach by their own addresses and by another Service."""
     drop = {"action": "Drop", "toServices": [{"name": "web", "namespace": "default"}]}
@@ -277,6 +318,7 @@ async def test_nodes_and_others_reach_services(world: ServiceLab) -> None:
         await world.expect("node-1", ["127.0.0.1"], {"one", "two"}, port=web.node_ports["TCP"])
 
 
+@pytest.mark.packets("LoadBalancerModeDSR")
 async def test_answers_may_go_back_directly(world: ServiceLab) -> None:
     """Node 1 takes the packets in, the endpoint is on node 2. In the mode dsr node 1 sees no answers."""
     ports = [{"name": "udp", "protocol": "UDP", "port": PORT}]
@@ -316,6 +358,7 @@ async def test_endpoints_may_be_programs_of_nodes(world: ServiceLab) -> None:
             await world.expect("outside", node, {"host"}, port=service.node_ports["TCP"], times=4)
 
 
+@pytest.mark.packets("ServiceExternalIP")
 async def test_load_balancers_find_the_nodes_with_endpoints(world: ServiceLab) -> None:
     """With externalTrafficPolicy Local a node answers with its own endpoints, and says whether it has any.
     The address is one of an ExternalIPPool: neighbours find the node that has it."""

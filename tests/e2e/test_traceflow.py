@@ -8,7 +8,7 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any
 
@@ -24,21 +24,20 @@ from lab.handle import Lab
 from lab.probing import Outcome, Probe, Prober
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
-from tests.support.lab import command, running_lab
+from tests.support.lab import command
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600), pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.xdist_group("dual"),
+    pytest.mark.timeout(600),
+    pytest.mark.asyncio(loop_scope="module"),
+]
 
 API = "crd.antrea.io/v1beta1"
 SERVICE_PORT = 8080
 TCP = {"transportHeader": {"tcp": {"dstPort": 80}}}
 Document = dict[str, Any]
-
-
-@pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
-    with running_lab("trace", nodes=2, family="dual") as running:
-        yield running
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -298,6 +297,7 @@ def translated(status: Document) -> list[str]:
     ]
 
 
+@pytest.mark.packets("Traceflow")
 async def test_what_policies_do(lab: Lab, arena: Arena, tracing: Tracing) -> None:
     """As the oracle has it; a denied packet has a rule's name, or what rules allow instead."""
     closed: Document = {

@@ -8,7 +8,7 @@ import re
 import shutil
 import socket
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -27,25 +27,15 @@ from tests.e2e.policysets import Manifest
 from tests.e2e.test_layer7 import PUBLIC, World, client, world  # noqa: F401
 from tests.e2e.test_restarts import wait_until_flows_settle
 from tests.e2e.trafficlab import NODE, packet_socket, receiving, segment, suricata, tunnel_end, veth
-from tests.support.lab import running_lab
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("dual-alpha"), pytest.mark.timeout(600)]
 
 TAP = {"ovsInternal": {"name": "tc-tap"}}
 OUT, BACK = {"device": {"name": "tc-out"}}, {"device": {"name": "tc-back"}}
 AGENT = f"{NODE}/antrea-agent"
-
-
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    config = tmp_path_factory.mktemp("config") / "antrea-agent.conf"
-    config.write_text("multicast: {enable: true}")
-    gates = {"TrafficControl": True, "L7NetworkPolicy": True}
-    with running_lab("tc", family="dual", feature_gates=gates, agent_config=config) as made:
-        yield made
 
 
 class Bed:
@@ -239,6 +229,7 @@ async def test_fragmented_datagrams(bed: Bed, ports: Any, device: str) -> None:
         await bed.client.request("DELETE", SERVICES.path("udp", "x"))
 
 
+@pytest.mark.packets("TrafficControl", "L7NetworkPolicy")
 @ACTIONS
 async def test_the_target_sees_only_what_policies_and_layer_7_rules_allow(
     bed: Bed, ports: Any, device: str

@@ -165,6 +165,7 @@ async def test_policies_hold_across_nodes_as_the_oracle_says(arena: Arena, mode:
     assert not wrong, f"ANTREA_SEED={BASE}\n" + "\n".join(wrong)
 
 
+@pytest.mark.packets("hybrid", "noEncap")
 async def test_answers_pass_where_the_pod_may_start_nothing(arena: Arena, mode: str) -> None:
     await arena.operate(policy("x", "quiet", podSelector={}, policyTypes=["Egress"]))
     assert await arena.disagreements([("TCP", 80), ("UDP", 80)]) == []

@@ -14,6 +14,7 @@ import pytest
 from client.resources import PODS
 from lab import apply, pods
 from lab.handle import Lab
+from tests.e2e.test_audit_log import printed
 from tests.support.lab import command, running_lab
 
 pytestmark = pytest.mark.lab
@@ -59,6 +60,12 @@ def test_probe_takes_nodes_and_protocols_as_explain_does(lab: Lab) -> None:
     words = [command("antrea-lab"), "probe", "--name", lab.name, "outside", "node/node-2:9/udp"]
     done = subprocess.run(words, capture_output=True, text=True, timeout=120, check=False)
     assert done.stdout.startswith("outside → 172.31.0.2:9/UDP: "), done.stderr
+
+
+def test_logs_command_explains_a_missing_audit_log(lab: Lab) -> None:
+    shown = printed(lab, "node-1")
+    assert (shown.returncode, shown.stdout) == (1, "")
+    assert "no connection has been logged on node-1 yet" in shown.stderr
 
 
 def test_the_installation_is_checked_between_two_nodes(lab: Lab) -> None:

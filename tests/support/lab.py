@@ -1,12 +1,4 @@
-"""Running labs for tests: real nodes, real packets.
-
-``lab`` in tests/lab and tests/e2e comes from ``running_lab`` below:
-
-    @pytest.fixture(scope="session")
-    def lab() -> Iterator[Lab]:
-        with running_lab("t", nodes=2) as lab:
-            yield lab
-"""
+"""Start labs for tests. A file that leaves its lab intact can use one of sharedlabs.py instead."""
 
 from __future__ import annotations
 
@@ -16,10 +8,11 @@ import shutil
 import sys
 import zlib
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 from lab.handle import Lab
+from tests.support.patience import stretched
 from tests.support.periods import lab_configs
 
 
@@ -83,13 +76,11 @@ def lab_of_checkout(what: str) -> Lab:
     return lab
 
 
-def prioritize(lab: Lab) -> None:
-    """Give a lab the CPU share of three sessions, so that a busy machine does not make its Nodes look dead.
-
-    An Egress IP moves when a Node is silent for 0.4 s, and a stalled userspace switch silences its Node.
-    """
-    with suppress(OSError):  # the kernel has no autogroup scheduling
-        Path(f"/proc/{lab.process('api')['pid']}/autogroup").write_text("-5")
+def agent_get(lab: Lab, node: str, path: str) -> str:
+    """Return the response body of a path in an agent's API. Raises CalledProcessError if it is down."""
+    token = next(lab.directory.node(node).run.rglob("loopback-client-token")).read_text().strip()
+    curl = ["curl", "-sk", "--noproxy", "*", "--oauth2-bearer", token, f"https://127.0.0.1:10350{path}"]
+    return lab.run_on_node(node, curl, stretched(30)).stdout
 
 
 def print_logs(lab: Lab, lines: int = 15) -> None:

@@ -1,4 +1,4 @@
-"""Packet tests across a ClusterSet. test_clusterset.py collects the modules, so that they share one lab."""
+"""Packet tests across a ClusterSet. Each test_*.py file collects modules, so that they share one lab."""
 
 import pkgutil
 

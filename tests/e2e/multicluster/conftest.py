@@ -16,11 +16,11 @@ from tests.e2e.multicluster.traffic import wait_connected
 
 
 @pytest.fixture(scope="module")
-def clusterset() -> Iterator[ClusterSet]:
+def clusterset(request: pytest.FixtureRequest) -> Iterator[ClusterSet]:
     if name := os.environ.get("ANTREA_TEST_CLUSTERSET"):
         yield ClusterSet(name)
     else:
-        with running_clusterset() as started:
+        with running_clusterset(failover=bool(request.node.get_closest_marker("failover"))) as started:
             yield started
 
 

@@ -60,7 +60,7 @@ async def gateway_ips(bed: Bed, cluster: int) -> dict[str, str]:
     return {each["metadata"]["name"]: each["gatewayIP"] for each in await traffic.gateways(bed, cluster)}
 
 
-class TestFailures:
+class TestGatewayFailover:
     async def test_connections_survive_the_loss_of_the_leader_and_of_either_gateway(self, bed: Bed) -> None:
         lab = bed.lab(1)
         bed.cleanup.push_async_callback(traffic.wait_connected, bed)
@@ -134,6 +134,8 @@ class TestFailures:
         # On a busy machine, a late probe may change the choice of gateways.
         assert [each for each in changes if not re.search("ADD.*(table:234 |ee:f1,nw_dst=172)", each)] == []
 
+
+class TestLeaving:
     async def test_the_clients_cluster_leaves_no_flow_or_file_and_joins_again(self, bed: Bed) -> None:
         bed.cleanup.push_async_callback(traffic.wait_connected, bed)
         client, server = await bed.pod(1, "client"), await bed.pod(2, "web")

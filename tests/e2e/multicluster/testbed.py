@@ -21,18 +21,25 @@ from lab.inventory import LabPod
 from lab.probing import Outcome, Probe, Prober, Result
 from tests.support.lab import command, print_logs
 from tests.support.patience import stretched
+from tests.support.periods import lab_configs
 from tests.support.waiting import eventually
 
 PORTS = (("TCP", 80), ("UDP", 80))
 
 
 @contextmanager
-def running_clusterset(clusters: int = 2, nodes: int = 2, **options: Any) -> Iterator[ClusterSet]:
-    """Yield a joined ClusterSet and remove it afterwards. ``options`` are those of ``Lab.up``."""
+def running_clusterset(
+    clusters: int = 2, nodes: int = 2, failover: bool = False, **options: Any
+) -> Iterator[ClusterSet]:
+    """Yield a joined ClusterSet and remove it afterwards. ``options`` are those of ``Lab.up``.
+
+    The clusters have the long periods of ``tests.support.periods``, unless ``failover`` is true.
+    """
     clusterset = ClusterSet(f"mc-{secrets.token_hex(2)}")
     first = Lab(clusterset.name).directory
     try:
-        clusterset.up(clusters, nodes, **options)
+        with lab_configs(options.get("agent_config"), options.get("controller_config"), failover) as configs:
+            clusterset.up(clusters, nodes, **options | configs)
         yield clusterset
     except BaseException:
         for lab in clusterset.clusters if first.exists else ():
