@@ -22,6 +22,7 @@ from lab.clusterset import ClusterSet
 from lab.console import cluster_options, existing, name_option, out, print_unwrapped, reporting, say
 from lab.directory import DATAPATHS, ENCRYPTIONS, FAMILIES, TRAFFIC_MODES, labs
 from lab.errors import LabError
+from lab.failed_start import removed_on_failure
 from lab.handle import Lab
 from lab.nodes import interconnect
 from runtime import version
@@ -155,58 +156,40 @@ def up(
     chosen = feature_gates(gates)
     documents = manifests.read(files)  # report bad files before creating anything
     begun = time.monotonic()
-    was_there = lab.directory.exists
     start: Callable[..., None] = lab.up if clusters == 1 else functools.partial(ClusterSet(name).up, clusters)
-    try:
-        start(
-            nodes,
-            ip_family,
-            say,
-            datapath=datapath,
-            traffic_mode=traffic_mode,
-            encryption=encryption,
-            controllers=controllers,
-            proxy_all=proxy_all,
-            feature_gates=chosen,
-            agent_config=agent_config,
-            controller_config=controller_config,
-            external_nodes=external_nodes,
-            flows=flows,
-        )
-    except KeyboardInterrupt:
-        _print_cleanup_hint(lab)
-        raise
-    except Exception:
-        if lab.directory.exists and not was_there:
-            say(f"`antrea-lab down --name {name}` removes what there is of the lab")
-        raise
+    start(
+        nodes,
+        ip_family,
+        say,
+        datapath=datapath,
+        traffic_mode=traffic_mode,
+        encryption=encryption,
+        controllers=controllers,
+        proxy_all=proxy_all,
+        feature_gates=chosen,
+        agent_config=agent_config,
+        controller_config=controller_config,
+        external_nodes=external_nodes,
+        flows=flows,
+    )
     if documents:
-        try:
-            for member in ClusterSet(name).clusters:
-                asyncio.run(_apply(member, documents))
-        except BaseException:
-            say(f"the lab {name!r} is up, but not all of the manifests are in it")
-            _print_cleanup_hint(lab)
-            raise
-        if nodes:
-            say("waiting for the pods")
-            try:
-                for member in ClusterSet(name).clusters:
-                    asyncio.run(_wait(member))
-            except BaseException:
-                _print_cleanup_hint(lab)
-                raise
+        _populate(lab, documents)
     took = time.monotonic() - begun
     say(f"the lab {name!r} is up after {took:.1f} s; `antrea-lab down --name {name}` removes it")
     if sys.stdout.isatty():
         click.echo(export)
 
 
-def _print_cleanup_hint(lab: Lab) -> None:
-    if lab.directory.exists:
-        say(f"the lab {lab.name!r} is still there, with its processes and namespaces")
-        say(f"`antrea-lab status --name {lab.name}` shows it")
-        say(f"`antrea-lab down --name {lab.name}` removes it")
+def _populate(lab: Lab, documents: list[manifests.Document]) -> None:
+    """Apply manifests in each cluster of a new lab, and wait for their Pods. A failure removes the lab."""
+    facts, members = lab.directory.facts(), ClusterSet(lab.name).clusters
+    with removed_on_failure([each.directory for each in members], facts.clusterset_token or facts.token, say):
+        for member in members:
+            asyncio.run(_apply(member, documents))
+        if facts.with_nodes:
+            say("waiting for the pods")
+            for member in members:
+                asyncio.run(_wait(member))
 
 
 async def _apply(lab: Lab, documents: list[manifests.Document], namespace: str = "default") -> None:

@@ -14,6 +14,7 @@ from lab import membership
 from lab.addressing import MAX_CLUSTERS
 from lab.directory import new_token, write_atomically
 from lab.errors import LabError
+from lab.failed_start import removed_on_failure
 from lab.handle import Lab, Say
 from lab.nodes import interconnect
 from lab.supervisor import multicluster
@@ -40,7 +41,7 @@ class ClusterSet:
     ) -> None:
         """Start and join the clusters; the first is also the leader. Raises LabError.
 
-        ``options`` are those of ``Lab.up``, and apply to each cluster.
+        ``options`` are those of ``Lab.up``, and apply to each cluster. If one fails, all are removed.
         """
         if not 2 <= clusters <= MAX_CLUSTERS:
             raise LabError(f"a ClusterSet in a lab has 2 to {MAX_CLUSTERS} clusters, not {clusters}")
@@ -60,7 +61,8 @@ class ClusterSet:
         for lab in labs:
             if lab.directory.exists:
                 lab.remove_if_crashed(say)
-        options |= {"clusterset": names, "clusterset_token": new_token()}
+        token = new_token()
+        options |= {"clusterset": names, "clusterset_token": token}
         options["feature_gates"] = {**feature_gates, "Multicluster": True}
 
         def start(number: int) -> None:
@@ -68,7 +70,10 @@ class ClusterSet:
                 nodes, family, lambda text: say(f"cluster-{number}: {text}"), cluster=number, **options
             )
 
-        with ThreadPoolExecutor(clusters) as pool:
+        with (
+            removed_on_failure([lab.directory for lab in labs], token, say),
+            ThreadPoolExecutor(clusters) as pool,
+        ):
             list(pool.map(start, range(1, clusters + 1)))
             _merge_kubeconfigs(labs)
             # In a thread, since the caller may have a running event loop.

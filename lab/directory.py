@@ -147,6 +147,11 @@ class LabDirectory:
         return self.path / "supervisor.log"
 
     @property
+    def kept_logs(self) -> Path:
+        """The directory with the logs of the last failed start. It outlives the lab."""
+        return self.path.with_suffix(".failed")
+
+    @property
     def api(self) -> Path:
         return self.path / "api"
 
@@ -210,9 +215,13 @@ class LabDirectory:
                 f"`antrea-lab status --name {self.name}` shows it, "
                 f"`antrea-lab down --name {self.name}` removes it, and --name creates another lab"
             ) from None
-        self.write_facts(facts)
-        for path in (self.api, self.controller, self.path / "nodes"):
-            path.mkdir()
+        try:
+            self.write_facts(facts)
+            for path in (self.api, self.controller, self.path / "nodes"):
+                path.mkdir()
+        except BaseException:
+            shutil.rmtree(self.path, ignore_errors=True)
+            raise
 
     def remove(self) -> None:
         """Remove the directory, provided that it contains ``lab.json`` or is empty."""

@@ -9,6 +9,7 @@ import sys
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from lab import agentsettings, inventory, teardown
 from lab.addressing import MAX_CONTROLLERS, MAX_EXTERNAL_NODES, MAX_NODES
 from lab.directory import DATAPATHS, ENCRYPTIONS, FAMILIES, TRAFFIC_MODES, LabDirectory, LabFacts, new_token
 from lab.errors import LabError
+from lab.failed_start import removed_on_failure
 from lab.inventory import LabPod
 from lab.nodes import ovs
 from lab.nodes.kubelet.config import CNI_PATH
@@ -69,6 +71,8 @@ class Lab:
         controller_config: Path | None = None,
     ) -> None:
         """Start the lab and wait until it is ready. Raises LabError.
+
+        A lab that fails to start is removed, except for its logs.
 
         - ``load``: manifests, including statuses, that the API loads before serving.
         - ``datapath``: userspace, or kernel (needs the openvswitch module).
@@ -129,6 +133,8 @@ class Lab:
         settings = agentsettings.read(agent_config) if agent_config else {}
         controller_settings = agentsettings.read_controller(controller_config) if controller_config else {}
         if flows:
+            if find_spec("duckdb") is None:
+                raise LabError("--flows needs the extra store: run `pip install '.[store]'` in a checkout")
             settings, feature_gates = exporting(settings), {**feature_gates, "FlowExporter": True}
         if self.directory.exists:
             self.remove_if_crashed(say)
@@ -157,7 +163,12 @@ class Lab:
         ):
             if overridden := agentsettings.overridden_keys(own, given):
                 say(f"the lab overrides these settings of {path}: {', '.join(overridden)}")
-        self.directory.create(facts)
+        with removed_on_failure([self.directory], facts.token, say):
+            self.directory.create(facts)
+            self._start_supervisor(facts, nodes, say)
+
+    def _start_supervisor(self, facts: LabFacts, nodes: int, say: Say) -> None:
+        """Start the supervisor, and wait until it reports that the lab is ready."""
         with open(self.directory.supervisor_log, "ab") as log:
             supervisor = subprocess.Popen(
                 [sys.executable, "-m", "lab.supervisor", str(self.directory.path), str(nodes)],
@@ -175,7 +186,12 @@ class Lab:
                     f"the lab's supervisor did not start; its log is {self.directory.supervisor_log}"
                 )
             time.sleep(0.02)
-        control.call(self.directory.control_socket, {"op": "wait"}, say, LOAD_TIMEOUT if load else UP_TIMEOUT)
+        try:
+            self.call("wait", say, LOAD_TIMEOUT if facts.load else UP_TIMEOUT)
+        except control.SupervisorGone:
+            raise LabError(
+                f"the lab's supervisor exited; its log is {self.directory.supervisor_log}"
+            ) from None
 
     def remove_if_crashed(self, say: Say) -> None:
         """Remove an existing lab whose supervisor is gone. Raises LabError if it is running."""
@@ -274,9 +290,9 @@ class Lab:
             if not missing:
                 return chosen
             if time.monotonic() > deadline:
-                raise LabError(
-                    f"not ready after {timeout:g} s: {', '.join(missing)}; `kubectl describe pod` says why"
-                )
+                warnings = await inventory.pod_warnings(client)
+                reasons = [f"{key} ({warnings.get(key, 'no warning Event')})" for key in missing]
+                raise LabError(f"not ready after {timeout:g} s: {', '.join(reasons)}")
             await asyncio.sleep(0.05)
 
     # -- inside ------------------------------------------------------------------------------------

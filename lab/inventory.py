@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from client.resources import PODS
+from client.resources import EVENTS, PODS
 from client.rest import RestClient
 from lab.directory import LabDirectory
 from lab.errors import LabError
@@ -70,6 +70,16 @@ def _record(directory: LabDirectory, node: str, uid: str) -> str | None:
         return str(netns.path_of(json.loads(path.read_text())["netns"]))
     except (OSError, ValueError, KeyError):
         return None
+
+
+async def pod_warnings(client: RestClient) -> dict[str, str]:
+    """Return the message of each Pod's latest warning Event, by "namespace/name"."""
+    events = (await client.request("GET", EVENTS.path())).json().get("items") or []
+    return {
+        f"{pod.get('namespace')}/{pod.get('name')}": event.get("message", "")
+        for event in sorted(events, key=lambda event: event.get("lastTimestamp") or "")
+        if event.get("type") == "Warning" and (pod := event["involvedObject"]).get("kind") == "Pod"
+    }
 
 
 async def pods(

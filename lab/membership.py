@@ -107,9 +107,10 @@ async def _apply(lab: Lab, documents: list[Document]) -> None:
 
 
 def _failure(lab: Lab, reason: str) -> LabError:
+    leader = lab.directory.path.with_name(lab.directory.facts().clusterset[0])
     return LabError(
         f"{lab.directory.facts().cluster_id} could not join the ClusterSet: {reason}. "
-        f"See `antrea-lab logs --name {lab.name} {MEMBER}`, and {LEADER} in {LEADER_ID}"
+        f"See {lab.directory.path / MEMBER}.log and {leader / LEADER}.log"
     )
 
 

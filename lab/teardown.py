@@ -31,11 +31,13 @@ class Report:
 
 
 def supervisor_runs(directory: LabDirectory) -> bool:
-    """Return whether the supervisor is listening on the control socket."""
+    """Return whether the supervisor is listening on the control socket, or is still starting."""
     try:
         control.call(directory.control_socket, {"op": "status"}, timeout=10)
     except control.SupervisorGone:
-        return False
+        return directory.exists and any(
+            " -m lab.supervisor " in process.command for process in processes.of_lab(directory.facts().token)
+        )
     except LabError:
         return True
     return True

@@ -125,7 +125,8 @@ def call(
                         raise LabError(message["error"])
         except TimeoutError:
             raise LabError(
-                f"the lab's supervisor did not answer within {timeout:g} s; its log is beside {path}"
+                f"the lab's supervisor did not answer within {timeout:g} s; "
+                f"its log is {path.with_name('supervisor.log')}"
             ) from None
         except (FileNotFoundError, ConnectionError):
             pass

@@ -93,11 +93,11 @@ class RunningLab:
             self.say("ready")
         except (LabError, ApiError, ConnectionFailed, OSError) as error:
             self.failed = str(error)
-            self.say(f"failed: {error}")
         except Exception as error:  # report bugs to waiting clients too
             traceback.print_exc()
             self.failed = f"{type(error).__name__}: {error} (details in {self.directory.supervisor_log})"
-            self.say(f"failed: {self.failed}")
+        if self.failed:  # not a progress message, because clients get it as an error
+            print(time.strftime("%H:%M:%S"), "failed:", self.failed, flush=True)
 
     async def _start(self, nodes: int) -> None:
         self._listen = self._open_api_socket()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import signal
 import subprocess
 from collections.abc import Iterator
 
@@ -14,7 +13,7 @@ from click.testing import CliRunner
 
 from lab.cli import main
 from runtime import version
-from tests.support.lab import command, lab_of_checkout
+from tests.support.lab import command
 
 
 def commands(group: click.Command = main) -> Iterator[click.Command]:
@@ -56,23 +55,7 @@ def test_eval_of_a_failed_up_leads_away_from_the_users_cluster() -> None:
     assert re.fullmatch(r"export KUBECONFIG=\S+/never/kubeconfig\n", done.stdout)
 
 
-def test_ctrl_c_during_up_says_how_to_remove_what_is_there() -> None:
-    lab = lab_of_checkout("ctrl-c")
-    # Tests that run in the background inherit an ignored SIGINT.
-    words = ["env", "--default-signal=INT", command("antrea-lab"), "up", "--nodes", "0", "--name", lab.name]
-    try:
-        with subprocess.Popen(words, stderr=subprocess.PIPE, text=True) as starting:
-            assert starting.stderr is not None
-            starting.stderr.readline()
-            starting.send_signal(signal.SIGINT)
-            assert f"`antrea-lab down --name {lab.name}` removes it" in starting.stderr.read()
-        assert starting.returncode == 130
-    finally:
-        lab.down()
-
-
 @pytest.mark.lab
-@pytest.mark.soak
 @pytest.mark.timeout(600)
 def test_the_demo_fits_80_columns_and_ends_with_what_to_try() -> None:
     words, variables = [command("antrea-lab"), "demo"], {**os.environ, "COLUMNS": "80"}
