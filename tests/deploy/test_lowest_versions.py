@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 import subprocess
-import sys
 import tomllib
 from pathlib import Path
 
 import pytest
+
+from tests.deploy import wheel
 
 PROJECT = Path(__file__).resolve().parents[2]
 
@@ -18,32 +19,13 @@ def lowest(requirement: str) -> str:
     return f"{name}=={version}"
 
 
-@pytest.mark.soak
+@pytest.mark.daemons
 @pytest.mark.timeout(900)
 def test_every_command_starts_with_the_lowest_versions(tmp_path: Path) -> None:
     project = tomllib.loads((PROJECT / "pyproject.toml").read_text())["project"]
-    subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"], check=True)
-    python = tmp_path / "venv/bin/python"
-    installer = [
-        sys.executable,
-        "-m",
-        "pip",
-        "--python",
-        python,
-        "install",
-        "--prefer-binary",
-        "--no-compile",
-    ]
-    if (uv := Path(sys.executable).with_name("uv")).exists():  # where tools/setup has found it usable
-        installer = [uv, "pip", "install", "--python", python]
     extras = project["optional-dependencies"]
     requirements = [*project["dependencies"], *extras["lab"], *extras["store"]]
-    made = subprocess.run(
-        installer + [lowest(requirement.replace(" ", "")) for requirement in requirements],
-        capture_output=True,
-        text=True,
-    )
-    assert made.returncode == 0, made.stderr
+    python = wheel.create_environment(tmp_path / "venv", *map(lowest, requirements)) / "python"
     daemons = ("agent.main", "agent.container.start_ovs", "controller.main")  # commands import them late
     commands = sorted({*daemons, *(target.partition(":")[0] for target in project["scripts"].values())})
     started = subprocess.run(
