@@ -1,23 +1,45 @@
-"""The agent's files with a format version survive an upgrade from 0.1.0 and a rollback."""
+"""The agent's files with a format version survive an upgrade from each release and a rollback."""
 
 from __future__ import annotations
 
+import json
 import shutil
+import socket
+import time
 from pathlib import Path
 
 import pytest
+from msgspec import msgpack
 
+from agent.datapath.pipeline import snapshot_file
+from agent.features.egress.handover.copies import Copies
 from agent.features.egress.memberlist.known import KnownMembers
+from agent.features.multicluster import saved
+from agent.features.secondarynetwork.store import Store
 from agent.features.statistics.totals import FILE, Totals
 from tests.support import release
 
-RELEASED_READER = """
+READER_0_1_0 = """
 import pathlib, sys
 from agent.memberlist.known import KnownMembers
 from agent.statistics.totals import Totals
 directory = pathlib.Path(sys.argv[1])
 print(*sorted(KnownMembers(directory / "memberlist").load()), len(Totals(directory).rules))
 """
+READER_0_2_0 = """
+import pathlib, socket, sys
+from agent.datapath.pipeline.snapshot_file import SnapshotFile
+from agent.features.egress.handover.copies import Copies
+from agent.features.egress.memberlist.known import KnownMembers
+from agent.features.multicluster import saved
+from agent.features.statistics.totals import Totals
+directory = pathlib.Path(sys.argv[1])
+print(*sorted(KnownMembers(directory / "memberlist").load()), len(Totals(directory).rules))
+print(len(SnapshotFile(directory).load()), saved.load(directory / saved.FILE).peers[0].cluster_id)
+copies = Copies(directory / "egress-connections").take(socket.inet_aton("172.31.0.100"))
+print(*(each.egress_port for each in copies))
+"""
+EGRESS_IP = socket.inet_aton("172.31.0.100")
 
 
 @pytest.fixture
@@ -39,11 +61,11 @@ def test_released_files_open_whole_before_and_after_they_get_a_version(run_dir):
         rewrite(run_dir)
 
 
-@pytest.mark.skipif(release.why_not(release.LATEST) is not None, reason="the history lacks the release")
-def test_the_release_reads_the_current_files(run_dir, tmp_path):
+@pytest.mark.skipif(release.why_not(release.V0_1_0) is not None, reason=release.NO_HISTORY)
+def test_0_1_0_reads_the_current_files(run_dir, tmp_path):
     rewrite(run_dir)
-    released = release.Installation(tmp_path / "installation", release.source(release.LATEST))
-    assert released.run("python", "-I", "-c", RELEASED_READER, str(run_dir)) == "node-1 node-2 2\n"
+    released = release.Installation(tmp_path / "installation", release.source(release.V0_1_0))
+    assert released.run("python", "-I", "-c", READER_0_1_0, str(run_dir)) == "node-1 node-2 2\n"
 
 
 def test_an_unknown_version_is_reported_and_not_misread(run_dir, caplog):
@@ -53,3 +75,52 @@ def test_an_unknown_version_is_reported_and_not_misread(run_dir, caplog):
     assert not Totals(run_dir).rules
     assert not KnownMembers(run_dir / "memberlist").load()
     assert ["version" in str(record.args[-1]) for record in caplog.records] == [True, True]
+
+
+@pytest.fixture
+def run_dir_0_2_0(tmp_path):
+    """The files of 0.2.0, with the current boot ID and time, because connections expire."""
+    directory = Path(shutil.copytree(release.CHECKOUT / "tests/data/state-0.2.0/run", tmp_path / "run"))
+    snapshot, copies = directory / "conntrack-snapshot.json", directory / "egress-connections"
+    now = {"boot": snapshot_file.BOOT_ID.read_text().strip(), "uptime": time.monotonic()}
+    snapshot.write_text(json.dumps(json.loads(snapshot.read_text()) | now))
+    document = msgpack.decode(copies.read_bytes())
+    document["copies"][EGRESS_IP]["received"] = time.monotonic()
+    copies.write_bytes(msgpack.encode(document))
+    return directory
+
+
+def test_connections_stored_by_0_2_0_are_restored(run_dir_0_2_0):
+    [connection] = snapshot_file.SnapshotFile(run_dir_0_2_0).load()
+    assert "src=10.10.1.2,dst=172.31.0.254,sport=48682,dport=9000" in connection.line
+    copies = Copies(run_dir_0_2_0 / "egress-connections").take(EGRESS_IP)
+    assert [(socket.inet_ntoa(each.source), each.egress_port, each.destination_port) for each in copies] == [
+        ("10.10.1.2", 48682, 9000),
+        ("10.10.2.2", 34068, 9000),
+    ]
+
+
+def test_members_statistics_gateways_and_interfaces_stored_by_0_2_0_are_restored(run_dir_0_2_0):
+    assert KnownMembers(run_dir_0_2_0 / "memberlist").load() == {"node-1", "node-2"}
+    assert {rule.name: each.packets for rule, each in Totals(run_dir_0_2_0).rules.items()} == {"all": 19}
+    topology = saved.load(run_dir_0_2_0 / saved.FILE)
+    assert (topology.own.elected, str(topology.peers[0].ranges[0])) == (True, "10.11.0.0/16")
+    store = Store(run_dir_0_2_0 / "secondary-network")
+    store.load()
+    assert [(each.pod, each.ifname, each.vlan, *each.ips) for each in store] == [
+        ("server", "eth1", 100, "10.100.0.10")
+    ]
+
+
+@pytest.mark.skipif(release.why_not(release.V0_2_0) is not None, reason=release.NO_HISTORY)
+async def test_0_2_0_reads_the_current_files(run_dir_0_2_0, tmp_path):
+    directory = run_dir_0_2_0
+    rewrite(directory)
+    snapshot, copies = snapshot_file.SnapshotFile(directory), Copies(directory / "egress-connections")
+    snapshot.save(snapshot.load())
+    copies.put(EGRESS_IP, copies.take(EGRESS_IP))
+    await copies.save()
+    saved.save(directory / saved.FILE, saved.load(directory / saved.FILE))
+    released = release.Installation(tmp_path / "installation", release.source(release.V0_2_0))
+    output = released.run("python", "-I", "-c", READER_0_2_0, str(directory))
+    assert output.splitlines() == ["node-1 node-2 1", "1 cluster-2", "48682 34068"]

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from lab.clusterset import ClusterSet
 from lab.directory import LabDirectory, labs
 from lab.journal import Journal
 from lab.nodes.kubelet.config import KubeletConfig
@@ -27,6 +28,11 @@ def test_the_lab_is_known(directory: LabDirectory) -> None:
     facts = directory.facts()
     assert (facts.name, facts.datapath, facts.with_nodes) == ("upgrade-32ac", "userspace", True)
     assert directory.nodes() == ["node-2"]
+
+
+def test_clusterset_created_by_0_2_0_lists_its_clusters() -> None:
+    clusters = ClusterSet("state", RECORDED.parents[1] / "state-0.2.0" / "labs").clusters
+    assert [lab.directory.facts().cluster_id for lab in clusters] == ["cluster-1", "cluster-2"]
 
 
 def test_what_a_newer_version_has_added_is_passed_over(directory: LabDirectory) -> None:
