@@ -15,7 +15,7 @@ from tests.controller.control_plane import ControlPlane
 from tests.openapi.recorded import Api
 
 # Some cases need the recorded version of kubectl.
-pytestmark = [pytest.mark.daemons, pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
