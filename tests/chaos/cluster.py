@@ -54,7 +54,7 @@ class Cluster:
     def __init__(self, lab: Lab, scratch: Path, mode: Mode) -> None:
         self.lab, self.mode = lab, mode
         self.disks: dict[str, list[SmallDisk]] = {}
-        self.release = release.Installation(scratch / "release", release.source(release.LATEST))
+        self.release = release.Installation(scratch / "release", release.source(release.V0_1_0))
         self._scratch = scratch
 
     def set_clock(self, process: str, offset: int) -> None:
@@ -62,7 +62,7 @@ class Cluster:
         write_atomically(self._scratch / process / "clock", f"{offset:+d}\n")
 
     def restart(self, process: str, released: bool = False) -> None:
-        """Restart a daemon under libfaketime, from this checkout or from the latest release."""
+        """Restart a daemon under libfaketime, from this checkout or from 0.1.0."""
         home = self._scratch / process
         name = CONTROLLERS[0] if process in CONTROLLERS else home.name
         commands = self.release.commands if released else Path(sys.executable).parent
@@ -87,7 +87,7 @@ class Cluster:
 def running_cluster(output: Path, mode: Mode = Mode.DEFAULT) -> Iterator[Cluster]:
     """Yield the cluster. Afterwards, copy its logs to ``output`` and remove it. Raises LabError."""
     find_libfaketime()
-    if reason := release.why_not(release.LATEST):
+    if reason := release.why_not(release.V0_1_0):
         raise LabError(reason)
     with ExitStack() as stack:
         scratch = Path(stack.enter_context(TemporaryDirectory(prefix="antrea-chaos-")))
