@@ -6,6 +6,7 @@ import asyncio
 import logging
 import random
 import ssl
+import time
 from contextlib import closing, suppress
 
 import aiohttp
@@ -62,6 +63,7 @@ async def test_random_bytes_leave_a_short_log_and_a_server(
     _, port = await listener.listen("127.0.0.1", 0, tls=tls.context if case != "plain" else None)
     trusting = ssl.create_default_context(cadata=tls.pair.certificate.decode())
     trusting.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    began = time.monotonic()
     with caplog.at_level(logging.INFO):
         for _ in range(CLIENTS // 60):
             await asyncio.gather(
@@ -72,7 +74,7 @@ async def test_random_bytes_leave_a_short_log_and_a_server(
             assert (response.status, await response.text()) == (200, "ok")
         await listener.close(grace=1.0)
     assert [record.getMessage() for record in caplog.records if record.exc_info] == []
-    assert len(caplog.records) <= 5, caplog.text
+    assert len(caplog.records) <= 1 + (time.monotonic() - began) // 10, caplog.text  # one line per 10 s
     messages = [record.getMessage() for record in caplog.records]
     assert all(len(message) < 400 and message.isprintable() for message in messages)
     assert capfd.readouterr().err == ""
