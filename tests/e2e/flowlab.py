@@ -8,7 +8,6 @@ import socketserver
 import struct
 import subprocess
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -23,6 +22,7 @@ from apis.flow.record import Flow
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from tests.support.podnet import inside
+from tests.support.waiting import wait_until
 
 CONFIG = Path(__file__).parents[1] / "data" / "flow-export.conf"
 PATIENCE = 60.0
@@ -58,15 +58,14 @@ class Collector(socketserver.ThreadingTCPServer):
         return [flow for flow in flows if flow.source_transport_port == port]
 
     def expect(self, node: str, port: int, **fields: object) -> Flow:
-        deadline = time.monotonic() + PATIENCE
-        while True:
-            for flow in self.records(node, port):
-                if all(getattr(flow, name) == value for name, value in fields.items()):
-                    return flow
-            assert time.monotonic() < deadline, (
-                f"{fields} is not in {msgspec.to_builtins(self.records(node, port))}"
-            )
-            time.sleep(0.05)
+        def matches(flow: Flow) -> bool:
+            return all(getattr(flow, name) == value for name, value in fields.items())
+
+        return wait_until(
+            lambda: list(filter(matches, self.records(node, port))),
+            lambda: f"{fields} is not in {msgspec.to_builtins(self.records(node, port))}",
+            timeout=PATIENCE,
+        )[0]
 
 
 @contextmanager

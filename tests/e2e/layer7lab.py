@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import http.client
 import socket
 import socketserver
 import ssl
 import struct
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler
@@ -23,6 +21,7 @@ from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.e2e.policysets import Manifest
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 HTTP, HTTPS = 8080, 8443
 NAMES = ("shop.test", "www.shop.test", "bank.test", "shop.test.bank.test")
@@ -132,15 +131,16 @@ async def enforce(client: RestClient, *policies: Manifest) -> None:
 
 
 async def status(client: RestClient, name: str, phase: str, words: str = "", path: str = POLICIES) -> None:
-    deadline = time.monotonic() + 3 * PATIENCE
-    while True:
+    async def check() -> bool:
         found = (await client.request("GET", f"{path}/{name}")).json()
         said = found.get("status", {})
-        current = said.get("observedGeneration") == found["metadata"]["generation"]
-        if current and said["phase"] == phase and words in str(said):
-            return
-        assert time.monotonic() < deadline, said
-        await asyncio.sleep(0.05)
+        assert said.get("observedGeneration") == found["metadata"]["generation"], said
+        assert (said["phase"], words in str(said)) == (phase, True), said
+        return True
+
+    await eventually(
+        check, f"{name} is {phase}", timeout=3 * PATIENCE, interval=0.05, ignoring=AssertionError
+    )
 
 
 def suricata_of(lab: Lab, node: str, parent: str = "antrea-agent") -> int:

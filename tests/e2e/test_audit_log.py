@@ -62,13 +62,12 @@ def logged(lab: Lab) -> list[str]:
 
 async def find(lab: Lab, pattern: str, patience: float = 30.0) -> str:
     """The first line that the pattern describes from its table on; it comes a moment after the packet."""
-    deadline = asyncio.get_running_loop().time() + stretched(patience)
-    while asyncio.get_running_loop().time() < deadline:
-        for line in logged(lab):
-            if re.fullmatch(r"\d{4}/\d\d/\d\d \d\d:\d\d:\d\d\.\d{6} " + pattern, line):
-                return line
-        await asyncio.sleep(0.05)
-    raise AssertionError(f"no line like {pattern!r} in:\n" + "\n".join(logged(lab)))
+    expected = re.compile(r"\d{4}/\d\d/\d\d \d\d:\d\d:\d\d\.\d{6} " + pattern)
+    return await eventually(
+        lambda: next(filter(expected.fullmatch, logged(lab)), None),
+        lambda: f"no line like {pattern!r} in:\n" + "\n".join(logged(lab)),
+        timeout=patience,
+    )
 
 
 async def test_connections_to_a_pod_of_a_namespace_that_asks_for_it(lab: Lab, arena: Arena) -> None:
@@ -138,10 +137,7 @@ async def test_connections_from_a_pod_until_it_is_no_longer_asked_for(lab: Lab, 
 
     assert logs()
     await ask_for_logging(arena, "z", None)
-    deadline = asyncio.get_running_loop().time() + 60
-    while logs():
-        assert asyncio.get_running_loop().time() < deadline
-        await asyncio.sleep(0.05)
+    await eventually(logs, equals=False)
 
 
 def flows(lab: Lab) -> list[str]:

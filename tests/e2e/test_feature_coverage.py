@@ -19,7 +19,7 @@ WITHOUT_PACKETS = {
 def test_each_feature_has_either_a_packets_test_or_a_reason() -> None:
     marked = {
         name
-        for path in Path(__file__).parent.rglob("*.py")
+        for path in Path(__file__).parent.rglob("test_*.py")
         for arguments in re.findall(r"^[^#\n]*pytest\.mark\.packets\(([^)]*)\)", path.read_text(), re.M)
         for name in re.findall(r'"(\w+)"', arguments)
     }

@@ -21,6 +21,7 @@ from lab.probing import Probe as Attempt
 from tests.agent.packets.test_fqdn import first_packet_passes, look_up
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_audit_log import find
+from tests.e2e.test_restarts import kill_and_wait
 from tests.support.patience import stretched
 from tests.support.podnet import Host, inside
 from tests.support.waiting import eventually
@@ -128,10 +129,7 @@ async def test_a_pod_reaches_the_names_that_it_may_also_after_a_restart_of_the_a
         assert not await asyncio.to_thread(use, "example.org")
 
         agent = f"{client.node}/antrea-agent"
-        restarts = lab.process(agent)["restarts"]
-        lab.kill(agent)
-        while not (row := lab.process(agent))["restarts"] > restarts or row["state"] != "running":
-            await asyncio.sleep(0.1)
+        await asyncio.to_thread(kill_and_wait, lab, agent)
         await expect(arena, "x/b", "z/b", 80, "TCP", Outcome.ALLOWED)
         await expect(arena, "x/b", "z/a", 80, "TCP", Outcome.TIMEOUT)
 
@@ -212,10 +210,7 @@ async def test_a_node_that_may_do_nothing_hears_that_it_may_again(
             lambda: reaches(lab, one, servers[two], PORTS[0]), equals=False, timeout=30, in_thread=True
         )
         agent = f"{one}/antrea-agent"
-        restarts = lab.process(agent)["restarts"]
-        lab.kill(agent)
-        while not (row := lab.process(agent))["restarts"] > restarts or row["state"] != "running":
-            await asyncio.sleep(0.1)
+        await asyncio.to_thread(kill_and_wait, lab, agent)
         await expect(arena, "x/a", "y/b", 80, "TCP", Outcome.ALLOWED)  # pods of both nodes
     await eventually(
         lambda: reaches(lab, two, servers[one], PORTS[0]), equals=True, timeout=30, in_thread=True

@@ -15,6 +15,7 @@ from tests.support.waiting import eventually
 
 Snapshot = dict[str, object]  # the labels and spec of each object, by API path
 DAEMONS = {"antrea-agent", "antrea-controller"}
+IGNORED = {"antreaagentinfos", "antreacontrollerinfos", "events", "leases"}  # created at any time
 COMPUTED_POLICIES = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
 TIMEOUT = 15.0  # seconds; after that, a new lab is cheaper
 RESTARTING = (ApiError, ConnectionFailed, CalledProcessError, json.JSONDecodeError)
@@ -51,8 +52,8 @@ async def reset(lab: Lab, initial: Snapshot, timeout: float = TIMEOUT) -> None:
         async def derived_state() -> list[Any]:
             found = await _list(client, COMPUTED_POLICIES)
             for node in lab.directory.nodes():
-                for path in ("/podinterfaces", "/networkpolicies"):
-                    found += json.loads(agent_get(lab, node, path)) or []
+                found += json.loads(agent_get(lab, node, "/podinterfaces")) or []
+                found += json.loads(agent_get(lab, node, "/networkpolicies"))["items"]
             return found
 
         for step in (delete_new_objects, derived_state):
@@ -69,7 +70,7 @@ async def _list(client: RestClient, path: str, key: str = "items") -> list[Any]:
 
 
 async def _resources(client: RestClient) -> list[tuple[str, str]]:
-    """Return the path prefix and plural of each resource that the Kubernetes API stores, except Events."""
+    """Return the path prefix and plural of each resource that the Kubernetes API stores."""
     services = await _list(client, "/apis/apiregistration.k8s.io/v1/apiservices")
     aggregated = {each["spec"]["group"] for each in services if each["spec"].get("service")}
     groups = [each for each in await _list(client, "/apis", "groups") if each["name"] not in aggregated]
@@ -79,19 +80,19 @@ async def _resources(client: RestClient) -> list[tuple[str, str]]:
     found = {}
     for prefix, group in prefixes.items():
         for each in await _list(client, prefix, "resources"):
-            if {"list", "delete"} <= set(each["verbs"]) and each["name"] != "events":
+            if {"list", "delete"} <= set(each["verbs"]) and each["name"] not in IGNORED:
                 found.setdefault((group, each["name"]), (prefix, each["name"]))
     return list(found.values())
 
 
 async def _objects(client: RestClient, resources: list[tuple[str, str]]) -> Snapshot:
-    """List all objects except Leases and those that only Antrea's daemons have written."""
+    """List all objects except those that only Antrea's daemons have written."""
     found: Snapshot = {}
     for prefix, plural in resources:
         for each in await _list(client, f"{prefix}/{plural}"):
             metadata = each["metadata"]
             managers = {entry["manager"] for entry in metadata.get("managedFields", ())}
-            if plural == "leases" or (managers and managers <= DAEMONS):
+            if managers and managers <= DAEMONS:
                 continue
             scope = f"/namespaces/{metadata['namespace']}" if metadata.get("namespace") else ""
             found[f"{prefix}{scope}/{plural}/{metadata['name']}"] = metadata.get("labels"), each.get("spec")

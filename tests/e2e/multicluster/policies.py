@@ -10,7 +10,6 @@ from dataclasses import replace
 from itertools import product
 from typing import Any
 
-import pytest
 import yaml
 
 from apis.multicluster.identities import label_hash, normalized_label
@@ -206,7 +205,6 @@ class TestPolicies:
             await bed.clusterset.start_leader()
         await bed.expect(new, server)
 
-    @pytest.mark.packets("Multicluster")
     async def test_explain_and_traceflow_name_the_other_clusters_rule(self, bed: Bed) -> None:
         _, client, other = await asyncio.gather(
             bed.pod(1, "web", "node-2"), bed.pod(2, "client", "node-2"), bed.pod(2, "other")
