@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from lab.handle import Lab
+from tests.support.daemons import forbid_in_unit_tier
 from tests.support.patience import stretched
 from tests.support.periods import lab_configs
 
@@ -38,6 +39,7 @@ def running_lab(
 
     The lab has the long periods of ``tests.support.periods``, unless ``failover`` is true.
     """
+    forbid_in_unit_tier("a lab")
     lab = Lab(f"{prefix}-{secrets.token_hex(2)}", base)
     failed = True
     try:
