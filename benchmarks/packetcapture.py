@@ -46,7 +46,8 @@ def children_cpu() -> float:
 
 
 async def capture(sock: socket.socket, directory: str, rate: int) -> dict[str, Any]:
-    job = Job(DEVICE, "pod", "udp", f"{directory}/a.pcapng", _packet_count(rate), 4 * SECONDS, 1 << 30)
+    timeout = common.size(4 * SECONDS, smoke=240)  # ends a capture that lost packets
+    job = Job(DEVICE, "pod", "udp", f"{directory}/a.pcapng", _packet_count(rate), timeout, 1 << 30)
     before = children_cpu()
     async with aclosing(run_recorder(job)) as reports:
         await anext(reports)

@@ -14,7 +14,6 @@ import statistics
 import sys
 import tempfile
 import time
-import uuid
 from base64 import b64decode
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
@@ -34,6 +33,7 @@ from client.resources import CONFIG_MAPS, NAMESPACES, SECRETS
 from lab.handle import Lab
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 ROWS = [f"{wire} to IPFIX" for wire in INPUTS]
@@ -81,10 +81,10 @@ class Bench:
         }
 
     async def prepare(self) -> None:
-        identity = {"metadata": {"name": "antrea-cluster-identity"}, "data": {"uuid": str(uuid.uuid4())}}
+        identity = CONFIG_MAPS.path("antrea-cluster-identity", "kube-system")
         async with self._lab.client() as kube:
             await kube.create(NAMESPACES.path(), {"metadata": {"name": NAME}})
-            await kube.create(CONFIG_MAPS.path("", "kube-system"), identity)
+            await eventually(lambda: kube.get(identity), "the cluster has its identity", ignoring=ApiError)
 
     async def measure(self, program: str, row: str, load: Load) -> dict[str, float]:
         wire, _, output = row.partition(" to ")

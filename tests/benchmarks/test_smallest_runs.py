@@ -61,7 +61,7 @@ BENCHMARKS = [
     case("footprint --repeat=1", 5, LAB),
     case("gateways --repeat=1", 1, LAB),
     case("hostservices", 3, LAB),
-    case("imports", 3),
+    case(f"imports {only('antctl')}", 1),
     case("ippools", 3, LAB),
     case("latency", 1, LAB),
     case("layer7", 1, LAB),
