@@ -70,10 +70,9 @@ async def suggest_for_node_port(lab: Lab, reader: LabReader) -> None:
                 await world.expect("client", nodes[1:], {"one", "two"}, port=port)
 
 
-@pytest.mark.soak
 @pytest.mark.lab
 @pytest.mark.timeout(900)
-def test_a_lab_exports_over_udp(tmp_path: Path) -> None:
+def test_lab_without_proxy_all_exports_flows_over_udp(tmp_path: Path) -> None:
     settings = tmp_path / "antrea-agent.conf"
     settings.write_text("flowCollectorAddr: flow-aggregator/flow-aggregator:4739:udp")
     with running_lab("udp", flows=True, agent_config=settings) as lab:

@@ -18,9 +18,13 @@ ON_NODE = "antrea-lab exec node/node-1 -- {}"
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     gates = {"NodeNetworkPolicy": True}
-    with running_lab("manual", nodes=3, controllers=3, proxy_all=True, feature_gates=gates) as running:
+    settings = tmp_path_factory.mktemp("manual") / "antrea-agent.conf"
+    settings.write_text("memberlist: {gossipFailureTimeout: 5s}")  # egress.md waits for one failover
+    with running_lab(
+        "manual", nodes=3, controllers=3, proxy_all=True, feature_gates=gates, agent_config=settings
+    ) as running:
         yield running
 
 
