@@ -10,17 +10,22 @@ import asyncio
 from pathlib import Path
 
 import pytest
+import yaml
 
+from lab import apply
+from lab.pods import pod
+from tests.docs.pages import code
 from tests.e2e.test_restarts import kill_and_wait
 from tests.e2e.upgrades import AGENT, CONTROLLER, Cluster, released_cluster
 from tests.support import release
+from tests.support.patience import stretched
 from tests.support.waiting import API_ERRORS, eventually
 
-pytestmark = [
-    pytest.mark.lab,
-    pytest.mark.timeout(900),
-    pytest.mark.skipif(release.why_not() is not None, reason=release.why_not() or ""),
-]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+
+
+def needs(commit: str) -> pytest.MarkDecorator:
+    return pytest.mark.skipif(release.why_not(commit) is not None, reason=release.NO_HISTORY)
 
 
 async def there_and_back(cluster: Cluster, *order: str) -> None:
@@ -32,7 +37,19 @@ async def there_and_back(cluster: Cluster, *order: str) -> None:
             await cluster.replace(program, released=True)
 
 
-async def test_the_first_release_with_the_controller_first(tmp_path: Path) -> None:
+async def upgrade_and_roll_back_aggregator(cluster: Cluster) -> None:
+    async def stored_flows() -> set[str]:
+        answer = await cluster.client.request("GET", "/apis/flow.antrea.io/v1alpha1/flows?limit=10000")
+        return {flow["metadata"]["name"] for flow in answer.json()["items"]}
+
+    for released in (False, True):
+        before = await eventually(stored_flows, "flows are stored", ignoring=API_ERRORS)
+        await cluster.restart("flow-aggregator", released)
+        assert await eventually(stored_flows, "the aggregator answers", ignoring=API_ERRORS) >= before
+
+
+@needs(release.FIRST)
+async def test_upgrade_from_first_release_with_controller_first_keeps_traffic(tmp_path: Path) -> None:
     async with released_cluster(tmp_path / "installation") as cluster:
         await there_and_back(cluster, CONTROLLER, AGENT)
         await asyncio.to_thread(kill_and_wait, cluster.lab, f"node-2/{AGENT}")
@@ -40,16 +57,28 @@ async def test_the_first_release_with_the_controller_first(tmp_path: Path) -> No
         assert [row for row in cluster.lab.status()["processes"] if "node-2" in row["name"]] == []
 
 
-@pytest.mark.soak
-async def test_the_latest_release_with_the_agents_first(tmp_path: Path) -> None:
-    async with released_cluster(tmp_path / "installation", commit=release.LATEST) as cluster:
-
-        async def stored_flows() -> set[str]:
-            answer = await cluster.client.request("GET", "/apis/flow.antrea.io/v1alpha1/flows?limit=10000")
-            return {flow["metadata"]["name"] for flow in answer.json()["items"]}
-
-        for released in (False, True):
-            before = await eventually(stored_flows, "flows are stored", ignoring=API_ERRORS)
-            await cluster.restart("flow-aggregator", released)
-            assert await eventually(stored_flows, "the aggregator answers", ignoring=API_ERRORS) >= before
+@needs(release.V0_1_0)
+async def test_upgrade_from_0_1_0_with_agents_first_keeps_traffic_and_flows(tmp_path: Path) -> None:
+    async with released_cluster(tmp_path / "installation", release.V0_1_0, "--flows") as cluster:
+        await upgrade_and_roll_back_aggregator(cluster)
         await there_and_back(cluster, AGENT, CONTROLLER)
+
+
+@needs(release.V0_2_0)
+async def test_upgrade_from_0_2_0_with_controller_first_keeps_traffic_flows_and_pools(tmp_path: Path) -> None:
+    options = ["--flows", "--feature-gates=SecondaryNetwork=true,AntreaIPAM=true"]
+    async with released_cluster(tmp_path / "installation", release.V0_2_0, *options) as cluster:
+
+        async def allocations() -> list[dict]:
+            pool = await cluster.client.request("GET", "/apis/crd.antrea.io/v1beta1/ippools/storage")
+            return pool.json()["status"]["ipAddresses"]
+
+        [network] = code("secondary-networks.md", "Connect two Pods through a VLAN", "yaml")
+        attached = pod("default/attached")
+        attached["metadata"]["annotations"] = {"k8s.v1.cni.cncf.io/networks": "storage"}
+        await apply.apply_all(cluster.client, [*yaml.safe_load_all(network), attached])
+        await cluster.lab.wait_pods_ready(cluster.client, ["default/attached"], stretched(60))
+        [allocation] = await allocations()
+        await upgrade_and_roll_back_aggregator(cluster)
+        await there_and_back(cluster, CONTROLLER, AGENT)
+        assert await allocations() == [allocation]

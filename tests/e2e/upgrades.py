@@ -20,9 +20,12 @@ from typing import Any
 
 from agent.datapath.pipeline.client import ConjunctionIds, GroupNumbers
 from agent.features.egress.marks import Marks
+from agent.features.egress.ring import Ring
+from client.resources import TIERS
 from client.rest import RestClient
 from lab import apply, upgrade
 from lab.addressing import OUTSIDE
+from lab.errors import LabError
 from lab.handle import SUPERVISOR_TIMEOUT, Lab
 from lab.inventory import probe_between
 from lab.pods import pod
@@ -36,8 +39,8 @@ from tests.e2e.test_restarts import conversations, talk_policy
 from tests.support import release
 from tests.support.lab import command, print_logs
 from tests.support.patience import stretched
-from tests.support.release import COMMIT, Installation
-from tests.support.waiting import wait_until
+from tests.support.release import Installation
+from tests.support.waiting import eventually, wait_until
 
 API = "crd.antrea.io/v1beta1"
 EGRESS_IP = "172.31.0.100"
@@ -234,12 +237,27 @@ class Cluster:
             found[path] = answer.json()["data"]
         return found
 
+    async def settled_numbers(self) -> dict[str, object]:
+        """Return ``numbers`` at a time when only its usual Node has the Egress IP.
+
+        While that Node stalls for 0.4 s or more, the other one takes the IP and allocates a temporary mark.
+        """
+        found: dict[str, object] = {}
+
+        async def marks() -> list[str]:
+            nonlocal found
+            found = await self.numbers()
+            return [key for key in found if "egress-marks" in key]
+
+        await eventually(marks, equals=[f"{Ring.of(self.nodes).owner(EGRESS_IP)} egress-marks {EGRESS_IP}"])
+        return found
+
     # -- watching ----------------------------------------------------------------------------------
     @contextlib.asynccontextmanager
     async def watched(self) -> AsyncIterator[None]:
         """Raises AssertionError if a denied packet passed meanwhile, a connection broke, a pod was seen with
         another address than its Egress IP, or what was stored has been forgotten."""
-        numbers = await self.numbers()
+        numbers = await self.settled_numbers()
         denied = self._denied()
         leaving = self.arena.prober.stream(self.outwards(), rate=5.0, timeout=0.9 * self.arena.patience)
         with conversations(self.arena) as talking:
@@ -247,7 +265,7 @@ class Cluster:
             spoken = await asyncio.to_thread(lambda: [(each.name, each.end()) for each in talking])
         for stream in [*denied, leaving]:
             stream.stop()
-        after = await self.numbers()
+        after = await self.settled_numbers()
         changed = [key for key in numbers.keys() - self._split_rules if after.get(key) != numbers[key]]
         assert not changed, f"{changed} changed; new: {sorted(after.keys() - numbers.keys())}"
         assert [str(stream.probe) for stream in denied if stream.leaks()] == []
@@ -274,36 +292,57 @@ class Cluster:
         return found
 
 
-def _until_up(lab: Lab) -> None:
-    """Raises LabError if the lab does not come up."""
+def _wait_until_started(lab: Lab) -> None:
+    """Wait until the supervisor has started every process. Raises LabError if it gave up before that."""
 
-    def is_up() -> bool:
-        lab.call("wait", timeout=300.0)
+    def is_started() -> bool:
+        try:
+            lab.call("wait", timeout=300.0)
+        except LabError:
+            if f"node-2/{AGENT}" not in [row["name"] for row in lab.status()["processes"]]:
+                raise
         return True
 
-    wait_until(is_up, timeout=SUPERVISOR_TIMEOUT, ignoring=SupervisorGone)
+    wait_until(is_started, timeout=SUPERVISOR_TIMEOUT, ignoring=SupervisorGone)
+
+
+async def _wait_for_controller(client: RestClient) -> None:
+    """Wait for the API groups and Tiers. The first release's `up` gives them only 30 s and 10 s."""
+
+    async def missing() -> set[str]:
+        tiers = (await client.request("GET", TIERS.path())).json()["items"]
+        found = {"application", "baseline", "securityops"} - {each["metadata"]["name"] for each in tiers}
+        for each in (await client.request("GET", "/apis/apiregistration.k8s.io/v1/apiservices")).json()[
+            "items"
+        ]:
+            conditions = each.get("status", {}).get("conditions") or [{}]
+            if "service" in each["spec"] and conditions[0].get("status") != "True":
+                found.add(each["metadata"]["name"])
+        return found
+
+    await eventually(missing, equals=set(), timeout=STARTED)
 
 
 @contextlib.asynccontextmanager
 async def released_cluster(
-    directory: Path, datapath: str = "userspace", patience: float = 1.0, commit: str = COMMIT
+    directory: Path, commit: str = release.FIRST, *options: str
 ) -> AsyncIterator[Cluster]:
-    """A cluster of two nodes, brought up by the released version."""
+    """Yield a cluster of two Nodes, which a release started with these options of `antrea-lab up`."""
     installation = Installation(directory, release.source(commit))
     lab = Lab(f"upgrade-{secrets.token_hex(2)}")
     failed = True
     try:
-        options = ["--name", lab.name, "--nodes", "2", "--datapath", datapath]
-        options += [] if commit == COMMIT else ["--flows"]
+        words = ["up", "--name", lab.name, "--nodes", "2", *options]
         try:
-            await asyncio.to_thread(installation.run, "antrea-lab", "up", *options, timeout=300.0)
+            await asyncio.to_thread(installation.run, "antrea-lab", *words, timeout=600.0)
         except subprocess.CalledProcessError:
-            # On a busy machine the released command gives up before its supervisor listens. That goes on.
-            await asyncio.to_thread(_until_up, lab)
+            # On a busy machine the released command times out, but the lab continues to start.
+            await asyncio.to_thread(_wait_until_started, lab)
         async with lab.client() as client:
+            await _wait_for_controller(client)
             with Prober(lab.directory.probe_ports) as prober:
                 cluster = Cluster(
-                    lab, client, Arena(lab, client, prober, [4], patience, NativeOracle()), installation
+                    lab, client, Arena(lab, client, prober, [4], oracle=NativeOracle()), installation
                 )
                 await cluster.fill()
                 yield cluster
