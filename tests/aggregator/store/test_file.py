@@ -71,8 +71,8 @@ async def test_age_goes_by_the_aggregators_clock_whatever_a_nodes_says(tmp_path:
     assert await ports(store) == [2]
 
 
-@pytest.mark.soak
-async def test_the_oldest_go_so_that_the_files_stay_within_their_size(tmp_path: Path) -> None:
+@pytest.mark.daemons  # writes too much for the unit tier
+async def test_full_store_deletes_oldest_flows_to_stay_within_max_size(tmp_path: Path) -> None:
     store, noise, largest = store_in(tmp_path, max_size=64), random.Random(1), 0
     for batch in range(20):  # 160 MB of which half can be compressed away
         await put(store, *(flow(port=batch, http_vals=noise.randbytes(8000).hex()) for _ in range(500)))
@@ -83,7 +83,7 @@ async def test_the_oldest_go_so_that_the_files_stay_within_their_size(tmp_path: 
     assert kept == list(range(kept[0], 20))
 
 
-@pytest.mark.soak
+@pytest.mark.daemons  # writes too much for the unit tier
 async def test_more_http_requests_than_a_checkpoint_has_memory_for(tmp_path: Path, monkeypatch: Any) -> None:
     monkeypatch.setattr(columnar, "MEMORY", "96MiB")
     store = store_in(tmp_path)
