@@ -156,15 +156,20 @@ async def test_no_address_is_held_twice_or_leaks_when_processes_die(cluster: Clu
                 if fate != "runs":
                     await cluster.plane.kube.delete(PODS.path(name, "default"), {"gracePeriodSeconds": 0})
                     deleted.add(name)
+                finished_pods.release()
 
     async def restart_controllers() -> None:
+        """Count lifetimes in Pods. With seconds, a slow machine would do little else than reconnect."""
         lifetimes = random.Random(seed)
         while True:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(lifetimes.uniform(0.1, 0.6)):
-                    await cluster.run_controller(grace=0.02)
+            async with asyncio.TaskGroup() as group:
+                running = group.create_task(cluster.run_controller(grace=0.02))
+                for _ in range(lifetimes.randint(2, 8)):
+                    await finished_pods.acquire()
+                running.cancel()
 
     deleted: set[str] = set()
+    finished_pods = asyncio.Semaphore(0)
     controller = asyncio.create_task(restart_controllers())
     try:
         await asyncio.gather(*map(run_node, "abc"))
