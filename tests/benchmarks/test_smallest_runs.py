@@ -32,7 +32,7 @@ def skip_for(reason):
 
 LAB, KUBERNETES, FAILOVER = pytest.mark.lab, pytest.mark.kubernetes, pytest.mark.failover
 GUEST, BROWSER = skip_for(guest.why_not()), skip_for(browser.why_not())
-HISTORY = skip_for(release.why_not(release.LATEST) or compare.why_not())
+HISTORY = skip_for(release.why_not(release.V0_1_0) or compare.why_not())
 
 
 def case(command, expected, *marks):
@@ -53,7 +53,7 @@ BENCHMARKS = [
     case("answers --scale=0 --repeat=1", 9, KUBERNETES),
     case("apiserver --scale=0 --repeat=1", 21, KUBERNETES),
     case("cluster --scale=0 --nodes=40 --samples=2", 7, KUBERNETES),
-    case(f"compare {release.LATEST} --rounds=1 {only('imports: antctl')}", 2, HISTORY),
+    case(f"compare {release.V0_1_0} --rounds=1 {only('imports: antctl')}", 2, HISTORY),
     case(f"computation {only('50 tiers', 'one pod changes', 'steps, 100', 'connect')}", 18),
     case(f"failover --repeat=1 {only('node lost', 'planned move')}", 2, LAB, FAILOVER),
     case(f"flowexport {only(' 10,000', 'memory', 'IPFIX', 'sink: log', 'query')}", 13, LAB),
@@ -149,7 +149,7 @@ def test_command_at_smallest_size_prints_its_result(module, arguments, pattern, 
 @pytest.mark.runners
 @HISTORY
 def test_benchmarks_that_compare_copies_into_a_release_import_there(tmp_path):
-    source = compare.export(release.LATEST, tmp_path / "source")
+    source = compare.export(release.V0_1_0, tmp_path / "source")
     modules = ", ".join(f"benchmarks.{name.removesuffix('.py')}" for name in compare.FROM_CHECKOUT)
     release.Installation(tmp_path / "venv", source).run("python", "-P", "-c", f"import {modules}")
 
