@@ -116,7 +116,8 @@ async def test_crds_keep_stored_objects_whole_and_leader_derives_the_same_import
     for name, spec in released.items():
         if spec["kind"] != "LabelIdentity":  # these hold allocated IDs, which must stay
             await client.delete(RESOURCE_IMPORTS.path(name, LEADER_NAMESPACE))
+    config = MultiClusterConfig(enable_stretched_network_policy=True)
     async with asyncio.TaskGroup() as tasks:
-        leader = tasks.create_task(run_leader(client, LEADER_NAMESPACE, MultiClusterConfig()))
+        leader = tasks.create_task(run_leader(client, LEADER_NAMESPACE, config))
         await eventually(imports, equals=released)
         leader.cancel()
