@@ -14,7 +14,7 @@ from unittest.mock import create_autospec
 import pytest
 
 from tests.cluster import __main__ as conformance
-from tests.cluster import clusterset, images, mcsapi, policyapi, programs
+from tests.cluster import clusterset, images, mcsapi, policyapi, prepare, programs
 from tests.cluster.antrea import __main__ as antrea
 from tests.cluster.antrea import bed, standins
 from tests.cluster.cluster import Cluster
@@ -112,7 +112,7 @@ flag() {{ echo "$arguments" | sed -n "s/^-$1=//p"; }}
 
 
 def test_kubernetes_runner_with_one_case_reports_it_as_passed(cluster, stub, run_main):
-    stub(conformance.prepare, "prepare", None)  # the tier has called it
+    stub(prepare, "prepare", None)  # the tier has called it
     stub(conformance, "running", nullcontext(cluster))
     output = run_main(conformance, "Services should find a service from listing all namespaces")
     assert "Services: 1 passed" in output
