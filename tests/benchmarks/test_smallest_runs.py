@@ -108,7 +108,8 @@ RUN_ELSEWHERE = {
 
 def run_module(module, *arguments):
     """Return the command's stdout. Fail unless it exits with status 0."""
-    command = [sys.executable, "-m", module, *arguments]
+    # Background jobs inherit an ignored SIGINT.
+    command = ["env", "--default-signal=INT", sys.executable, "-m", module, *arguments]
     with subprocess.Popen(
         command, cwd=CHECKOUT, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, process_group=0
     ) as process:
