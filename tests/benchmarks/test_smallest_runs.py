@@ -101,6 +101,7 @@ RUN_ELSEWHERE = {
     "tests.cluster.mcsapi": "tests/cluster/test_runners.py",
     "tests.cluster.policyapi": "tests/cluster/test_runners.py",
     "tests.cluster.prepare": "tools/setup",
+    "tests.compat.names": "tests/compat/test_released_names.py",
     "tests.kernel.kernel": "tools/setup",
     "tests.kubernetes.binaries": "tools/setup",
 }
@@ -171,6 +172,7 @@ def test_every_benchmark_and_documented_runner_has_a_smallest_run():
                 re.findall(r"-m ((?:benchmarks|tests)(?:\.[a-z]\w*)+|lab\.demo)", path.read_text())
             )
     covered = {*(f"benchmarks.{each.id}" for each in BENCHMARKS), *(each.id for each in COMMANDS)}
-    assert not runnable - covered - set(RUN_ELSEWHERE), "add these modules to a table in this file"
+    missing = sorted(runnable - covered - set(RUN_ELSEWHERE))
+    assert not missing, f"add {missing} to a table in this file"
     for module, file in RUN_ELSEWHERE.items():
         assert module.rpartition(".")[2] in (CHECKOUT / file).read_text(), f"{file} does not run {module}"
