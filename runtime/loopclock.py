@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
+import sys
 import time
 
 
@@ -13,6 +13,7 @@ def loop_time() -> float:
     not use it to measure how long code runs.
     """
     try:
-        return asyncio.get_running_loop().time()
-    except RuntimeError:
+        # Most antctl commands have no loop, and importing asyncio would slow their start.
+        return float(sys.modules["asyncio"].get_running_loop().time())
+    except (KeyError, RuntimeError):
         return time.monotonic()
