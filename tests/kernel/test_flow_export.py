@@ -33,6 +33,7 @@ from tests.support.waiting import wait_until
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 
 
+@pytest.mark.soak
 def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:
     shared.test_requests_of_annotated_pods(lab, world, collector)
 
