@@ -117,9 +117,9 @@ fuzz: setup
 multicluster-conformance: setup
 	$(PY) -m tests.cluster.mcsapi '$(FOCUS)'
 
-# Only the long-running tests. They run one at a time, because some are about failover.
+# Only the long-running versions of the lab tests.
 soak: test-tools
-	$(PYTEST) -m "soak and not kernel" $(PYTEST_ARGS)
+	$(PYTEST) $(WORKERS) 2 -m "soak and not kernel" $(PYTEST_ARGS)
 
 kernel-soak: setup
 	$(PYTEST) tests/kernel -m soak $(PYTEST_ARGS)

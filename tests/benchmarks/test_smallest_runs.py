@@ -31,7 +31,6 @@ def skip_for(reason):
 
 
 LAB, KUBERNETES, FAILOVER = pytest.mark.lab, pytest.mark.kubernetes, pytest.mark.failover
-SLOW = pytest.mark.soak  # even the smallest run is slow, so `make release-check` runs it
 GUEST, BROWSER = skip_for(guest.why_not()), skip_for(browser.why_not())
 HISTORY = skip_for(release.why_not(release.V0_1_0) or compare.why_not())
 
@@ -49,7 +48,7 @@ def only(*rows):
 # Each benchmark's arguments besides --smoke, and its number of result rows. Rows that need their own process
 # or lab are omitted if another row runs the same code.
 BENCHMARKS = [
-    case(f"encryption --repeat=1 {only('WireGuard')}", 3, GUEST, SLOW),
+    case(f"encryption --repeat=1 {only('WireGuard')}", 3, GUEST),
     case(f"aggregation --flows=10 --repeat=1 {only('IPFIX to IPFIX', 'gRPC to log')}", 2, LAB),
     case("answers --scale=0 --repeat=1", 9, KUBERNETES),
     case("apiserver --scale=0 --repeat=1", 21, KUBERNETES),
@@ -60,14 +59,14 @@ BENCHMARKS = [
     case(f"flowexport {only(' 10,000', 'memory', 'IPFIX', 'sink: log', 'query')}", 13, LAB),
     case(f"flows {only('ordered', 'restart', 'memory', 'CNI', 'killed')}", 10, LAB),
     case("footprint --repeat=1", 5, LAB),
-    case("gateways --repeat=1", 1, LAB, SLOW),
+    case("gateways --repeat=1", 1, LAB),
     case("hostservices", 3, LAB),
     case(f"imports {only('antctl')}", 1),
     case("ippools", 3, LAB),
     case("latency", 1, LAB),
     case("layer7", 1, LAB),
     case("multicast --repeat=1", 3, LAB),
-    case("multicluster --repeat=1 --services=1 --identities=1", 2, LAB, SLOW),
+    case("multicluster --repeat=1 --services=1 --identities=1", 2, LAB),
     case(f"packetcapture {only('20,000')}", 1, LAB),
     case("packets", 4),
     case(f"policies {only('10,000 priorities', '5,000 CIDRs', 'named port')}", 3, LAB),
@@ -76,7 +75,7 @@ BENCHMARKS = [
     case(f"scale --nodes=5 --churn=1 --seconds=0.1 --samples=1 {only('3 replicas')}", 5, KUBERNETES),
     case(f"scale.node --nodes=2 --seconds=0.1 {only('gossip')}", 1, LAB),
     case("services", 3, LAB),
-    case("ui --repeat=1", 7, KUBERNETES, BROWSER, SLOW),
+    case("ui --repeat=1", 7, KUBERNETES, BROWSER),
     case(f"whatif {only('1,000')}", 1),
 ]
 # Other commands, and a pattern for their output.
@@ -87,12 +86,9 @@ COMMANDS = [
         LAB,
         FAILOVER,
         HISTORY,
-        SLOW,
     ),
     case("tests.watchcheck --minutes=0 --seed=1 --rounds-per-fault=1", r"No violation: .*\b4 faults"),
-    case(
-        "tests.antctl.ui.pictures --all={tmp} --only=policies", r"policies-390-dark\.png", LAB, BROWSER, SLOW
-    ),
+    case("tests.antctl.ui.pictures --all={tmp} --only=policies", r"policies-390-dark\.png", LAB, BROWSER),
 ]
 # The remaining modules, and the file that runs each.
 RUN_ELSEWHERE = {
