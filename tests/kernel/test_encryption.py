@@ -101,6 +101,11 @@ def keys(cluster: Cluster, node: str = "node-1") -> set[str]:
     return set(re.findall(r"spi (0xc\w+)", cluster.run(node, "ip xfrm state list nokeys")))
 
 
+def kill_charon(cluster: Cluster, node: str) -> None:
+    pid = (cluster.lab.directory.node(node).path / "ipsec-run" / "charon.pid").read_text()
+    os.kill(int(pid), signal.SIGKILL)
+
+
 def check_installation(cluster: Cluster) -> str:
     argv = [command("antctl"), "check", "installation", "--run", "ipsec|wireguard"]
     environment = {**os.environ, "KUBECONFIG": str(cluster.lab.kubeconfig)}
@@ -151,8 +156,7 @@ def test_a_connection_outlives_charon_vswitchd_and_the_agent(cluster: Cluster) -
     cluster.established()
     with connect(cluster.a, cluster.b.ips[0]) as connection:
         before = keys(cluster)
-        pid = (cluster.lab.directory.node("node-2").path / "ipsec-run" / "charon.pid").read_text()
-        os.kill(int(pid), signal.SIGKILL)
+        kill_charon(cluster, "node-2")
         wait_until(lambda: answers(connection) and not keys(cluster) & before, timeout=PATIENCE)
         cluster.established()
         certificates = cluster.log("node-2").count("has a new certificate")
@@ -255,6 +259,29 @@ def test_esp_in_udp_with_vxlan(cluster: Cluster) -> None:
     printed = check_installation(cluster)
     assert "Test ipsec passed: all 2 Nodes are encrypted with one another" in printed
     assert "Test wireguard was skipped: no Node uses WireGuard" in printed
+
+
+def test_disabling_ipsec_removes_keys_that_a_peer_negotiates_during_the_cleanup(cluster: Cluster) -> None:
+    def policies() -> str:
+        return cluster.run("node-1", "ip xfrm policy")
+
+    cluster.configure(**PSK_IN_GRE)
+    cluster.established()
+    before = keys(cluster)
+    monitor = int((cluster.lab.directory.node("node-1").ovs / "ovs-monitor-ipsec.pid").read_text())
+    os.kill(monitor, signal.SIGSTOP)  # so that strongSwan learns late that the tunnel is gone
+    try:
+        cluster.configure("node-1", **WIREGUARD)
+        wait_until(
+            lambda: port_name("node-2") not in cluster.run("node-1", "ovs-vsctl list-ports br-int"),
+            timeout=PATIENCE,
+        )
+        kill_charon(cluster, "node-2")
+        wait_until(lambda: keys(cluster) - before and "reqid" in policies(), policies, timeout=PATIENCE)
+        cluster.restart_agents("node-1")  # the next agent finds no ports, and still finishes the cleanup
+    finally:
+        os.kill(monitor, signal.SIGCONT)
+    wait_until(lambda: not keys(cluster) and "reqid" not in policies(), policies, timeout=PATIENCE)
 
 
 def test_wireguard_and_a_peer_without_it(cluster: Cluster) -> None:

@@ -46,10 +46,17 @@ class IPsec(Encryption, TunnelEncryption):
 
     @classmethod
     async def clean_up_disabled(cls, agent: Agent) -> None:
-        if await ports.present(agent.switch.bridge):  # removed last, so an interrupted cleanup resumes
+        if await ports.present(agent.switch.bridge):  # removed last, so that a retry repeats these steps
             await asyncio.to_thread(xfrm.remove)
             await _set_credentials(agent, {})
             await ports.reconcile(agent.switch.bridge, "", ())
+        vici_socket = Path(agent.settings.config.ovs_run_dir, VICI_SOCKET)
+        if await asyncio.to_thread(vici_socket.exists):  # charon runs, or ran since the Node booted
+            from agent.features.encryption.ipsec.charon import Charon
+            from agent.features.encryption.ipsec.negotiation import close_deleted_tunnels
+
+            await close_deleted_tunnels(Charon(vici_socket))
+            await asyncio.to_thread(xfrm.remove)  # a charon that was killed meanwhile leaves its keys
 
     def __init__(self, agent: Agent) -> None:
         from agent.features.encryption.ipsec.certificates import Certificates

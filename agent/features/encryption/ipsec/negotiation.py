@@ -9,6 +9,7 @@ import asyncio
 import time
 from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from agent.features.encryption.ipsec.charon import Charon, Tunnel
@@ -61,6 +62,20 @@ def diagnose(said: Sequence[str], certificates: bool) -> Problem:
         if any(word in text for word in words):
             return problem
     return Problem("Failed", f"strongSwan says: {', '.join(said[-2:])[:200]}")
+
+
+async def close_deleted_tunnels(charon: Charon) -> None:
+    """Terminate the SAs of deleted ports until charon has no tunnels or has stopped. Raises OSError.
+
+    charon accepts new SAs until ovs-monitor-ipsec tells it that a port is gone, and it keeps them afterwards.
+    """
+    backoff = Backoff(maximum=5.0)
+    with suppress(ConnectionRefusedError, FileNotFoundError):
+        while tunnels := await asyncio.to_thread(charon.tunnels):
+            for tunnel in tunnels.values():
+                for association in tunnel.outdated:
+                    await asyncio.to_thread(charon.terminate, association)
+            await backoff.wait()
 
 
 @dataclass(slots=True)
