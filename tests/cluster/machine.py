@@ -20,7 +20,8 @@ START = """\
 set -eu
 hostname "$0"
 ip link set lo up
-umount -a -l -t nsfs  # or network namespaces of others would live as long as this machine
+# Inherited mounts would keep other tests' network namespaces alive. umount fails if one is deleted meanwhile.
+umount -a -l -t nsfs || test -z "$(findmnt -t nsfs)"
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/lock /run/netns
 disk=$1
