@@ -127,6 +127,7 @@ MODULES: dict[str, str] = {
     "aggregator.store.questions": "aggregator.store.sql",
     "antctl.checks.playground": "antctl.checks.check_namespace",
     "antctl.flows.asking": "antctl.flows.query",
+    "antctl.interrupts": "runtime.interrupts",
     "apiserver.pace": "runtime.pace",
     "computation.outsiders": "computation.nonpod_members",
     "controller.externalips.catching_up": "controller.externalips.cache_sync",
@@ -289,7 +290,7 @@ NAMES: dict[str, dict[str, str]] = {
     "aggregator.store.sql": {"Question": "SQLQuery"},
     "antctl.checks.check_namespace": {
         "Playground": "CheckNamespace",
-        "ending_in_order": "antctl.interrupts:ending_in_order",
+        "ending_in_order": "runtime.interrupts:ending_in_order",
     },
     "antctl.commands.traceflow": {"PATH": "antctl.traceflow.api:PATH", "POLL": "antctl.traceflow.api:POLL"},
     "antctl.ui.flows.page": {

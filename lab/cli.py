@@ -26,6 +26,7 @@ from lab.failed_start import removed_on_failure
 from lab.handle import Lab
 from lab.nodes import interconnect
 from runtime import version
+from runtime.interrupts import ending_in_order
 
 POLICY_LOG = "/np.log"
 
@@ -130,6 +131,7 @@ def feature_gates(text: str) -> dict[str, bool]:
     help="Apply these manifests once the lab is up, in each cluster.",
 )
 @reporting
+@ending_in_order()
 def up(
     name: str,
     nodes: int,

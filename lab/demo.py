@@ -33,6 +33,7 @@ from lab.handle import Lab
 from lab.inventory import LabPod, probe_between
 from lab.probing import Prober
 from lab.supervisor.plan import script
+from runtime.interrupts import ending_in_order, signals_ignored
 
 PODS = (
     pods.pod("shop/frontend", {"app": "frontend"}, node="node-1"),
@@ -205,6 +206,7 @@ def _free_name() -> str:
     return next(name for i in range(1, 1000) if (name := "demo" if i == 1 else f"demo{i}") not in taken)
 
 
+@ending_in_order()
 def run(keep: bool = False) -> int:
     """Run the demo and return its exit status."""
     begun = time.monotonic()
@@ -224,7 +226,8 @@ def run(keep: bool = False) -> int:
             out.print(f"export KUBECONFIG={lab.kubeconfig}", highlight=False, soft_wrap=True)
         elif lab.directory.exists:
             step("cleaning up")
-            lab.down(detail)
+            with signals_ignored():
+                lab.down(detail)
     for sentence in demo.wrong:
         err.print(f"[bold red]wrong:[/bold red] {sentence}", highlight=False, soft_wrap=True)
     verdict = (

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -12,8 +14,13 @@ from pathlib import Path
 from lab import teardown
 from lab.directory import LabDirectory
 from lab.errors import LabError
+from runtime.interrupts import signals_ignored
 
 NOTE_LINES = 15  # of each log, in a traceback
+# With less, the file system counts as full. A process that fails to write frees its temporary files.
+MIN_FREE_BYTES, MIN_FREE_INODES = 256 * 1024, 16
+
+_removing = threading.Lock()  # the clusters of a ClusterSet start in threads
 
 
 @contextmanager
@@ -27,17 +34,32 @@ def removed_on_failure(
     try:
         yield
     except BaseException as error:
-        # Report last, because the failure may be a closed output.
-        outcomes = [_remove(each, error) for each in reversed(directories) if _has_token(each, token)]
-        for outcome in outcomes:
-            say(outcome)
+        with signals_ignored(), _removing:
+            base = directories[0].path.parent
+            if isinstance(error, LabError) and _is_full(base):
+                remedy = f"\nThe file system of {base} is full: free some space, or set ANTREA_LAB_HOME."
+                error.args = (str(error).removesuffix(remedy) + remedy,)
+            # Report last, because the failure may be a closed output.
+            outcomes = [_remove(each, error) for each in reversed(directories) if _has_token(each, token)]
+            for outcome in outcomes:
+                say(outcome)
         raise
+
+
+def _is_full(path: Path) -> bool:
+    try:
+        usage = os.statvfs(path)
+    except OSError:
+        return False
+    # A file system without a limit reports a total of 0.
+    out_of_bytes = usage.f_blocks > 0 and usage.f_bavail * usage.f_frsize < MIN_FREE_BYTES
+    return out_of_bytes or (usage.f_files > 0 and usage.f_favail < MIN_FREE_INODES)
 
 
 def _has_token(directory: LabDirectory, token: str) -> bool:
     try:
         facts = directory.facts()
-    except LabError:
+    except (LabError, OSError):
         return False
     return token in (facts.token, facts.clusterset_token)
 
@@ -49,12 +71,17 @@ def _remove(directory: LabDirectory, error: BaseException) -> str:
         for log in _keep_logs(directory):
             if lines := log.read_text(errors="replace").splitlines()[-NOTE_LINES:]:
                 error.add_note("\n".join([f"--- {log}", *lines]))
-        if isinstance(error, LabError):
-            error.args = (_with_kept_paths(str(error), directory),)
+        logs = f"its logs are in {directory.kept_logs}"
+    except OSError as reason:
+        shutil.rmtree(directory.kept_logs, ignore_errors=True)
+        logs = f"its logs could not be kept: {reason.strerror}"
+    if isinstance(error, LabError):
+        error.args = (_with_kept_paths(str(error), directory),)
+    try:
         teardown.take_down(directory)
     except (LabError, OSError, subprocess.SubprocessError) as reason:
         return f"failed to remove the lab {name!r}: {reason}; run `antrea-lab down --name {name}`"
-    return f"the lab {name!r} did not start and was removed; its logs are in {directory.kept_logs}"
+    return f"the lab {name!r} did not start and was removed; {logs}"
 
 
 def _keep_logs(directory: LabDirectory) -> list[Path]:

@@ -164,8 +164,11 @@ class Lab:
             if overridden := agentsettings.overridden_keys(own, given):
                 say(f"the lab overrides these settings of {path}: {', '.join(overridden)}")
         with removed_on_failure([self.directory], facts.token, say):
-            self.directory.create(facts)
-            self._start_supervisor(facts, nodes, say)
+            try:
+                self.directory.create(facts)
+                self._start_supervisor(facts, nodes, say)
+            except OSError as error:
+                raise LabError(f"cannot create the lab in {self.directory.path.parent}: {error}") from error
 
     def _start_supervisor(self, facts: LabFacts, nodes: int, say: Say) -> None:
         """Start the supervisor, and wait until it reports that the lab is ready."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 import subprocess
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -83,4 +84,5 @@ def _remove_namespace(name: str, entry: Entry, journal: Journal, report: Report)
         report.namespaces.append(name)
     elif netns.path_of(name).exists():
         report.spared.append(name)
-    journal.write(Entry("netns", name, gone=True))
+    with suppress(OSError):  # a full disk must not stop the removal
+        journal.write(Entry("netns", name, gone=True))

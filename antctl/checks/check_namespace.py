@@ -7,7 +7,6 @@ right to exec or to read logs is needed. The Namespace is also deleted on Ctrl-C
 from __future__ import annotations
 
 import secrets
-import signal
 import string
 import time
 from collections.abc import Callable, Sequence
@@ -17,9 +16,9 @@ from types import TracebackType
 from typing import Any
 
 from antctl.errors import CommandError
-from antctl.interrupts import SIGNALS, pause
 from antctl.output import decode
 from antctl.session import Session, status_message
+from runtime.interrupts import pause, signals_ignored
 
 PATIENCE = 60.0  # seconds for a Pod to get ready, or to end, and for the Namespace to go
 PERIOD = 0.3
@@ -91,13 +90,9 @@ class CheckNamespace:
 
     def _remove_in_haste(self, path: str) -> None:
         """After an interrupt, request the deletion without waiting for it. Raises CommandError."""
-        before = {number: signal.signal(number, signal.SIG_IGN) for number in SIGNALS}
-        try:
+        with signals_ignored():
             self.session.timeout = HURRY
             self._ask("DELETE", path)
-        finally:
-            for number, handler in before.items():
-                signal.signal(number, handler)
 
     def _say_if_possible(self, text: str) -> None:
         with suppress(OSError):  # the output may be closed

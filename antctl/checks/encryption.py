@@ -9,9 +9,9 @@ from typing import Any
 
 from antctl.checks.results import Unclear
 from antctl.errors import CommandError
-from antctl.interrupts import pause
 from antctl.lookup import fetch
 from antctl.session import Session
+from runtime.interrupts import pause
 
 INFOS = "/apis/crd.antrea.io/v1beta1/antreaagentinfos"
 PATIENCE = 15.0  # seconds for agents that have just started

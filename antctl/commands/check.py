@@ -38,8 +38,8 @@ def _cluster(session: Session, flags: dict[str, str], names: list[str], form: st
     from antctl.checks import cluster
     from antctl.checks.check_namespace import CheckNamespace
     from antctl.checks.results import Results
-    from antctl.interrupts import ending_in_order
     from antctl.lookup import in_lab
+    from runtime.interrupts import ending_in_order
 
     if in_lab(session):
         raise CommandError("this is a lab: Antrea runs in it already; try `antctl check installation`")
@@ -54,8 +54,8 @@ def _installation(session: Session, flags: dict[str, str], names: list[str], for
     from antctl.checks import encryption, gossip, installation
     from antctl.checks.check_namespace import CheckNamespace
     from antctl.checks.results import Results
-    from antctl.interrupts import ending_in_order
     from antctl.lookup import in_lab
+    from runtime.interrupts import ending_in_order
 
     delay = duration(flags[DELAY.removeprefix("--")], DELAY)
     if delay < 1:

@@ -17,11 +17,11 @@ from antctl import connection
 from antctl.cli import leaf
 from antctl.commands import Spec
 from antctl.errors import CommandError
-from antctl.interrupts import ending_in_order
 from antctl.mode import Mode
 from antctl.packetcapture import collect, request
 from antctl.packetcapture.remote import API, RemoteCapture
 from antctl.session import Session
+from runtime.interrupts import ending_in_order
 
 TIMEOUT, MAX_TIMEOUT = 60, 300  # seconds
 STDOUT = "-"

@@ -9,10 +9,10 @@ from typing import Any
 from urllib.parse import quote
 
 from antctl.errors import CommandError, Forbidden
-from antctl.interrupts import pause
 from antctl.output import decode
 from antctl.session import Session, status_message
 from apis.kubernetes import webhooks
+from runtime.interrupts import pause
 
 Object = dict[str, Any]
 Progress = Callable[[str], None]

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from antctl.install.kube import CORE, Kube, Object, condition, name_of, poll
-from antctl.interrupts import ending_in_order
+from runtime.interrupts import ending_in_order
 
 IMAGE_ERRORS = ("ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 
 from antctl.errors import CommandError
 from antctl.install.kube import Kube, Object, Progress, annotation, name_of, path_of, poll
-from antctl.interrupts import ending_in_order
 from apis.multicluster import names
 from client.resources import Resource
+from runtime.interrupts import ending_in_order
 
 DELETION_TIMEOUT = 60.0  # seconds
 

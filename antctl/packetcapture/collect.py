@@ -8,10 +8,10 @@ from collections.abc import Iterator, Sequence
 from typing import BinaryIO
 
 from antctl.errors import CommandError
-from antctl.interrupts import pause
 from antctl.packetcapture.remote import RemoteCapture
 from apis import pcapng
 from apis.antrea.packetcaptures import COMPLETE, STARTED
+from runtime.interrupts import pause
 
 POLL = 0.3  # seconds
 GRACE = 30.0  # seconds for an agent to start a capture, or to report its end

@@ -24,6 +24,7 @@ from lab.failed_start import removed_on_failure
 from lab.handle import Lab
 from lab.nodes import netns
 from lab.pods import pod
+from runtime.interrupts import ending_in_order
 from tests.lab.api.process import LabApi
 from tests.multicluster.clusters import client_of
 from tests.support.lab import command
@@ -41,13 +42,18 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
             Lab(directory.name, Path(base)).down()
 
 
+def assert_removed(lab: Lab) -> None:
+    assert not lab.directory.path.exists()
+    assert not list(netns.path_of(lab.name).parent.glob(f"{lab.name}-*"))
+    assert str(lab.directory.path) not in subprocess.check_output(["ps", "-eww", "-o", "args"], text=True)
+
+
 def assert_only_logs_remain(lab: Lab, output: str) -> None:
     """Also check that every path in the output exists."""
     base = lab.directory.path.parent
     assert {path.suffix for path in base.iterdir()} == {".failed"}
     assert {path.suffix for path in base.rglob("*") if path.is_file()} == {".log"}
-    assert not list(netns.path_of(lab.name).parent.glob(f"{lab.name}-*"))
-    assert str(base) not in subprocess.check_output(["ps", "-eww", "-o", "args"], text=True)
+    assert_removed(lab)
     paths = re.findall(rf"{base}/[\w./-]*\w", output)
     assert paths
     assert [path for path in paths if not Path(path).exists()] == []
@@ -90,15 +96,46 @@ def test_second_up_spares_a_lab_whose_supervisor_does_not_listen_yet(lab: Lab) -
 
 
 @pytest.mark.daemons
-def test_ctrl_c_during_up_removes_the_lab(lab: Lab) -> None:
-    # Tests that run in the background inherit an ignored SIGINT.
-    words = ["env", "--default-signal=INT", command("antrea-lab"), "up", "--nodes", "0"]
-    with subprocess.Popen(words, stderr=subprocess.PIPE, text=True) as starting:
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
+def test_signal_during_up_removes_the_lab(lab: Lab, number: int) -> None:
+    # Tests that run in the background inherit ignored signals.
+    words = ["env", "--default-signal", command("antrea-lab"), "up", "--nodes", "0"]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as starting:
         starting.stderr.readline()
-        starting.send_signal(signal.SIGINT)
-        output = starting.stderr.read()
-    assert starting.returncode == 130
+        starting.send_signal(number)
+        export, output = starting.communicate()
+    assert (starting.returncode, export) == (128 + number, f"export KUBECONFIG={lab.kubeconfig}\n")
     assert_only_logs_remain(lab, output)
+
+
+def test_signal_during_the_removal_does_not_stop_it(lab: Lab) -> None:
+    lab.directory.create(facts := LabFacts(lab.name, new_token()))
+    script = "trap 'kill $PPID; exit' TERM; echo; read line"  # signals this test when the removal stops it
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(
+        ["sh", "-c", script], env={processes.TOKEN_VARIABLE: facts.token}, **pipes
+    ) as child:
+        child.stdout.readline()
+        with (
+            ending_in_order(),
+            pytest.raises(LabError),
+            removed_on_failure([lab.directory], facts.token, print),
+        ):
+            raise LabError("the start failed")
+    assert not lab.directory.path.exists()
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize("limit", ["nr_inodes=1", "nr_inodes=40", "size=4k", "size=100k"])
+def test_full_disk_is_named_and_the_lab_is_removed(lab: Lab, limit: str) -> None:
+    base = lab.directory.path.parent
+    subprocess.run(["mount", "-t", "tmpfs", "-o", limit, "tmpfs", base], check=True)
+    try:
+        done = CliRunner().invoke(main, "up --nodes 1")
+        assert (done.exit_code, f"{base} is full" in done.stderr) == (1, True), done.stderr
+        assert_removed(lab)
+    finally:
+        subprocess.run(["umount", "--lazy", base], check=True)
 
 
 @pytest.mark.daemons

@@ -6,7 +6,7 @@ import signal
 import pytest
 
 from antctl.install.kube import poll
-from antctl.interrupts import ending_in_order, pause
+from runtime.interrupts import ending_in_order, pause
 
 
 class SignalledResponse(io.RawIOBase):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -29,6 +30,18 @@ def ending_in_order() -> Iterator[None]:
         for number, handler in before.items():
             signal.signal(number, handler)
         _raised.clear()
+
+
+@contextmanager
+def signals_ignored() -> Iterator[None]:
+    """Let the clean-up code in this block finish, even if the user presses Ctrl-C again."""
+    numbers = SIGNALS if threading.current_thread() is threading.main_thread() else ()  # others get none
+    before = {number: signal.signal(number, signal.SIG_IGN) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
 
 
 def pause(seconds: float) -> None:
