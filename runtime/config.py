@@ -91,6 +91,8 @@ def parse(text: str, shape: type[T], source: str, *, strict: bool = True) -> Loa
 
 def _unknown_key_message(source: str, key: str, nearest: str, *, ignored: bool) -> str:
     effect = " and is ignored" if ignored else ""
+    if nearest == key:
+        return f"{source} has the key {key!r}, which is not known{effect}: nest its parts, without the dots."
     hint = f"; did you mean {nearest}?" if nearest else "."
     return (
         f"{source} has the key {key!r}, which is not known{effect}: remove it or correct its spelling{hint}"
@@ -114,13 +116,15 @@ def _walk(
     """Remove empty values and unknown keys from ``data``.
 
     Collects each unknown key with the nearest known one in ``unknown``, and keys without effect in ``inert``.
+    A key that is written as a dotted path is its own nearest key.
     """
     fields = {field.encode_name: field for field in msgspec.structs.fields(shape)}
     for key in list(data):
         path = f"{prefix}{key}"
         field = fields.get(key)
         if field is None:
-            close = difflib.get_close_matches(key, fields, n=1)
+            dotted = key.partition(".")[0] in fields
+            close = [key] if dotted else difflib.get_close_matches(key, fields, n=1)
             unknown.append((path, prefix + close[0] if close else ""))
             del data[key]
             continue
@@ -175,6 +179,8 @@ def _sentence(error: msgspec.ValidationError, source: str) -> str:
     problem = problem[:1].lower() + problem[1:]
     for word, plain in _WORDS.items():
         problem = problem.replace(word, plain)
+    if problem.startswith("expected text") and problem.endswith("number"):
+        problem += "; add a unit if it is a duration, as in 15s, or else put it in quotes"
     return f"The value of {key} in {source} cannot be used: {problem}."
 
 

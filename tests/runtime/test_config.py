@@ -55,6 +55,8 @@ def test_what_a_file_says(text: str, wanted: Outer, inert: list[str]) -> None:
         ("apiPrt: 5", ["apiPrt", "not known", "did you mean apiPort?"]),
         ("inner: {prt: 5}", ["inner.prt", "inner.port"]),
         ("unused: {nothing: 5}", ["unused.nothing"]),
+        ("inner.port: 5", ["inner.port", "nest its parts"]),
+        ("kubeAPIServer: 15", ["kubeAPIServer", "add a unit", "in quotes"]),
         ("apiPort: x", ["apiPort", "whole number"]),
         ("inner: {port: 1.5}", ["inner.port"]),
         ("inner: {names: [1]}", ["inner.names"]),
