@@ -21,6 +21,8 @@ unit:
 broken:
 	@echo "FAILED tests/test_a.py::test_b - assert 1 == 2"
 	@echo "=== 1 failed, 4 passed in 1.50s ==="; exit 1
+lint:
+	@false
 flaky:
 	@if [ -e tried ]; then echo "=== 1 passed in 0.10s ==="; else \\
 	touch tried; echo "$(PYTEST_ARGS)"; echo "=== 1 failed, 4 passed in 1.50s ==="; exit 1; fi
@@ -87,6 +89,12 @@ def test_failed_tier_does_not_stop_the_others(checkout):
         "ok unit 2 passed",
         "tests: 6 passed, 1 failed, 0 skipped",
     ]
+
+
+@pytest.mark.parametrize("tier", ["broken", "lint"])
+def test_tier_fails_even_if_make_ignores_errors(checkout, tier):
+    status, _, summary = run(checkout, tier, MAKEFLAGS="i")
+    assert (status, summary[0].split()[0]) == (1, "FAILED")
 
 
 def test_failed_tier_is_not_retried_in_ci(checkout):
