@@ -36,6 +36,7 @@ from tests.aggregator.collector import collecting
 from tests.aggregator.processes import children
 from tests.aggregator.records import START, record, whole
 from tests.aggregator.test_wire import decoded, template
+from tests.support.virtualtime import sleep_until
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.daemons
@@ -223,12 +224,15 @@ async def test_a_collector_that_hangs_does_not_hold_up_the_end(
     assert "its buffered records are lost" in caplog.text
 
 
-async def test_a_collector_that_cannot_start_is_told_of(
+@pytest.mark.usefixtures("virtual_time")
+async def test_collector_that_cannot_start_is_reported_and_retried_each_second(
     port: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(process, "COMMAND", ("/nonexistent",))
     async with aggregating("udp", port) as pipeline:
-        await eventually(lambda: pipeline.incidents.counts["collector"])
+        for when, failures in ((0.99, 1), (1.01, 2), (1.99, 2), (2.01, 3)):
+            await sleep_until(when)
+            assert pipeline.incidents.counts["collector"] == failures
     assert "cannot be started" in caplog.text
 
 
@@ -268,6 +272,22 @@ async def forwarding_to(
             await task
 
 
+@pytest.mark.usefixtures("virtual_time")
+async def test_sink_reconnects_with_back_off_of_up_to_30_seconds_while_the_collector_is_down(
+    port: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("random.random", lambda: 0.0)  # no jitter
+    retry = sum([0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 30])
+    async with forwarding_to(port, record_format="JSON") as sink:
+        sink.take([whole()])
+        await sleep_until(retry - 29.9)
+        async with collecting(port) as collector:
+            await sleep_until(retry - 0.01)
+            assert not collector.streams
+            await sleep_until(retry + 0.01)
+            assert len(collector.records()) == sink.sent == 1
+
+
 async def test_the_newest_records_wait_for_a_collector(port: int, caplog: pytest.LogCaptureFixture) -> None:
     async with forwarding_to(port, record_format="JSON", include_k8s_names=False) as sink:
         sink.take([whole(source_transport_port=number) for number in range(400)])
@@ -301,7 +321,11 @@ async def test_after_a_failure_a_new_connection_begins_with_its_template(
     assert (decoded([data[:first], data[first:]]), sink.dropped) == ([whole()], 256)
 
 
-async def test_the_sink_takes_its_certificates_from_mounted_secrets(tmp_path: Path) -> None:
+@pytest.mark.usefixtures("virtual_time")
+async def test_sink_reads_the_mounted_certificates_again_on_each_retry(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("random.random", lambda: 0.0)  # no jitter
     tls = CollectorTLS(enable=True, ca_secret_name="ca", client_secret_name="own", server_name="wrong")
     async with (
         collecting(tls=IDENTITY.mutual_tls()) as collector,
@@ -314,7 +338,10 @@ async def test_the_sink_takes_its_certificates_from_mounted_secrets(tmp_path: Pa
             (tmp_path / "flow-collector" / name).write_bytes(data)
         await eventually(lambda: "not valid for 'wrong'" in sink.problem)
         tls.server_name = "server"
-        await eventually(collector.records)
+        await sleep_until(0.59)  # the delays are 0.2 and 0.4 s
+        assert not collector.records()
+        await sleep_until(0.61)
+        assert collector.records()
 
 
 async def test_readers_filter_and_follow_the_stream(port: int) -> None:

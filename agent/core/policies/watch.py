@@ -12,7 +12,6 @@ With several controller replicas, missing heartbeats trigger a failover (`agent.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
@@ -25,6 +24,7 @@ from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.clustersize import period_factor
+from runtime.loopclock import loop_time
 from runtime.pace import Pace
 
 logger = log.get(__name__)
@@ -102,7 +102,7 @@ class Watcher:
         self._version = None  # after a crash, what was read may not have been applied
         backoff = Backoff(initial=0.1, maximum=5.0)
         while True:
-            started = time.monotonic()
+            started = loop_time()
             source = None
             try:
                 source = await self._connect()
@@ -115,7 +115,7 @@ class Watcher:
                 if not isinstance(error, ConnectionFailed) and not _is_temporary(error):
                     self._version = None
                 self._report(str(error))
-            if time.monotonic() - started > STABLE:
+            if loop_time() - started > STABLE:
                 backoff.reset()
             await backoff.wait()
 
@@ -161,7 +161,7 @@ class Watcher:
         backoff, patience = Backoff(initial=0.1, maximum=5.0), Backoff(initial=5.0, maximum=300.0)
         while True:
             source = await self._connect()
-            started = time.monotonic()
+            started = loop_time()
             stream = WatchStream((kind,), known=self._known)
             query = {"watch": "true", "fieldSelector": f"nodeName={self._node}"}
             try:
@@ -174,7 +174,7 @@ class Watcher:
                 logger.info("Failed to watch EgressGroups, retrying later: %s", error)
                 await patience.wait()
                 continue
-            if time.monotonic() - started > STABLE:
+            if loop_time() - started > STABLE:
                 backoff.reset()
             await backoff.wait()
 

@@ -13,9 +13,9 @@ import pytest
 
 from agent.core.nodes.objects import EGRESS_LIMIT_ANNOTATION, REFUSED_ANNOTATION
 from agent.features.egress.model import Bandwidth, Subnet
+from runtime.loopclock import loop_time
 from tests.agent.egress.world import LOST, NAMES, OWN, World
-from tests.support.virtualtime import sleep_until
-from tests.support.waiting import eventually
+from tests.support.virtualtime import sleep_until, takes
 
 POOLED = {"egressIP": "1.1.1.1", "externalIPPool": "pool"}  # node1 has it, else node2
 EVERYWHERE = {"node1": "pod1", "node2": "pod2", "node3": "pod3"}
@@ -493,8 +493,9 @@ async def test_a_failed_pass_does_not_cost_the_announcement_against_a_rival() ->
 # The task.
 
 
-async def test_nothing_is_touched_before_everything_is_known_and_gossip_has_joined() -> None:
-    world = World(joining=30.0)
+@pytest.mark.usefixtures("virtual_time")
+async def test_host_is_unchanged_until_all_inputs_are_known_and_gossip_has_joined() -> None:
+    world = World()
     controller, host = world.controllers["node1"], world.hosts["node1"]
     world.gossip.alive = frozenset({"node1"})
     own, host.own = host.own, set()
@@ -513,17 +514,16 @@ async def test_nothing_is_touched_before_everything_is_known_and_gossip_has_join
         await world.egresses.list_finished()
         await world.services.list_started()
         await world.services.list_finished()
-        for _ in range(100):
-            await asyncio.sleep(0)
+        await sleep_until(2)
         assert (host.steps, controller.synced.is_set()) == ([], False)
         world.gossip.alive = frozenset({"node1", "node2"})
         await world.lose()
-        for _ in range(100):
-            await asyncio.sleep(0)
+        await sleep_until(4)
         assert host.steps == []
         host.own = own  # HostAddresses has looked at the kernel
         host.listeners[0]()
-        await eventually(controller.synced.is_set)
+        with takes(0):  # without waiting for the join timeout
+            await asyncio.wait_for(controller.synced.wait(), 60)
         assert host.steps
     finally:
         task.cancel()
@@ -560,8 +560,12 @@ async def test_a_node_that_rejoins_releases_addresses_before_it_announces_the_re
         running.cancel()
 
 
-async def test_who_stays_alone_begins_all_the_same_and_a_failure_is_repaired() -> None:
-    world = World(joining=0.01)
+@pytest.mark.usefixtures("virtual_time")
+async def test_isolated_node_starts_after_the_join_timeout_and_retries_a_failed_pass(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("random.random", lambda: 0.0)  # no jitter
+    world = World()
     await world.begin()
     await world.pool()
     world.gossip.alive = frozenset({"node1"})
@@ -569,13 +573,15 @@ async def test_who_stays_alone_begins_all_the_same_and_a_failure_is_repaired() -
     controller, host = world.controllers["node1"], world.hosts["node1"]
     task = asyncio.create_task(controller.run())
     try:
-        await eventually(controller.synced.is_set)
+        with takes(5):
+            await asyncio.wait_for(controller.synced.wait(), 60)
         host.broken = True
         await world.egress("e", POOLED, node1="pod1")
         assert not await controller.caught_up(0.05)
         assert world.leaves()[0] == OWN
         host.broken = False
         assert await controller.caught_up(10)
+        assert loop_time() == pytest.approx(5.2)  # after the first back-off
         assert world.leaves()[0] == "1.1.1.1"
     finally:
         task.cancel()

@@ -31,6 +31,7 @@ from tests.agent.memberlist.nodes import nodes
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
+from tests.support.virtualtime import takes
 from tests.support.waiting import eventually
 
 IP, OTHER_IP, NODE_IP, POD, SERVER = map(
@@ -81,7 +82,7 @@ class OldOwner:
         return msgspec.msgpack.encode(Response(self.nonce or request.nonce, ips, page, remaining))
 
 
-def receive(transport: protocol.Transport) -> list[str]:
+async def receive(transport: protocol.Transport) -> list[str]:
     """Run an arrival, check that the IP gets assigned, and return the Events' messages."""
     move, losses = Arrival(IP, "old", deferred=True), []
     receiver = Receiver(
@@ -93,7 +94,7 @@ def receive(transport: protocol.Transport) -> list[str]:
         move.assigned.set,
         lambda _, note: losses.append(note),
     )
-    run(receiver.run(NODES))
+    await receiver.run(NODES)
     assert not move.deferred
     return losses
 
@@ -110,7 +111,7 @@ def test_only_connections_from_pods_to_the_outside_with_the_moving_ip_are_import
         binding(8, egress_port=valid[0].egress_port),
     ]
     peer = OldOwner([*valid, *invalid, binding(9, egress_ip=OTHER_IP.packed)])
-    assert receive(peer) == []
+    assert run(receive(peer)) == []
     assert (in_kernel(), peer.rejected) == (set(valid), len(invalid))
 
 
@@ -126,7 +127,7 @@ def test_an_import_replaces_entries_of_the_same_ip_only(host: Namespace) -> None
 def test_the_amount_is_limited(host: Namespace, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol, "MAX_CONNECTIONS", 250)
     peer = OldOwner([binding(port) for port in range(1, 301)])
-    receive(peer)
+    run(receive(peer))
     assert (len(in_kernel()), peer.rejected) == (250, 50)
 
 
@@ -141,26 +142,33 @@ def test_the_amount_is_limited(host: Namespace, monkeypatch: pytest.MonkeyPatch)
     ],
 )
 def test_the_ip_arrives_after_a_failure(host: Namespace, peer: OldOwner, message: str, imported: int) -> None:
-    (loss,) = receive(peer)
+    (loss,) = run(receive(peer))
     assert message in loss
     assert len(in_kernel()) == imported
 
 
+async def stalled(peer: str, data: bytes) -> None:
+    await asyncio.Event().wait()
+
+
 @pytest.mark.lab
-def test_neither_side_waits_for_a_stalled_peer(host: Namespace, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def stalled(peer: str, data: bytes) -> None:
-        await asyncio.Event().wait()
+@pytest.mark.usefixtures("virtual_time")
+async def test_new_owner_takes_the_ip_after_10_seconds_if_the_peer_stalls(host: Namespace) -> None:
+    with takes(10):
+        losses = await receive(stalled)
+    assert losses == ["No connections were received from Node old: the handover did not finish within 10 s"]
 
-    monkeypatch.setattr(protocol, "COPY_TIMEOUT", 0.01)
-    monkeypatch.setattr(protocol, "MOVE_TIMEOUT", 0.01)
-    reason = "the handover did not finish within 0.01 s"
-    assert receive(stalled) == [f"No connections were received from Node old: {reason}"]
 
+@pytest.mark.lab
+@pytest.mark.usefixtures("virtual_time")
+async def test_old_owner_releases_the_ip_after_15_seconds_if_the_peer_stalls(host: Namespace) -> None:
     bindings.create([binding(1), binding(2), binding(3, tcp_state=7), binding(4, egress_ip=OTHER_IP.packed)])
     move, losses = Departure(IP, "new"), []
     sender = Sender(stalled, ResetGuard(6081), lambda: None, lambda _, note: losses.append(note), bgp=False)
-    run(sender.run("new", [move]))
+    with takes(15):
+        await sender.run("new", [move])
     assert not move.held
+    reason = "the handover did not finish within 15 s"
     assert losses == [f"2 of 2 connections were not handed over to Node new: {reason}"]
 
 

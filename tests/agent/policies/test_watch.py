@@ -23,6 +23,7 @@ from apis.controlplane import v1beta2_pb2 as pb
 from apis.controlplane.reports import PATH, PolicyReport
 from client.endpoint import Endpoint
 from client.rest import RestClient
+from runtime.loopclock import loop_time
 from runtime.tasks import Supervisor
 from tests.agent.policies.support import (
     Datapath,
@@ -37,6 +38,7 @@ from tests.agent.policies.support import (
     pod_interface,
     policy_message,
 )
+from tests.support.virtualtime import sleep_until
 from tests.support.waiting import eventually
 
 AG, ATG, NP = Kind.ADDRESS_GROUP, Kind.APPLIED_TO_GROUP, Kind.NETWORK_POLICY
@@ -51,6 +53,7 @@ class FakeController:
     def __init__(self, *, multiplexed: bool = True) -> None:
         self.multiplexed = multiplexed
         self.requests: list[tuple[str, dict[str, str]]] = []
+        self.request_times: list[float] = []
         self.reports: list[pb.NetworkPolicyStatus] = []
         self.takes_lists = False  # of reports
         self.lists: list[list[PolicyReport]] = []
@@ -89,6 +92,7 @@ class FakeController:
             self.lists.append(msgspec.json.decode(await request.read(), type=list[PolicyReport]))
             return web.Response(status=204)
         self.requests.append((request.path, dict(request.query)))
+        self.request_times.append(loop_time())
         if request.path in self.refused or (request.path == MUX and not self.multiplexed):
             return web.Response(status=self.unknown, text='{"paths":[]}')
         if self.answers:
@@ -163,6 +167,11 @@ async def agent(server: FakeController, tmp_path: Path) -> AsyncIterator[Agent]:
     await made.stop()
 
 
+@pytest.fixture
+def no_jitter(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("random.random", lambda: 0.0)
+
+
 PEER = {"pod": ("ns", "b"), "ips": ["10.0.0.2"]}
 TARGET = {"pod": ("ns", "a")}
 MUX = "/agentwatch"
@@ -229,12 +238,17 @@ async def test_a_group_patch_touches_the_rules_that_use_the_group_only(
     assert agent.datapath.operations == operations + 1
 
 
-async def test_a_stream_that_ends_is_resumed_where_it_was(server: FakeController, agent: Agent) -> None:
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
+async def test_watch_resumes_from_the_last_version_when_the_stream_ends(
+    server: FakeController, agent: Agent
+) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
     await eventually(lambda: agent.names == {"p1"})
+    await sleep_until(1)
     server.send(MUX, policy("p2", version="101"), None)
-    await eventually(lambda: len(server.requests) == 2, interval=0.005)
+    await eventually(lambda: len(server.requests) == 2)
+    assert server.request_times == pytest.approx([0, 1.1])
     assert server.requests[1] == (MUX, {"nodeName": "n1", "resourceVersion": "101"})
     await eventually(lambda: server.open.get(MUX))
     server.send(MUX, deleted(NP, "p1", "102"))
@@ -252,54 +266,89 @@ async def test_a_stream_that_ends_is_resumed_where_it_was(server: FakeController
         ),
     ],
 )
-async def test_a_stream_that_cannot_be_trusted_is_started_over(
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
+async def test_watch_requests_the_full_state_after_a_stream_error(
     server: FakeController, agent: Agent, trouble: bytes
 ) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
     await eventually(lambda: agent.names == {"p1"})
     server.first[MUX] = [groups() + policy("p2") + bookmark("200")]
+    await sleep_until(1)
     server.send(MUX, trouble)
     await eventually(lambda: agent.names == {"p2"})
+    assert server.request_times == pytest.approx([0, 1.1])
     assert server.requests[-1] == (MUX, {"nodeName": "n1"})
 
 
-async def test_410_on_opening_asks_for_the_full_state(server: FakeController, agent: Agent) -> None:
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
+async def test_watch_requests_the_full_state_after_a_410_response(
+    server: FakeController, agent: Agent
+) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
     await eventually(lambda: agent.names == {"p1"})
     server.answers = [410]
+    await sleep_until(1)
     server.send(MUX, None)
-    await eventually(lambda: len(server.requests) == 3, interval=0.005)
+    await eventually(lambda: len(server.requests) == 3)
+    assert server.request_times == pytest.approx([0, 1.1, 1.3])
     assert ["resourceVersion" in query for _, query in server.requests] == [False, True, False]
 
 
-async def test_a_controller_that_is_not_ready_changes_nothing(server: FakeController, agent: Agent) -> None:
-    """503 says nothing about the version: the agent goes on with what it has and resumes."""
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
+async def test_agent_keeps_its_policies_and_version_after_server_errors(
+    server: FakeController, agent: Agent
+) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
     await eventually(lambda: agent.names == {"p1"})
     server.answers = [503, 500]
+    await sleep_until(1)
     server.send(MUX, None)
-    await eventually(lambda: len(server.requests) == 4, interval=0.005)
+    await eventually(lambda: len(server.requests) == 4)
+    assert server.request_times == pytest.approx([0, 1.1, 1.3, 1.7])
     assert server.requests[-1][1].get("resourceVersion") == "100"
     assert agent.names == {"p1"}
 
 
-async def test_a_restarted_controller_with_the_same_state_costs_nothing(
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
+@pytest.mark.parametrize("path", [MUX, "/apis/controlplane.antrea.io/v1beta2/addressgroups"])
+async def test_reconnect_delay_doubles_up_to_5_seconds_and_resets_after_a_stable_stream(
+    server: FakeController, agent: Agent, path: str
+) -> None:
+    server.multiplexed = path == MUX
+    await agent.start()
+    await sleep_until(0.05)
+    delays = []
+    for lifetime in [4.9] * 8 + [5.1]:
+        await sleep_until(server.request_times[-1] + lifetime)
+        ended = loop_time()
+        server.request_times.clear()
+        server.send(path, None)
+        (reopened,) = await eventually(lambda: server.request_times)
+        delays.append(reopened - ended)
+    assert delays == pytest.approx([0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 5, 5, 0.1])
+
+
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
+async def test_datapath_is_unchanged_when_the_controller_restarts_with_the_same_state(
     server: FakeController, agent: Agent
 ) -> None:
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
     await eventually(lambda: len(server.reports) == 1)
     operations = agent.datapath.operations
+    await sleep_until(1)
     await server.stop()
     await eventually(lambda: not agent.policies.connected, interval=0.005)
     server.first[MUX] = [groups() + policy("p1", version="9") + bookmark("900")]
     server.answers = [410]
+    await sleep_until(2)  # connections are refused at 1.1, 1.3 and 1.7 s
     await server.start()
     # The new process does not know what this node has realized: it is told again.
     await eventually(lambda: len(server.reports) == 2)
+    assert server.request_times == pytest.approx([0, 2.5, 4.1])
     assert agent.datapath.operations == operations
 
 
@@ -423,13 +472,17 @@ async def test_a_rule_that_cannot_be_carried_is_reported_and_holds_up_no_other(
     assert not nodes["p2"].realizationFailure
 
 
-async def test_what_the_switch_refuses_for_a_while_is_tried_again(
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
+async def test_policy_is_retried_with_back_off_when_the_switch_refuses_it(
     server: FakeController, agent: Agent
 ) -> None:
     agent.datapath.fail_next = 2
     server.first[MUX] = [groups() + policy("p1") + bookmark("100")]
     await agent.start()
-    await eventually(lambda: agent.names == {"p1"})
+    await sleep_until(0.29)  # the delays are 0.1 and 0.2 s
+    assert not agent.names
+    await sleep_until(0.31)
+    assert agent.names == {"p1"}
     await eventually(lambda: len(server.reports) == 1)
 
 
@@ -548,16 +601,16 @@ async def test_a_controller_that_takes_no_lists_is_told_of_one_policy_at_a_time(
     assert server.lists == [[PolicyReport("p", 3)]]
 
 
-async def test_a_controller_that_falls_silent_is_left_for_another(
-    server: FakeController, tmp_path: Path
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
+async def test_watch_fails_over_from_a_silent_controller_and_stays_with_a_healthy_one(
+    server: FakeController,
 ) -> None:
-    """The other one gives its signs of life, and the stream with it stays."""
     living = FakeController()
     await living.start()
     for each in (server, living):
         each.first[MUX] = [bookmark("7")]
     clients = [RestClient(Endpoint(f"http://127.0.0.1:{each.port}")) for each in (server, living)]
-    left: list[int] = []
+    left: list[float] = []
 
     async def connect() -> RestClient:
         return clients[len(left)]
@@ -565,14 +618,15 @@ async def test_a_controller_that_falls_silent_is_left_for_another(
     async def ignore(items: list[Item]) -> None:
         pass
 
-    watcher = Watcher("n1", connect, ignore, avoid=lambda: left.append(1), several=lambda: True)
+    watcher = Watcher("n1", connect, ignore, avoid=lambda: left.append(loop_time()), several=lambda: True)
     task = asyncio.create_task(watcher.run())
     try:
         await eventually(lambda: living.open.get(MUX))
-        for _ in range(10):
+        for _ in range(50):
             living.send(MUX, bookmark("8"))
             await asyncio.sleep(0.1)
-        assert left == [1]
+        assert left == pytest.approx([0.52])  # the heartbeat timeout and its grace period
+        assert living.request_times == pytest.approx([0.62])
         assert [query for _, query in living.requests] == [{"nodeName": "n1", "beats": "1"}]
     finally:
         task.cancel()
@@ -597,11 +651,10 @@ async def test_after_a_fault_of_the_agent_no_event_counts_as_taken(
     assert [query for _, query in server.requests] == [{"nodeName": "n1"}] * 2
 
 
+@pytest.mark.usefixtures("virtual_time", "no_jitter")
 async def test_the_watch_resumes_with_fewer_heartbeats_once_many_nodes_are_listed(
-    server: FakeController, agent: Agent, monkeypatch: pytest.MonkeyPatch
+    server: FakeController, agent: Agent
 ) -> None:
-    for timeout in ("SILENCE", "OPENING"):
-        monkeypatch.setattr(f"agent.core.policies.heartbeat.{timeout}", 600)
     nodes = 0
 
     async def list_nodes(items: list[Item]) -> None:
@@ -612,10 +665,11 @@ async def test_the_watch_resumes_with_fewer_heartbeats_once_many_nodes_are_liste
     watcher = Watcher("n1", agent.connect, list_nodes, several=lambda: True, cluster_size=lambda: nodes)
     task = asyncio.create_task(watcher.run())
     try:
-        await eventually(lambda: len(server.requests) == 2, interval=0.005)
+        await eventually(lambda: len(server.requests) == 2)
     finally:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
+    assert server.request_times == pytest.approx([0, 0.1])  # before any heartbeat timeout
     assert [query for _, query in server.requests] == [
         {"nodeName": "n1", "beats": "1"},
         {"nodeName": "n1", "beats": "1", "beatFactor": "10", "resourceVersion": "100"},
