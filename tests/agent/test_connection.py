@@ -13,7 +13,7 @@ from agent.core.policies.watch import Watcher
 from client.controller import Rotation
 from client.endpoint import Endpoint
 from client.errors import ConnectionFailed
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 
 class Locator:
@@ -89,7 +89,7 @@ async def test_a_kubeconfig_can_name_the_controller() -> None:
 
 
 @pytest.mark.parametrize("status", [None, 429, 503], ids=["refused", "busy", "unable"])
-async def test_a_controller_that_cannot_serve_is_left_for_another(status: int | None) -> None:
+async def test_watcher_switches_to_another_controller_if_one_cannot_serve(status: int | None) -> None:
     """Given three addresses of which one serves, the watch finds that one, and stays there."""
     reached: list[str] = []
 
@@ -116,9 +116,7 @@ async def test_a_controller_that_cannot_serve_is_left_for_another(status: int | 
 
     watcher = Watcher("n1", connection.connect, apply, avoid=connection.failed)
     task = asyncio.create_task(watcher.run())
-    async with asyncio.timeout(stretched(20)):
-        while not watcher.connected:
-            await asyncio.sleep(0.01)
+    await eventually(lambda: watcher.connected, timeout=20)
     assert reached == ["/agentwatch"]
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

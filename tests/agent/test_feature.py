@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import sys
-import time
 
 import pytest
 import yaml
 
 from tests.agent.test_process import PATIENCE, Node, node  # noqa: F401
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.lab
 
@@ -17,7 +17,7 @@ def flows(node: Node) -> str:  # noqa: F811
     return node.ovs.ofctl("dump-flows", node.ovs.bridge("br-int"))
 
 
-def test_a_feature_brings_its_flows_answers_figures_and_its_end(node: Node) -> None:  # noqa: F811
+def test_feature_adds_flows_api_and_metrics_and_cleans_up_when_disabled(node: Node) -> None:  # noqa: F811
     node.command = [sys.executable, "-m", "tests.agent.greeting"]
     settings = yaml.safe_load(node.config.read_text())
     node.config.write_text(yaml.safe_dump({**settings, "featureGates": {"NFTablesHostNetworkMode": True}}))
@@ -32,10 +32,7 @@ def test_a_feature_brings_its_flows_answers_figures_and_its_end(node: Node) -> N
     left.touch()
     node.config.write_text(yaml.safe_dump(settings))
     node.start()
-    deadline = time.monotonic() + PATIENCE
-    while left.exists():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    wait_until(lambda: not left.exists(), timeout=PATIENCE)
     metrics = node.get("metrics")
     assert "greetings" not in metrics
     for name in ("conntrack_max_connection_count", "ovs_flow_ops_count", "ovs_meter_packet_dropped_count"):

@@ -12,7 +12,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -117,7 +116,7 @@ class Node:
     def start(self) -> str:
         """Start an agent and wait until it is ready; its log."""
         path = self.start_without_waiting()
-        self.wait_until_ready(path)
+        self.wait_for_log(path, "is ready")
         return path.read_text()
 
     def start_without_waiting(self) -> Path:
@@ -132,14 +131,15 @@ class Node:
             )
         return path
 
-    def wait_until_ready(self, path: Path) -> None:
+    def wait_for_log(self, path: Path, text: str) -> None:
+        """Fail at once if the agent exits without logging ``text``."""
         assert self.process is not None
         wait_until(
-            lambda: "is ready" in path.read_text() or self.process.poll() is not None,
+            lambda: text in path.read_text() or self.process.poll() is not None,
             path.read_text,
             timeout=PATIENCE,
         )
-        assert "is ready" in path.read_text()
+        assert text in path.read_text(), path.read_text()
 
     def stop(self, number: int = signal.SIGTERM) -> int:
         assert self.process is not None
@@ -268,30 +268,18 @@ def test_an_agent_waits_for_open_vswitch(node: Node) -> None:
         node.process = subprocess.Popen(
             node.ovs.namespace.command(command, "--config", str(node.config)), stdout=log, stderr=log
         )
-    deadline = time.monotonic() + PATIENCE
-    while "cannot be prepared yet" not in path.read_text():
-        assert node.process.poll() is None, path.read_text()
-        assert time.monotonic() < deadline, path.read_text()
-        time.sleep(0.1)
+    node.wait_for_log(path, "cannot be prepared yet")
     node.ovs.start_vswitchd()
-    while "is ready" not in path.read_text():
-        assert node.process.poll() is None, path.read_text()
-        assert time.monotonic() < deadline, path.read_text()
-        time.sleep(0.1)
+    node.wait_for_log(path, "is ready")
     assert node.stop() == 0
 
 
-def test_an_agent_waits_for_the_device_to_other_nodes(node: Node) -> None:
+def test_agent_waits_for_a_missing_transport_interface(node: Node) -> None:
     """Alive for kubelet, and not ready; the log and the readiness name what is missing."""
     settings = yaml.safe_load(node.config.read_text())
     node.config.write_text(yaml.safe_dump({**settings, "transportInterface": "late0"}))
     path = node.start_without_waiting()
-    deadline = time.monotonic() + PATIENCE
-    while "The local API listens" not in path.read_text():
-        assert node.process is not None
-        assert node.process.poll() is None, path.read_text()
-        assert time.monotonic() < deadline, path.read_text()
-        time.sleep(0.1)
+    node.wait_for_log(path, "The local API listens")
     missing = "transportInterface is 'late0': there is no such device"
     assert path.read_text().count(missing) == 1
     assert node.get("livez") == "ok"
@@ -299,7 +287,7 @@ def test_an_agent_waits_for_the_device_to_other_nodes(node: Node) -> None:
 
     node.ovs.namespace.run("ip", "link", "add", "late0", "type", "veth", "peer", "name", "late1")
     node.ovs.namespace.run("ip", "addr", "add", "198.51.100.1/24", "dev", "late0")
-    node.wait_until_ready(path)
+    node.wait_for_log(path, "is ready")
     assert "[+]node ok" in node.get("readyz?verbose")
 
 

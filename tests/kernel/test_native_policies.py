@@ -14,7 +14,7 @@ from tests.agent.pipeline.test_native_packets import (  # noqa: F401
     test_an_established_connection_outlives_a_drop,
     test_icmp_by_type,
     test_pass_leaves_it_to_kubernetes_policies,
-    test_rules_keep_their_order_while_others_squeeze_in,
+    test_rules_keep_their_order_while_others_are_inserted_between_them,
     test_sctp_is_decided_port_by_port,
     test_the_baseline_tier_decides_behind_kubernetes_policies,
     test_the_first_rule_that_holds_decides,

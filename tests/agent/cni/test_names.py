@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack
@@ -34,8 +33,8 @@ from agent.net.model import TrafficMode
 from runtime.tasks import Supervisor
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, OpenVSwitch, unique
-from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -142,9 +141,7 @@ async def test_a_stale_port_that_a_pod_has_got_again_is_not_discarded(node: Node
     assert node.has(name) == (True,) * 3
 
 
-async def test_a_stale_port_that_cannot_be_removed_is_tried_again(
-    node: Node, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_failed_removal_of_a_stale_port_is_retried(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     name = (await (await node.agent()).attach(node.request(ONE, "web"))).host_name
     node.ovs.namespace.run("ip", "link", "del", name)
     pods, supervisor = Pods.__new__(Pods), Supervisor()
@@ -157,8 +154,6 @@ async def test_a_stale_port_that_cannot_be_removed_is_tried_again(
     with monkeypatch.context() as patch:
         patch.setattr(node.bridge, "delete_port", away)
         await pods.removed()
-    async with asyncio.timeout(stretched(15)):
-        while node.ipam.reservations:
-            await asyncio.sleep(0.02)
+    await eventually(lambda: not node.ipam.reservations)
     assert node.has(name) == (False,) * 3
     await supervisor.close()

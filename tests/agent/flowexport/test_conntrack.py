@@ -26,7 +26,7 @@ from apis.flow.record import EndReason
 from tests.agent.flowexport.parts import POD, Parts, packed, send, tracked_namespace
 from tests.agent.pipeline.enforcing import running_agent, three_pods
 from tests.support.ovs import run
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -161,7 +161,7 @@ def test_marks_are_set_however_many_connections_are_gone_meanwhile() -> None:
         assert len(table.known) == 0
 
 
-async def test_userspace_counts_as_many_as_it_may(
+async def test_userspace_datapath_counts_connections_only_up_to_the_limit(
     tmp_path_factory: pytest.TempPathFactory, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     with three_pods(tmp_path_factory.mktemp("o")) as net:
@@ -178,13 +178,15 @@ async def test_userspace_counts_as_many_as_it_may(
             for target in b, b, c:
                 run("nsenter", f"--net={a.namespace}", "ping", "-c1", target.ip(4))
             seen: dict[str, tuple[int, int]] = {}
-            async with asyncio.timeout(stretched(30)):
-                while seen != {b.ip(4): (168, 168), c.ip(4): (0, 0)}:
-                    await asyncio.sleep(0.05)
-                    await table.poll()
-                    for flow in parts.due():
-                        assert (flow.protocol_identifier, flow.source_transport_port) == (1, 0)
-                        seen[flow.destination_ip] = flow.octet_total_count, flow.reverse_octet_total_count
+
+            async def octets() -> dict[str, tuple[int, int]]:
+                await table.poll()
+                for flow in parts.due():
+                    assert (flow.protocol_identifier, flow.source_transport_port) == (1, 0)
+                    seen[flow.destination_ip] = flow.octet_total_count, flow.reverse_octet_total_count
+                return seen
+
+            await eventually(octets, equals={b.ip(4): (168, 168), c.ip(4): (0, 0)})
             assert "raise flowExporter.maxCountedConnections" in caplog.text
             assert (await programmer.synchronize()).total == 0, "a restart would send nothing"
             with pytest.raises(unixctl.UnixctlError, match="refused"):

@@ -22,8 +22,8 @@ from agent.net.model import Action, Direction, PolicyRule, Precedence, ServicePo
 from tests.agent.nodepolicies.test_ruleset import of_node
 from tests.agent.policies.support import Datapath
 from tests.support.ovs import Namespace, unique
-from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -242,16 +242,15 @@ async def test_rules_of_pods_go_on_when_the_packet_filter_fails(
     assert connect(hosts, "other", "node", 80) == "dropped"
 
 
-async def test_a_table_that_somebody_takes_away_comes_back(
+async def test_flushed_table_is_restored_before_the_next_resync(
     hosts: dict[str, Host], policies: NodePolicies
 ) -> None:
     await enforce(policies, into("drop", 0, Action.DROP, peers=ADDRESSES["other"]))
     async with running(policies):
         for command in (["flush", "ruleset"], ["flush", "table", *TABLE.split()]):
             hosts["node"].namespace.run("nft", *command)
-            async with asyncio.timeout(stretched(20)):
-                while connect(hosts, "other", "node", 80) != "dropped":
-                    await asyncio.sleep(0.05)
+            # Sooner than the periodic resync.
+            await eventually(lambda: connect(hosts, "other", "node", 80), equals="dropped", timeout=20)
         policies.set(into("drop", 0, Action.DROP, peers=["192.0.2.9"]))
         await policies.commit()
         assert connect(hosts, "other", "node", 80) == "connected"

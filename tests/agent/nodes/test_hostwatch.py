@@ -3,7 +3,6 @@ the agent itself does."""
 
 from __future__ import annotations
 
-import asyncio
 import ipaddress
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -15,8 +14,8 @@ from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.nft import Table
 from tests.support.ovs import Namespace, unique
-from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -43,9 +42,7 @@ class Owner:
         self.told += 1
 
     async def hears(self, since: int = 0) -> int:
-        async with asyncio.timeout(stretched(15)):
-            while self.told <= since:
-                await asyncio.sleep(0.01)
+        await eventually(lambda: self.told > since, timeout=15)
         return self.told
 
 

@@ -7,7 +7,6 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -17,6 +16,7 @@ import pytest
 from agent.core.cni import plugin
 from tests.agent.cni.test_lab import Node
 from tests.support.ovs import OpenVSwitch, run, unique
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.lab
 
@@ -223,10 +223,8 @@ def test_an_agent_says_why_no_packet_can_cross_the_tunnel(nodes: Pair) -> None:
     expected = (
         "No packet can cross a tunnel to another node: no network device has the node's address 192.0.2.1"
     )
-    deadline = time.monotonic() + 10
-    while expected not in (first.directory / "agent.log").read_text():
-        assert time.monotonic() < deadline, (first.directory / "agent.log").read_text()[-3000:]
-        time.sleep(0.1)
+    log = first.directory / "agent.log"
+    wait_until(lambda: expected in log.read_text(), log.read_text, timeout=10)  # before the periodic resync
     first.ovs.namespace.run("ip", "addr", "add", "192.0.2.1/24", "dev", "eth1")
     assert first.ping("web-0", second.address(b), 10)
 

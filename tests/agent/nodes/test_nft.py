@@ -11,8 +11,8 @@ import pytest
 from agent.host import nft
 from agent.host.nft import NftError, Table
 from tests.support.ovs import Namespace, unique
-from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -91,9 +91,7 @@ def test_refused_rules_change_nothing(namespace: Namespace) -> None:
     asyncio.run(scenario())
 
 
-def test_an_nft_that_takes_too_long_is_ended_and_named(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_hung_nft_is_killed_and_named_in_the_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program = tmp_path / "nft"
     program.write_text("#!/bin/sh\nexec sleep 60\n")
     program.chmod(0o700)
@@ -104,9 +102,7 @@ def test_an_nft_that_takes_too_long_is_ended_and_named(
         table = Table("inet own")
         with pytest.raises(TimeoutError, match="nft has not finished within"):
             await table.change("flush table inet own\n")
-        async with asyncio.timeout(stretched(20)):
-            while there(table.writers[0]):
-                await asyncio.sleep(0.01)
+        await eventually(lambda: not there(table.writers[0]), timeout=20)  # before it exits by itself
 
     asyncio.run(scenario())
 

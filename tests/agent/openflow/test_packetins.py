@@ -20,6 +20,7 @@ from agent.datapath.openflow.connection import Connection
 from agent.datapath.openflow.packetins import SLICE, Category, PacketIns
 from lab.processes import resident_megabytes
 from tests.agent.openflow.test_connection import Server, greet, read_message
+from tests.support.waiting import eventually
 
 # As Open vSwitch 3.1 sent it: a packet that a flow of table 0 had paused, with register 3 loaded.
 METADATA = m.in_port(7) + m.reg(0, 0x200800, 0x601800) + m.reg(3, 5) + m.ct_state("+new+trk")
@@ -110,7 +111,7 @@ async def test_a_handler_that_fails_stops_nothing() -> None:
     assert (seen, packets.malformed) == ([1, 2, 3], 1)
 
 
-async def test_a_flood_is_bounded_and_leaves_others_their_turn() -> None:
+async def test_packet_in_flood_is_bounded_and_does_not_starve_other_work() -> None:
     """200,000 packets at once, each of 1,400 bytes: most are dropped, and DNS answers are not among them."""
     handled: dict[int, int] = {1: 0, 2: 0}
     over = asyncio.Event()
@@ -143,8 +144,7 @@ async def test_a_flood_is_bounded_and_leaves_others_their_turn() -> None:
             packets.receive(event)
         memory.append(resident_megabytes(os.getpid()))
     packets.receive(answer)
-    while handled[2] == 0 or packets._queues[1].packets:
-        await asyncio.sleep(SLICE)
+    await eventually(lambda: handled[2] and not packets._queues[1].packets, interval=SLICE)
     over.set()
     await other
     task.cancel()

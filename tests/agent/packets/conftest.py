@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import ipaddress
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -23,6 +22,7 @@ from runtime.tasks import Supervisor
 from tests.agent.pipeline.enforcing import Agent, three_pods
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import REMOTE_CIDRS, Host, PodNet, inside
+from tests.support.waiting import eventually
 
 OTHERS = (3, 4)  # more addresses of the host outside
 
@@ -107,9 +107,7 @@ class HandlingAgent(Agent):
 
     async def lines(self, count: int) -> list[str]:
         """The log without its times, once it has so many lines."""
-        async with asyncio.timeout(60):
-            while not self.log.exists() or self.log.read_text().count("\n") < count:
-                await asyncio.sleep(0.02)
+        await eventually(lambda: self.log.exists() and self.log.read_text().count("\n") >= count)
         return [line.split(" ", 2)[2] for line in self.log.read_text().splitlines()]
 
 

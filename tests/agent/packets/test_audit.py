@@ -17,6 +17,7 @@ from agent.net.model import Direction
 from agent.net.packet import Packet
 from tests.agent.packets.events import packet_in, ping, tcp, udp
 from tests.agent.pipeline.nodes import pod, rule
+from tests.support.waiting import eventually
 
 TABLES = {10: "EgressRule", 20: "IngressRule", 21: "IngressDefaultRule", 23: "AntreaPolicyIngressRule"}
 TOOL = replace(pod("nettool-1", "02:00:00:00:00:02", 3, "10.10.1.7", "fd00::7"), pod="nettool")
@@ -138,8 +139,7 @@ async def test_gathered_lines_are_written_without_further_packets(
     clock.now = 0
     log(audit, ping("10.10.1.13", "10.10.1.7"), ISOLATED)
     clock.now = 5
-    while not lines:
-        await asyncio.sleep(0)
+    await eventually(lambda: lines)
     task.cancel()
 
 

@@ -13,6 +13,7 @@ import pytest
 from agent.core.packets import auditfile
 from agent.core.packets.auditfile import AuditFile, Rotation
 from tests.support.smalldisk import small_disk
+from tests.support.waiting import eventually
 
 LINE = "x" * 1023
 
@@ -23,8 +24,7 @@ async def test_lines_arrive_in_order(tmp_path: Path) -> None:
     task = asyncio.create_task(file.run())
     file.write("one")
     file.write("two")
-    while not path.exists() or path.stat().st_size < 8:
-        await asyncio.sleep(0.01)
+    await eventually(path.read_text, equals="one\ntwo\n", ignoring=FileNotFoundError)
     path.rename(tmp_path / "taken away")
     file.write("three")
     await file.flush()
@@ -51,8 +51,7 @@ async def test_rotation(tmp_path: Path) -> None:
         file.write(f"{number:04d}{LINE[4:]}")
         if number % 256 == 255:
             await file.flush()
-    while [old.suffix for old in old_files(path)] != [".gz", ".gz"]:
-        await asyncio.sleep(0.01)
+    await eventually(lambda: [old.suffix for old in old_files(path)], equals=[".gz", ".gz"])
     task.cancel()
     assert file.lost == 0
     assert {found.stat().st_mode & 0o777 for found in [path, *old_files(path)]} == {0o600}
@@ -60,15 +59,14 @@ async def test_rotation(tmp_path: Path) -> None:
     assert [*numbers(older), *numbers(old), *numbers(path)] == list(range(2048, 4608))
 
 
-async def test_old_files_end_by_age_also_those_of_another_process(tmp_path: Path) -> None:
+async def test_expired_files_of_an_earlier_process_are_deleted(tmp_path: Path) -> None:
     left = tmp_path / "np-2026-01-01T00-00-00.000.log"
     recent = tmp_path / "np-2026-01-02T00-00-00.000.log"
     for path in (left, recent):
         path.write_text("old\n")
     os.utime(left, (0, 0))
     task = asyncio.create_task(AuditFile(tmp_path / "np.log", Rotation(backups=0, days=1)).run())
-    while left.exists() or recent.exists():
-        await asyncio.sleep(0.01)
+    await eventually(lambda: not left.exists() and not recent.exists())
     task.cancel()
     assert [path.name for path in old_files(tmp_path / "np.log")] == [f"{recent.name}.gz"]
 

@@ -14,6 +14,7 @@ from tests.agent.pipeline.enforcing import Agent, check, members, port_of
 from tests.agent.pipeline.nodes import rule
 from tests.support.patience import stretched
 from tests.support.podnet import Host, PodNet, Probe
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -155,7 +156,9 @@ def random_rules(net: PodNet, chance: random.Random) -> list[PolicyRule]:
     return rules
 
 
-async def test_rules_keep_their_order_while_others_squeeze_in(net: PodNet, agent: Agent) -> None:
+async def test_rules_keep_their_order_while_others_are_inserted_between_them(
+    net: PodNet, agent: Agent
+) -> None:
     """Given Allow before Drop for one pod, and the opposite for another, hundreds of policies come between
     the two and make them move: all the while each pod is probed, and never is the answer another."""
     a, b, c = net.hosts.values()
@@ -183,9 +186,7 @@ async def test_rules_keep_their_order_while_others_squeeze_in(net: PodNet, agent
     for start in range(0, len(squeezed), 60):
         agent.declare(*fixed, *squeezed[: start + 60])
         assert not (await agent.programmer.commit()).failures
-        begun = sent
-        while sent < begun + 1:  # the next changes come when the present order has been probed
-            await asyncio.sleep(0.01)
+        await eventually(lambda begun=sent: sent > begun, "the present order has been probed")
     watcher.cancel()
     assert wrong == []
     assert {old.id: agent.priorities.of(old.id) for old in fixed} != before, "they had to move"

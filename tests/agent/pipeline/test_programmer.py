@@ -35,6 +35,7 @@ from runtime.metrics import REGISTRY
 from tests.agent.pipeline.nodes import CLI0, DUAL, NODE1, NODE2, WEB0, peer, rule
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -326,7 +327,7 @@ async def test_a_flow_that_somebody_changed_or_removed_comes_back(
     assert sorted(dump(bridge)) == before
 
 
-async def test_flows_that_somebody_removes_or_adds_are_put_right_without_being_asked(
+async def test_external_flow_changes_are_reverted_automatically(
     bridge: OpenVSwitch, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(programmer_module, "LOOK", 0.05)
@@ -344,9 +345,7 @@ async def test_flows_that_somebody_removes_or_adds_are_put_right_without_being_a
         ["add-flow", bridge.bridge(BRIDGE), "table=0,priority=65000,actions=NORMAL"],
     ):
         bridge.ofctl(*harm)
-        async with asyncio.timeout(stretched(30)):
-            while sorted(await asyncio.to_thread(dump, bridge)) != before:
-                await asyncio.sleep(0.05)
+        await eventually(lambda: sorted(dump(bridge)), equals=before, timeout=30, in_thread=True)
     await programmer.stop()
 
 
@@ -387,13 +386,11 @@ async def test_a_killed_vswitchd_gets_everything_back_in_order(
     programmer.set_flows("while away", [flow(1000)])
     await asyncio.to_thread(bridge.start_vswitchd)
     assert (await programmer.commit()).failures == ()
-    while not any("table=Output," in line for line in dump(bridge)):  # names come after the flows
-        await asyncio.sleep(0.01)
+    await eventually(lambda: any("table=Output," in line for line in dump(bridge)))  # names follow the flows
     after = sorted(dump(bridge))
     assert [line for line in after if "priority=1000," not in line] == before
     assert len(after) == len(before) + 1
-    while len(steps) < 3:  # the last hooks run when commits may go on: they may commit themselves
-        await asyncio.sleep(0.01)
+    await eventually(lambda: len(steps) >= 3)  # the last hooks may commit, so they run after commits resume
     assert steps == [("BEFORE_FLOWS", 0), ("AFTER_FLOWS", len(after)), ("AFTER_CONNECT", len(after))]
 
 

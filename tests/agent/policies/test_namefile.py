@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import ipaddress
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from agent.core.policies.stream import Put
 from client.rest import RestClient
 from runtime.tasks import Supervisor
 from tests.agent.policies.support import Datapath, group_message, pod_interface, policy_message, store_of
+from tests.support.waiting import eventually
 
 ADDRESS = ipaddress.ip_address("192.0.2.1")
 
@@ -54,8 +54,7 @@ async def test_restarted_agent_restores_saved_fqdn_addresses(tmp_path: Path, old
     first.policies.note_names(
         first.policies.cache.namespace_names.learn("ns", "www.example.com", {ADDRESS: 60})
     )
-    while not (tmp_path / "names-by-namespace.json").exists():
-        await asyncio.sleep(0.01)
+    await eventually((tmp_path / "names-by-namespace.json").exists)
     await supervisor.close()
     assert (tmp_path / "names.json").read_text() == '{"www.example.com":["192.0.2.1"]}'
     if older_release:

@@ -17,6 +17,7 @@ from agent.features.proxy.health import PATIENCE, HealthServers, Progress
 from agent.features.proxy.model import BalancedPort, Endpoint, PortKey
 from lab.ports import reserve
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 WEB = PortKey("shop", "web", "http", 4)
 HERE = [Endpoint(ipaddress.ip_address(f"10.77.1.{number}"), 80, local=True) for number in (3, 4, 5)]
@@ -39,14 +40,13 @@ async def running(servers: HealthServers) -> AsyncIterator[aiohttp.ClientSession
 
 async def ask(session: aiohttp.ClientSession, port: int, path: str = "/") -> tuple[int, str, str]:
     """Status, weight, body, as soon as there is a server."""
-    async with asyncio.timeout(stretched(20)):
-        while True:
-            try:
-                async with session.get(f"http://127.0.0.1:{port}{path}") as answer:
-                    weight = answer.headers.get("X-Load-Balancing-Endpoint-Weight", "")
-                    return answer.status, weight, await answer.text()
-            except aiohttp.ClientConnectorError:
-                await asyncio.sleep(0.02)
+
+    async def get() -> tuple[int, str, str]:
+        async with session.get(f"http://127.0.0.1:{port}{path}") as answer:
+            weight = answer.headers.get("X-Load-Balancing-Endpoint-Weight", "")
+            return answer.status, weight, await answer.text()
+
+    return await eventually(get, timeout=20, ignoring=aiohttp.ClientConnectorError)
 
 
 async def test_a_service_is_healthy_where_it_has_endpoints() -> None:
@@ -99,8 +99,7 @@ async def test_a_port_that_kube_proxy_has_is_taken_over(caplog: pytest.LogCaptur
         port = kube_proxy.getsockname()[1]
         servers = HealthServers(("127.0.0.1", port))
         async with running(servers) as session:
-            while "Failed to open a Service health check port" not in caplog.text:
-                await asyncio.sleep(0.01)
+            await eventually(lambda: "Failed to open a Service health check port" in caplog.text)
             kube_proxy.close()
             assert (await ask(session, port, "/livez"))[0] == 200
 
