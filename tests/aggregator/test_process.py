@@ -13,6 +13,7 @@ from base64 import b64decode
 from collections.abc import Iterator
 from typing import Any
 
+import grpc
 import pytest
 import yaml
 
@@ -35,7 +36,6 @@ from tests.aggregator.records import from_destination, from_source, whole
 from tests.aggregator.streamreader import reader
 from tests.deploy import monitoring
 from tests.support.lab import command, running_lab
-from tests.support.patience import stretched
 from tests.support.waiting import eventually
 
 
@@ -87,9 +87,9 @@ async def test_halves_over_grpc_and_ipfix_are_one_flow_in_the_api_and_in_antctl(
 ) -> None:
     now = {"flow_start_seconds": int(time.time()), "flow_end_seconds": int(time.time())}
     await asyncio.gather(send(lab, "grpc", from_source(**now)), send(lab, "tls", from_destination(**now)))
-    async with lab.client() as kube, asyncio.timeout(stretched(20)):
-        while not (found := await list_flows(kube, FlowQuery(source="shop/web", destination="backend/api"))):
-            await asyncio.sleep(0.1)
+    query = FlowQuery(source="shop/web", destination="backend/api")
+    async with lab.client() as kube:
+        found = await eventually(lambda: list_flows(kube, query), timeout=20)
     assert (found[0].egress_network_policy_name, found[0].ingress_network_policy_name) == (
         "outgoing",
         "incoming",
@@ -133,15 +133,11 @@ async def test_an_open_stream_port_warns_until_authentication_is_required(lab: L
     token = yaml.safe_load(lab.directory.kubeconfig.read_text())["users"][0]["user"]["token"]
     settings(lab, flowStreamService={"enable": True})
     await eventually(lambda: "Any client can read all flows" in log(lab))
-    async with (
-        reader(settings(lab)["listen"]["streamPort"], authority) as get_flows,
-        asyncio.timeout(stretched(60)),
-    ):
-        assert (await get_flows("").code()).name == "OK"
+    async with reader(settings(lab)["listen"]["streamPort"], authority) as get_flows:
+        assert await get_flows("").code() == grpc.StatusCode.OK
         settings(lab, flowStreamService={"enable": True, "requireAuthentication": True})
-        while (await get_flows("").code()).name != "UNAUTHENTICATED":
-            await asyncio.sleep(0.1)
-        assert (await get_flows(token).code()).name == "OK"
+        await eventually(lambda: get_flows("").code(), equals=grpc.StatusCode.UNAUTHENTICATED)
+        assert await get_flows(token).code() == grpc.StatusCode.OK
     settings(lab, flowStreamService={})
     await eventually(
         lambda: "flowStreamService" not in log(lab).rpartition("Collecting in mode")[2].splitlines()[0]

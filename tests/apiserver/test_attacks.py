@@ -28,6 +28,7 @@ from hypothesis import strategies as st
 from apiserver.connections.limits import Connection, Connections, source
 from apiserver.listener import Limits
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 PROJECT = Path(__file__).parents[2]
 WATCH = "/api/v1/configmaps?watch=1"
@@ -283,11 +284,11 @@ async def test_a_client_that_stops_reading_its_watch_is_cut_off() -> None:
                     break
                 await asyncio.sleep(0.1)
 
+        async def open_connections() -> int:
+            return (await server.counters())["open"]
+
         unharmed(await meanwhile(server, "a watch that is not read", attack))
-        deadline = time.monotonic() + 30
-        while (await server.counters())["open"]:
-            assert time.monotonic() < deadline, "the watch that nobody reads is still open"
-            await asyncio.sleep(0.1)
+        await eventually(open_connections, equals=0, timeout=30)
 
 
 def dense(path: str, size: int) -> bytes:

@@ -35,6 +35,7 @@ from runtime.loopclock import loop_time
 from tests.apiserver.cluster import CONFIGMAPS, make_cluster
 from tests.apiserver.conftest import Serve
 from tests.support.virtualtime import takes
+from tests.support.waiting import eventually
 
 MIB = 1024 * 1024
 
@@ -312,7 +313,7 @@ async def test_what_is_sent_ahead_of_an_answer_is_bounded(serve: Serve) -> None:
     assert await alive(session)
 
 
-async def test_too_many_requests_at_once_are_asked_to_come_again(serve: Serve) -> None:
+async def test_requests_over_the_in_flight_limit_get_429(serve: Serve) -> None:
     server, _ = make_cluster()
     server.authenticators.append(StaticTokens({"root": User("root", ("system:masters",))}))
     server.in_flight.limits.update({True: 3, False: 2})
@@ -335,8 +336,7 @@ async def test_too_many_requests_at_once_are_asked_to_come_again(serve: Serve) -
     under_way = [asyncio.create_task(ask("GET", "/slow")) for _ in range(3)]
     under_way += [asyncio.create_task(ask("POST", "/slow")) for _ in range(2)]
     under_way += [asyncio.create_task(ask("GET", "/stream")) for _ in range(5)]
-    while server.in_flight.counts != {True: 3, False: 2}:
-        await asyncio.sleep(0.01)
+    await eventually(lambda: server.in_flight.counts, equals={True: 3, False: 2})
     assert await ask("GET", "/slow") == (429, "1")
     assert await ask("GET", CONFIGMAPS) == (429, "1")
     assert await ask("DELETE", f"{CONFIGMAPS}/x") == (429, "1")
@@ -350,7 +350,7 @@ async def test_too_many_requests_at_once_are_asked_to_come_again(serve: Serve) -
     assert server.in_flight.rejected == 3
 
 
-async def test_whoever_waits_for_permission_takes_nobodys_place(serve: Serve) -> None:
+async def test_requests_awaiting_authorization_hold_no_in_flight_slot(serve: Serve) -> None:
     asked = 0
 
     async def review(user: User, info: RequestInfo) -> Decision:
@@ -366,8 +366,7 @@ async def test_whoever_waits_for_permission_takes_nobodys_place(serve: Serve) ->
     server.in_flight.limits.update({True: 3, False: 2})
     session = await serve(server)
     strangers = [asyncio.create_task(session.get(f"/{number}")) for number in range(90)]
-    while asked < 16:
-        await asyncio.sleep(0.01)
+    await eventually(lambda: asked, equals=16)
     async with session.get(CONFIGMAPS, headers={"Authorization": "Bearer agent"}) as response:
         assert response.status == 200
     assert asked == 17
@@ -380,19 +379,16 @@ async def test_a_client_that_leaves_gives_its_slot_back(serve: Serve) -> None:
     server, _ = make_cluster()
 
     async def slow(_ctx: Context) -> web.StreamResponse:
-        await asyncio.sleep(60)
+        await asyncio.Event().wait()
         return web.Response()
 
     server.path("/slow", slow)
     session = await serve(server)
     _, writer = await asyncio.open_connection(*address(session))
     writer.write(b"GET /slow HTTP/1.1\r\nHost: x\r\n\r\n")
-    while not server.in_flight.counts[True]:
-        await asyncio.sleep(0.01)
+    await eventually(lambda: server.in_flight.counts[True], equals=1)
     writer.transport.abort()
-    async with asyncio.timeout(60):
-        while server.in_flight.counts[True]:
-            await asyncio.sleep(0.01)
+    await eventually(lambda: server.in_flight.counts[True], equals=0, timeout=30)
 
 
 def test_watches_last_two_to_four_hours_unless_they_are_told() -> None:

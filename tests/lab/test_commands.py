@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 import subprocess
-import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -16,6 +14,7 @@ from lab import apply, pods
 from lab.handle import Lab
 from tests.e2e.test_audit_log import printed
 from tests.support.lab import command, running_lab
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -41,13 +40,12 @@ async def ended(lab: Lab, name: str, *words: str) -> dict[str, Any]:
     document["spec"]["containers"] = [{"name": "main", "image": pods.COMMAND, "command": list(words)}]
     async with lab.client() as client:
         await apply.apply_all(client, [document])
-        deadline = time.monotonic() + 30
-        while True:
+
+        async def final_status() -> dict[str, Any] | None:
             status = (await client.request("GET", PODS.path(name, "default"))).json()["status"]
-            if status.get("phase") in ("Succeeded", "Failed"):
-                return dict(status["containerStatuses"][0]["state"]["terminated"])
-            assert time.monotonic() < deadline, status
-            await asyncio.sleep(0.05)
+            return status if status.get("phase") in ("Succeeded", "Failed") else None
+
+        return dict((await eventually(final_status))["containerStatuses"][0]["state"]["terminated"])
 
 
 async def test_a_command_is_nobodys_and_its_end_is_in_the_status(lab: Lab) -> None:

@@ -101,18 +101,14 @@ async def test_a_pod_that_cannot_start_says_why(lab: Lab) -> None:
         await apply.apply_all(client, [pods.namespace("life"), taken])
         path = "/api/v1/namespaces/life/"
 
-        async def told() -> tuple[str, list[str]]:
+        async def reason() -> str:
             status = (await client.request("GET", path + "pods/taken")).json()["status"]
-            events = (await client.request("GET", path + "events")).json()["items"]
             (container,) = status.get("containerStatuses") or [{"state": {}}]
-            messages = [e["message"] for e in events if e["involvedObject"]["name"] == "taken"]
-            return container["state"].get("waiting", {}).get("reason", ""), messages
+            return container["state"].get("waiting", {}).get("reason", "")
 
-        deadline = time.monotonic() + 20
-        while (said := await told())[0] != "CreateContainerError":
-            assert time.monotonic() < deadline, said
-            await asyncio.sleep(0.05)
-        assert "port 10350" in said[1][0]
+        await eventually(reason, equals="CreateContainerError")
+        events = (await client.request("GET", path + "events")).json()["items"]
+        assert "port 10350" in [e["message"] for e in events if e["involvedObject"]["name"] == "taken"][0]
         await applier_delete(client, "life", "taken")
 
 

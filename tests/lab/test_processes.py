@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 
 import pytest
@@ -13,15 +12,14 @@ import pytest
 from lab import processes
 from lab.directory import new_token
 from tests.support.patience import stretched
+from tests.support.waiting import wait_until
 
 SLEEP = [sys.executable, "-c", "import time; time.sleep(60)"]
 
 
 def start(token: str, argv: list[str] = SLEEP) -> subprocess.Popen[bytes]:
     process = subprocess.Popen(argv, env={**os.environ, processes.TOKEN_VARIABLE: token})
-    deadline = time.monotonic() + 10
-    while not processes.carries(process.pid, token) and time.monotonic() < deadline:
-        time.sleep(0.005)  # between fork and exec the environment is still the test's own
+    wait_until(lambda: processes.carries(process.pid, token))  # until exec, it has the test's environment
     return process
 
 
@@ -48,9 +46,7 @@ def test_only_the_labs_own_processes_are_found_and_ended(token: str) -> None:
 def test_children_carry_the_token_too(token: str) -> None:
     script = "import subprocess, sys; subprocess.Popen([sys.executable, '-c', 'import time; time.sleep(60)'])"
     parent = start(token, [sys.executable, "-c", script + "; import time; time.sleep(60)"])
-    deadline = time.monotonic() + 10
-    while len(list(processes.of_lab(token))) < 2 and time.monotonic() < deadline:
-        time.sleep(0.01)
+    wait_until(lambda: len(list(processes.of_lab(token))), equals=2)
     parent.kill()  # as when a supervisor is killed: the child is nobody's now
     parent.wait()
     assert len(list(processes.of_lab(token))) == 1

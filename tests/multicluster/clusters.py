@@ -10,7 +10,6 @@ import base64
 import json
 import socket
 import sys
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from pathlib import Path
@@ -32,7 +31,7 @@ from multicluster.member.role import run_member
 from multicluster.store import Document, decode, delete_if_present
 from tests.lab.api.process import ROOT, LabApi
 from tests.support import periods
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 NUMBERS = {
     "leader": 0,
@@ -55,10 +54,7 @@ SCOPES = {
 
 
 async def expect(read: Callable[[], Awaitable[object]], expected: object, seconds: float = 30) -> None:
-    began = time.monotonic()
-    while (found := await read()) != expected:
-        assert time.monotonic() - began < stretched(seconds), f"expected {expected}, found {found}"
-        await asyncio.sleep(0.03)
+    await eventually(read, equals=expected, timeout=seconds)
 
 
 def client_of(api: LabApi, token: str = "") -> RestClient:

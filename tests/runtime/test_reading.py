@@ -8,7 +8,7 @@ import socket
 import uvloop
 
 from runtime.reading import rearm_reader
-from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 
 def test_a_reader_goes_on_after_an_error() -> None:
@@ -34,14 +34,11 @@ def test_a_reader_goes_on_after_an_error() -> None:
             own.connect(there)
             own.setblocking(False)
             asyncio.get_running_loop().add_reader(own.fileno(), read, own)
-            async with asyncio.timeout(stretched(20)):
-                own.send(b"?")
-                while not heard:
-                    await asyncio.sleep(0.01)
-                other.bind(there)
-                other.sendto(b"!", own.getsockname())
-                while len(heard) < 2:
-                    await asyncio.sleep(0.01)
+            own.send(b"?")
+            await eventually(lambda: heard)
+            other.bind(there)
+            other.sendto(b"!", own.getsockname())
+            await eventually(lambda: len(heard) >= 2)
             asyncio.get_running_loop().remove_reader(own.fileno())
 
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:

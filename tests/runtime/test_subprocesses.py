@@ -6,12 +6,11 @@ import os
 import pytest
 
 from runtime import subprocesses
+from tests.support.waiting import eventually
 
 
 async def gone(pid):
-    async with asyncio.timeout(60):
-        while str(pid) in os.listdir("/proc"):
-            await asyncio.sleep(0.01)
+    await eventually(lambda: str(pid) not in os.listdir("/proc"))
 
 
 async def test_more_than_a_pipe_holds_goes_in_and_comes_out():

@@ -8,7 +8,6 @@ import os
 import shutil
 import subprocess
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -25,6 +24,7 @@ from aggregator import config, outputs
 from apiserver.issuing import create_authority, issue
 from lab.ports import reserve
 from tests.support.daemons import forbid_in_unit_tier
+from tests.support.waiting import wait_until
 
 SERVER = shutil.which("clickhouse-server", path=os.environ["PATH"] + ":/usr/sbin")
 INSTALLED = bool(SERVER) and all(map(importlib.util.find_spec, ("chdb", "moto", "clickhouse_driver")))
@@ -124,13 +124,13 @@ def debians_clickhouse(folder: Path) -> Iterator[ClickHouse]:
             [SERVER, f"--config-file={folder}/config.xml"], cwd=folder, stdout=file, stderr=file
         )
     try:
-        for _ in range(2400):
-            assert process.poll() is None, log.read_text()
-            try:
-                server.sql("SELECT 1")
-                break
-            except OSError:
-                time.sleep(0.05)
+        wait_until(
+            lambda: process.poll() is not None or server.sql("SELECT 1"),
+            log.read_text,
+            timeout=120,
+            ignoring=OSError,
+        )
+        assert process.poll() is None, log.read_text()
         yield server
     finally:
         process.kill()

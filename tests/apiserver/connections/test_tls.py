@@ -27,6 +27,7 @@ from apiserver.connections.tls import Buffers, TlsConnection
 from apiserver.issuing import self_signed
 from client.endpoint import tls_context
 from tests.support.patience import stretched
+from tests.support.waiting import eventually
 
 LONG = 300_000  # bytes: many records, and more than is read at once
 
@@ -159,7 +160,7 @@ def test_what_was_written_before_the_end_arrives(on_loop: Callable[[Awaitable[No
     on_loop(main())
 
 
-def test_a_client_that_reads_nothing_is_told_to_the_application(
+def test_writing_is_paused_while_the_client_does_not_read(
     on_loop: Callable[[Awaitable[None]], None],
 ) -> None:
     events: list[str] = []
@@ -179,8 +180,7 @@ def test_a_client_that_reads_nothing_is_told_to_the_application(
     async def main() -> None:
         async with serving(Careful) as server:
             reader, writer = await server.connect()
-            while not events:  # the server learns a little later than the client that the handshake is done
-                await asyncio.sleep(0)
+            await eventually(lambda: events)  # the server finishes the handshake after the client
             assert events == ["pause"]
             await reader.readexactly(100 * LONG)
             assert events == ["pause", "resume"]

@@ -17,6 +17,7 @@ import pytest
 from apiserver.diagnostics import archive
 from apiserver.diagnostics.bundles import SupportBundles
 from runtime.durations import duration
+from tests.support.waiting import eventually
 
 Make = Callable[..., SupportBundles]
 
@@ -43,9 +44,7 @@ async def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
 
 async def left(bundles: SupportBundles, status: str) -> dict[str, Any]:
     """The state, once it is no longer the one named."""
-    async with asyncio.timeout(60):
-        while bundles.state()["status"] == status:
-            await asyncio.sleep(0.005)
+    await eventually(lambda: bundles.state()["status"] != status)
     return bundles.state()
 
 

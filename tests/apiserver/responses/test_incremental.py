@@ -21,6 +21,7 @@ from apiserver.watch.stream import Sender
 from apiserver.watch.watcher import Watcher
 from runtime.pace import WatchScheduler
 from tests.apiserver.records import controlplane_info
+from tests.support.waiting import eventually
 
 MEMBERS = 3000
 STORE = "addressgroups"
@@ -139,15 +140,12 @@ async def test_streams_send_long_frames_in_pieces_and_in_order(
         await sender.send_changes()
 
     tasks = [asyncio.create_task(run(*each)) for each in zip(watchers, sent, strict=True)]
-    async with asyncio.timeout(60):
-        while any(watcher.next_event < 0 for watcher in watchers):
-            await asyncio.sleep(0.01)
-        before = len(b"".join(sent[0]))
-        delta = GroupDelta("g", False, (), tuple(Member("", each) for each in found[1:]))
-        stores.publish([Change(STORE, old, new, delta)])
-        stores.publish([Change(STORE, new, None)])
-        while len(b"".join(sent[0])) == before or any(watcher.next_event < 0 for watcher in watchers):
-            await asyncio.sleep(0.01)
+    await eventually(lambda: all(each.next_event >= 0 for each in watchers))
+    before = b"".join(sent[0])
+    delta = GroupDelta("g", False, (), tuple(Member("", each) for each in found[1:]))
+    stores.publish([Change(STORE, old, new, delta)])
+    stores.publish([Change(STORE, new, None)])
+    await eventually(lambda: b"".join(sent[0]) != before and all(each.next_event >= 0 for each in watchers))
     for watcher in watchers:
         watcher.close("the test is over")
     await asyncio.gather(*tasks)

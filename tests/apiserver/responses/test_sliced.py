@@ -19,6 +19,7 @@ from controller.api.resources import ADDRESS_GROUPS, APPLIED_TO_GROUPS
 from runtime import pace
 from tests.apiserver.conftest import Serve, bare_server
 from tests.apiserver.responses.test_incremental import STORE, members, record
+from tests.support.waiting import eventually
 
 PATH = "/apis/controlplane.antrea.io/v1beta2/addressgroups"
 MANY = 8000  # their table is long enough for a thread
@@ -136,8 +137,7 @@ async def test_long_yaml_keeps_neither_short_yaml_nor_other_threads_waiting(
     long = asyncio.gather(*map(get, ["/long", "", "/long", ""]))
     try:
         async with asyncio.timeout(60):
-            while not begun.is_set() and not long.done():
-                await asyncio.sleep(0.01)
+            await eventually(lambda: begun.is_set() or long.done())
             assert await get("/short") == await get("?fieldSelector=metadata.name=short") == 200
             assert await asyncio.to_thread(len, "free") == 4
     finally:

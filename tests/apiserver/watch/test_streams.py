@@ -20,6 +20,7 @@ from apiserver.watch import stream as stream_module
 from tests.apiserver.conftest import Serve
 from tests.apiserver.records import GroupDelta, GroupRecord, controlplane_info, pod
 from tests.support.virtualtime import takes
+from tests.support.waiting import eventually
 
 BASE = "/apis/controlplane.antrea.io/v1beta2"
 ORDER = ("addressgroups", "appliedtogroups", "networkpolicies")
@@ -254,8 +255,7 @@ async def test_a_client_that_does_not_read_is_cut_off_and_delays_nobody(serve: S
     async with session.get(f"{BASE}/addressgroups?watch=1") as healthy:
         stream = JSONStream(healthy)
         assert (await stream.next())[0] == "BOOKMARK"
-        while len(server.stores.all_watchers()) < 2:
-            await asyncio.sleep(0.01)
+        await eventually(lambda: len(server.stores.all_watchers()), equals=2)
         big = [pod("p" * 1000) for _ in range(200)]
         for number in range(200):
             publish(server, "addressgroups", None, group(f"g{number}", "addressgroups", n1=big))
@@ -268,7 +268,7 @@ async def test_a_client_that_does_not_read_is_cut_off_and_delays_nobody(serve: S
     del reader
 
 
-async def test_a_client_that_reads_nothing_for_long_is_sent_away(
+async def test_watch_is_closed_when_the_client_stops_reading(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(stream_module, "STUCK_SECONDS", 0.2)
@@ -278,31 +278,22 @@ async def test_a_client_that_reads_nothing_for_long_is_sent_away(
     _, writer = await asyncio.open_connection(host, port, limit=1024)
     writer.write(f"GET {BASE}/addressgroups?watch=1 HTTP/1.1\r\nHost: x\r\n\r\n".encode())
     await writer.drain()
-    while not server.stores.all_watchers():
-        await asyncio.sleep(0.01)
+    await eventually(server.stores.all_watchers)
     big = [pod("p" * 1000) for _ in range(200)]
     for number in range(80):  # 16 MB: more than the kernel's buffers take, and far from the bound on events
         publish(server, "addressgroups", None, group(f"g{number}", "addressgroups", n1=big))
-    for _ in range(500):
-        if not server.stores.all_watchers():
-            break
-        await asyncio.sleep(0.01)
-    assert not server.stores.all_watchers(), "the stuck client still has its watch"
+    await eventually(lambda: len(server.stores.all_watchers()), equals=0, timeout=5)
     writer.close()
 
 
-async def test_a_client_that_leaves_takes_its_watch_with_it(serve: Serve) -> None:
+async def test_watch_is_removed_when_the_client_disconnects(serve: Serve) -> None:
     server = make_server()
     session = await serve(server)
     response = await session.get(f"{BASE}/addressgroups?watch=1")
     await JSONStream(response).next()
     assert len(server.stores.all_watchers()) == 1
     response.close()
-    for _ in range(200):
-        if not server.stores.all_watchers():
-            break
-        await asyncio.sleep(0.01)
-    assert not server.stores.all_watchers()
+    await eventually(lambda: len(server.stores.all_watchers()), equals=0, timeout=2)
 
 
 async def test_streams_end_in_order_when_the_stores_close(serve: Serve) -> None:

@@ -16,6 +16,7 @@ from apiserver.server import ApiServer
 from apiserver.webhooks.limits import BodyBudget, Worker
 from tests.apiserver.conftest import Serve, bare_server
 from tests.support.virtualtime import takes
+from tests.support.waiting import eventually
 
 KIB = 1024
 HEAD = "POST /validate/x HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n{}\r\n\r\n"
@@ -49,9 +50,7 @@ async def strangers(
         writer.write(HEAD.format(framing).encode())
         readers.append(reader)
         writers.append(writer)
-    async with asyncio.timeout(60):
-        while server.holding.held < 400 * KIB:
-            await asyncio.sleep(0.01)
+    await eventually(lambda: server.holding.held >= 400 * KIB)
     yield readers
     for writer in writers:
         writer.close()
@@ -70,7 +69,7 @@ async def long_review(session: aiohttp.ClientSession, size: int = 90 * KIB) -> i
 
 
 @pytest.mark.parametrize("framing", ["", "Transfer-Encoding: chunked"])
-async def test_strangers_give_way_to_a_front_proxy(
+async def test_front_proxy_evicts_an_unknown_client_when_buffers_are_full(
     serve: Serve, framing: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(admission, "MAX_REVIEW", 100 * KIB)
@@ -83,9 +82,7 @@ async def test_strangers_give_way_to_a_front_proxy(
         assert await long_review(session) == 200
         assert b" 429 " in await readers[-1].readline()
         assert server.holding.held == 300 * KIB
-    async with asyncio.timeout(60):
-        while server.holding.held:
-            await asyncio.sleep(0.01)
+    await eventually(lambda: server.holding.held, equals=0)
 
 
 async def test_among_strangers_whoever_holds_the_most_gives_way(serve: Serve) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from apiserver.webhooks.workerprocess import TooCostly, run_in_subprocess
 from tests.apiserver.webhooks.work import MIB, end_at_once, fill_memory, never_end, refuse, reverse
+from tests.support.waiting import eventually
 
 
 async def test_the_answer_comes_back() -> None:
@@ -27,7 +28,7 @@ async def test_what_costs_too_much_is_ended(work: object) -> None:
         await run_in_subprocess(work, b"", memory=150 * MIB, cpu_seconds=1)  # type: ignore[arg-type]
 
 
-async def test_nobody_who_leaves_leaves_a_process_behind() -> None:
+async def test_worker_process_ends_when_its_caller_is_cancelled() -> None:
     started: list[asyncio.subprocess.Process] = []
     start = asyncio.create_subprocess_exec
 
@@ -38,9 +39,7 @@ async def test_nobody_who_leaves_leaves_a_process_behind() -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(asyncio, "create_subprocess_exec", noted)
         task = asyncio.create_task(run_in_subprocess(never_end, b""))
-        async with asyncio.timeout(60):
-            while not started:
-                await asyncio.sleep(0.01)
+        await eventually(lambda: started)
         task.cancel()
         with pytest.raises(asyncio.CancelledError):
             await task
