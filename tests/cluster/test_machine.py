@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.machine import Machine, MachineError
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.cluster
 
@@ -29,10 +30,7 @@ def test_nothing_outlives_a_killed_test(tmp_path: Path) -> None:
     seconds = str(10**6 + time.monotonic_ns() % 10**6)  # what its programs are known by
     killed = subprocess.run([sys.executable, "-c", KILLED, tmp_path / "brief", seconds], timeout=120)
     assert killed.returncode == -signal.SIGKILL
-    deadline = time.monotonic() + 60
-    while subprocess.run(["pgrep", "-fx", f"sleep {seconds}"], stdout=subprocess.DEVNULL).returncode == 0:
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
+    wait_until(lambda: subprocess.run(["pgrep", "-fx", f"sleep {seconds}"], capture_output=True).returncode)
 
 
 def test_a_machine_has_a_network_files_and_processes_of_its_own(tmp_path: Path) -> None:

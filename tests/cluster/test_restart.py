@@ -7,7 +7,6 @@ import json
 import re
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
@@ -19,6 +18,7 @@ from tests.deploy import helm
 from tests.deploy.helm import UPGRADE
 from tests.deploy.image import ROOT
 from tests.e2e import echo
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
 
@@ -119,11 +119,11 @@ def test_the_flow_aggregators_chart_shows_a_conversation(cluster: Cluster, addre
             cluster.kubectl(
                 "wait", "--for=condition=Available", "--timeout=300s", "apiservice/v1alpha1.flow.antrea.io"
             )
-            deadline = time.monotonic() + 300
-            while not re.search("friend.*server", (done := plane.machine.run(*antctl, check=False)).stdout):
-                assert time.monotonic() < deadline, done
-                time.sleep(2)
-        print(done.stdout)
+            flows = functools.partial(plane.machine.run, *antctl, check=False)
+            found = wait_until(
+                lambda: re.search("friend.*server", flows().stdout), flows, timeout=300, interval=2
+            )
+            print(found.string)
     finally:
         print(cluster.kubectl("-n", "flow-aggregator", "logs", "deployment/flow-aggregator", check=False))
         plane.machine.run(

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-import time
 import tomllib
 from pathlib import Path
 
@@ -13,6 +12,7 @@ import pytest
 
 from tests.deploy import image
 from tests.support.patience import stretched
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.image, pytest.mark.timeout(1800)]
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -118,7 +118,7 @@ def test_the_cni_plugins_are_installed_on_the_host(root: Path) -> None:
     assert "1.0.0" in json.loads(done.stdout)["supportedVersions"]
 
 
-def test_open_vswitch_runs_in_it(root: Path) -> None:
+def test_open_vswitch_runs_in_the_image(root: Path) -> None:
     # /dev and /proc are the runtime's to provide.
     mounts = f"mount --rbind /dev {root}/dev && mount -t proc proc {root}/proc"
     script = f"{mounts} && exec chroot {root} /usr/bin/env -i PATH={PATH} start_ovs"
@@ -127,11 +127,10 @@ def test_open_vswitch_runs_in_it(root: Path) -> None:
          "sh", "-ec", script]
     )  # fmt: skip
     try:
-        deadline = time.monotonic() + 30
-        while run(root, "container_liveness_probe", "ovs").returncode != 0:
-            assert process.poll() is None
-            assert time.monotonic() < deadline, "Open vSwitch does not answer"
-            time.sleep(0.2)
+        wait_until(
+            lambda: process.poll() is not None or run(root, "container_liveness_probe", "ovs").returncode == 0
+        )
+        assert process.poll() is None
     finally:
         process.send_signal(signal.SIGTERM)  # unshare, sh and chroot have each become the next
         process.wait(15)

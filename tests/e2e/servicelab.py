@@ -22,6 +22,7 @@ from lab.probing import Outcome, Probe, Prober, Stream
 from tests.e2e.test_restarts import ECHO, PORT, Conversation
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 PATIENCE = 30.0  # seconds for a change to be in force
 SILENCE = (1.0, 8.0)  # seconds without an answer that count as lost, at first and at most
@@ -163,9 +164,7 @@ class ServiceLab:
         log = self.lab.directory.node(node).log / "antrea-agent.log"
         end = log.stat().st_size
         yield
-        async with asyncio.timeout(stretched(60)):
-            while b" is ready" not in log.read_bytes()[end:]:
-                await asyncio.sleep(0.1)
+        await eventually(lambda: b" is ready" in log.read_bytes()[end:])
 
     # --- outside of the cluster ---
 

@@ -227,7 +227,7 @@ while True:
 """
 
 
-async def test_a_flood_of_denied_packets_keeps_nobody_waiting(lab: Lab, arena: Arena) -> None:
+async def test_flood_of_denied_packets_does_not_block_new_policies_or_pods(lab: Lab, arena: Arena) -> None:
     """Some 10,000 packets a second, each with a line of its own, for as long as a policy and a new pod on the
     same node take to be realized."""
     await ask_for_logging(arena, "x", "true")
@@ -241,8 +241,7 @@ async def test_a_flood_of_denied_packets_keeps_nobody_waiting(lab: Lab, arena: A
         "nsenter", f"--net={source.netns}", sys.executable, "-c", FLOOD, target.ips[0]
     )
     try:
-        while len(logged(lab)) < lines + 20_000:
-            await asyncio.sleep(0.2)
+        await eventually(lambda: len(logged(lab)) >= lines + 20_000, timeout=240, interval=0.2)
         await arena.operate(
             policy("y", "web", podSelector={"matchLabels": {"pod": "a"}}, policyTypes=["Ingress"])
         )

@@ -51,8 +51,8 @@ async def reaches(
 
 async def expect(arena: Arena, table: list[tuple[str, str, int, str, bool]]) -> None:
     """Rows of (source, destination, port, protocol, reached), tried again while a change is on its way."""
-    deadline = asyncio.get_running_loop().time() + stretched(3 * SETTLE) * arena.patience
-    while True:
+
+    async def mismatches() -> list[str]:
         wrong = []
         for source, destination, port, protocol, wanted in table:
             # A probe opens a second connection after a fifth of its timeout, which statistics would count.
@@ -60,10 +60,9 @@ async def expect(arena: Arena, table: list[tuple[str, str, int, str, bool]]) -> 
             found = await reaches(arena, source, destination, port, protocol, timeout)
             if found != {wanted}:
                 wrong.append(f"{source} → {destination} {protocol} {port}: expected {wanted}, found {found}")
-        if not wrong:
-            return
-        assert asyncio.get_running_loop().time() < deadline, "\n".join(wrong)
-        await asyncio.sleep(0.1)
+        return wrong
+
+    await eventually(mismatches, equals=[], timeout=3 * SETTLE * arena.patience, interval=0.1)
 
 
 def deny_all_ingress(namespace: str) -> Operation:

@@ -371,7 +371,7 @@ async def test_nothing_passes_if_suricata_cannot_load_the_script(world: World, c
         script.write_text(text)
 
 
-async def test_users_text_stays_text_and_is_logged(world: World, client: RestClient) -> None:
+async def test_special_characters_in_a_rule_are_escaped_and_logged(world: World, client: RestClient) -> None:
     odd = '/a";sid:9;)\\|41|.+$(x'
     paths = [odd, "/b\npass ip any any -> any any (sid:99;)\n#", "/ä b", "*.png"]
     allowed = [{"http": {"path": path}} for path in paths] + [{"http": {"host": odd}}, {"tls": {"sni": odd}}]
@@ -382,13 +382,14 @@ async def test_users_text_stays_text_and_is_logged(world: World, client: RestCli
         assert not world.asks(f"GET {path}"), path
     logs = world.lab.directory.node("node-1").log / "networkpolicy/l7engine"
     who = "AntreaClusterNetworkPolicy:ingress a%22%3B%20b%0A"
-    missing = {(f"Allow by {who}", "/x/y.png"), (f"Reject by {who}", "/b")}
-    async with asyncio.timeout(PATIENCE):
-        while missing:
-            await asyncio.sleep(0.05)
-            events = [json.loads(line) for log in logs.iterdir() for line in log.read_text().split("\n")[:-1]]
-            alerts = [each for each in events if each["event_type"] == "alert"]
-            missing -= {(each["alert"]["signature"], each.get("http", {}).get("url")) for each in alerts}
+    expected = {(f"Allow by {who}", "/x/y.png"), (f"Reject by {who}", "/b")}
+
+    def missing() -> set[tuple[str, str]]:
+        events = [json.loads(line) for log in logs.iterdir() for line in log.read_text().split("\n")[:-1]]
+        alerts = [each for each in events if each["event_type"] == "alert"]
+        return expected - {(each["alert"]["signature"], each.get("http", {}).get("url")) for each in alerts}
+
+    await eventually(missing, equals=set())
 
 
 async def test_entries_without_fields_allow_their_protocol_alone(world: World, client: RestClient) -> None:
@@ -415,12 +416,13 @@ async def test_open_connections_follow_changes(world: World, client: RestClient)
 async def test_a_staged_policy_is_not_enforced(world: World, client: RestClient) -> None:
     for enforcement in ("audit", "enforce", "audit"):
         await enforce(client, annotated(policy("ingress", "c", PUBLIC), enforcement))
-        async with asyncio.timeout(PATIENCE):  # an annotation is no new generation that a status could name
-            while True:
-                with suppress(TimeoutError):
-                    if world.asks("GET /other", timeout=2) is (enforcement == "audit"):
-                        break
-                await asyncio.sleep(0.05)
+        # An annotation does not change the generation, so the status cannot confirm it.
+        await eventually(
+            lambda: world.asks("GET /other", timeout=2),
+            equals=enforcement == "audit",
+            timeout=PATIENCE,
+            ignoring=TimeoutError,
+        )
         flows = world.lab.run_on_node("node-1", ["ovs-ofctl", "-OOpenFlow15", "dump-flows", "br-int"]).stdout
         assert ("0x80/0x80->ct_mark" in flows) is (enforcement == "enforce")
 

@@ -7,7 +7,6 @@ import json
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
@@ -22,7 +21,6 @@ from tests.agent.packets.test_fqdn import first_packet_passes, look_up
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_audit_log import find
 from tests.e2e.test_restarts import kill_and_wait
-from tests.support.patience import stretched
 from tests.support.podnet import Host, inside
 from tests.support.waiting import eventually
 
@@ -52,13 +50,13 @@ async def expect(arena: Arena, source: str, target: str, port: int, protocol: st
     """Tried again while a change is on its way."""
     pods = {pod.key: pod for pod in arena.pods}
     attempt = Attempt(source, str(pods[source].netns), pods[target].ips[0], port, protocol, target)
-    found, began = None, time.monotonic()
-    while time.monotonic() - began < stretched(30):
-        found = (await asyncio.to_thread(arena.prober.probe, attempt, 1.0)).outcome
-        if found is wanted:
-            return
-        await asyncio.sleep(0.1)
-    raise AssertionError(f"{attempt}: expected {wanted}, found {found}")
+    await eventually(
+        lambda: arena.prober.probe(attempt, 1.0).outcome,
+        str(attempt),
+        equals=wanted,
+        timeout=30,
+        in_thread=True,
+    )
 
 
 async def test_reject_is_heard_on_every_node_and_logged(lab: Lab, arena: Arena) -> None:
@@ -164,7 +162,9 @@ def of_node(name: str) -> dict[str, Any]:
     return {"nodeSelector": {"matchLabels": {"kubernetes.io/hostname": name}}}
 
 
-async def test_a_node_decides_who_reaches_it(lab: Lab, arena: Arena, servers: dict[str, str]) -> None:
+async def test_node_policy_filters_ingress_only_on_the_selected_node(
+    lab: Lab, arena: Arena, servers: dict[str, str]
+) -> None:
     one, two = servers
     ports = [{"protocol": "TCP", "port": PORTS[0], "endPort": PORTS[1]}]
     allowed = {"action": "Allow", "from": [of_node(two)], "ports": [{"protocol": "TCP", "port": PORTS[0]}]}
@@ -177,11 +177,12 @@ async def test_a_node_decides_who_reaches_it(lab: Lab, arena: Arena, servers: di
         )
         assert reaches(lab, two, servers[one], PORTS[0], 30)
         assert reaches(lab, one, servers[two], PORTS[1], 30), "the policy is not about the other node"
-        async with asyncio.timeout(stretched(30)):
-            while (status := (await arena.client.request("GET", f"{path}/p")).json().get("status", {})).get(
-                "phase"
-            ) != "Realized":
-                await asyncio.sleep(0.1)
+
+        async def realized_status() -> dict[str, Any] | None:
+            status = (await arena.client.request("GET", f"{path}/p")).json().get("status", {})
+            return status if status.get("phase") == "Realized" else None
+
+        status = await eventually(realized_status, timeout=30)
         assert (status["currentNodesRealized"], status["desiredNodesRealized"]) == (1, 1)
         lab.stop_process(f"{one}/antrea-agent")
         assert not reaches(lab, two, servers[one], PORTS[1]), "the rules do not need the agent"

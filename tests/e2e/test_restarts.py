@@ -322,16 +322,18 @@ async def test_renumbered_tables_get_node_and_service_flows_in_the_first_bundle(
     async with arena(lab, []) as made:  # shows that the agents have installed their flows
         service = (await made.client.request("GET", SERVICES.path("kubernetes", "default"))).json()
     list_messages(lab, node.name)
+    tables = ["ovs-ofctl", "-O", "OpenFlow15", "--names", "--no-stats", "dump-flows", "br-int"]
     for config in (yaml.safe_dump(settings), original):
         lab.stop_process("node-1/antrea-agent")
         node.agent_config.write_text(config)
-        start, deadline = log.stat().st_size, time.monotonic() + stretched(60)
+        start = log.stat().st_size
         lab.start_process("node-1/antrea-agent")
         # The agent names the tables after its first bundle.
-        tables = ["ovs-ofctl", "-O", "OpenFlow15", "--names", "--no-stats", "dump-flows", "br-int"]
-        while ("TrafficControl" in lab.run_on_node(node.name, tables).stdout) == (config == original):
-            assert time.monotonic() < deadline, "the agent has not renumbered the tables"
-            await asyncio.sleep(1)
+        await eventually(
+            lambda: "TrafficControl" in lab.run_on_node(node.name, tables).stdout,
+            equals=config != original,
+            interval=1,
+        )
         bundles = log.read_bytes()[start:].decode().split("type=COMMIT_REQUEST")
         added = re.findall(
             r"\): ADD .*nw_dst=([\d./]+)", next(each for each in bundles if ADDS_ENTRY.search(each))

@@ -31,6 +31,7 @@ from tests.e2e.test_restarts import (
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -157,7 +158,7 @@ async def test_a_local_service_stays_on_the_node(world: ServiceLab) -> None:
 
 
 @pytest.mark.packets("CleanupStaleUDPSvcConntrack")
-async def test_datagrams_move_on_when_their_endpoint_goes(world: ServiceLab) -> None:
+async def test_udp_connection_switches_endpoints_when_its_pod_is_deleted(world: ServiceLab) -> None:
     """The client goes on sending from one port: conntrack alone would lead it to nobody for ever."""
     async with world.service("web", type="ClusterIP") as web:
         await world.expect("client", web.ips, {"one", "two"})
@@ -167,20 +168,15 @@ async def test_datagrams_move_on_when_their_endpoint_goes(world: ServiceLab) -> 
             sock.connect((web.ips[0], 80))
             sock.setblocking(False)
 
-            async def answer(unlike: str = "") -> str:
-                async with asyncio.timeout(stretched(20)):
-                    while True:
-                        try:
-                            sock.send(b"?\n")
-                            await asyncio.sleep(0.02)
-                            if (name := sock.recv(100).decode().strip()) != unlike:
-                                return name
-                        except OSError:
-                            continue
+            async def answer(unlike: str = "") -> str | None:
+                sock.send(b"?\n")
+                await asyncio.sleep(0.02)
+                name = sock.recv(100).decode().strip()
+                return name if name != unlike else None
 
-            before = await answer()
+            before = await eventually(answer, timeout=20, interval=0, ignoring=OSError)
             await world.client.delete(f"/api/v1/namespaces/default/pods/{before.partition('/')[2]}")
-            after = await answer(unlike=before)
+            after = await eventually(lambda: answer(unlike=before), timeout=20, interval=0, ignoring=OSError)
         assert {before, after} == {"default/one", "default/two"}
 
 

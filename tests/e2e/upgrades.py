@@ -161,9 +161,7 @@ class Cluster:
         for operation in DECIDING:
             await self.arena.operate(operation)
         await apply.apply_all(self.client, OTHERS)
-        async with asyncio.timeout(stretched(30) * self.arena.patience):
-            while await asyncio.to_thread(self._leaves_as) != EGRESS_IP:
-                await asyncio.sleep(0.1)
+        await eventually(self._leaves_as, equals=EGRESS_IP, timeout=30 * self.arena.patience, in_thread=True)
         assert await self.arena.disagreements([("TCP", 80)], STARTED) == []
 
     def _leaves_as(self) -> str:

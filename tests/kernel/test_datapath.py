@@ -7,7 +7,6 @@ import ipaddress
 import json
 import socket
 import struct
-import time
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 
@@ -22,6 +21,7 @@ from tests.e2e.runner import Arena
 from tests.e2e.test_faults import policy
 from tests.e2e.test_packetcapture import Shop, peer
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.kernel
 
@@ -88,9 +88,10 @@ async def test_sctp_connections_have_ports(arena: Arena) -> None:
                     found[str(probe)] = (await asyncio.to_thread(arena.prober.probe, probe, timeout)).allowed
             return found
 
-        deadline = time.monotonic() + PATIENCE
-        while any((await answers(81)).values()) and time.monotonic() < deadline:
-            await asyncio.sleep(0.1)  # the policy is on its way
+        async def is_enforced() -> bool:
+            return not any((await answers(81)).values())
+
+        await eventually(is_enforced, timeout=PATIENCE)
         for _ in range(2):
             assert set((await answers(80, 5.0)).values()) == {True}
             dump = on_node(arena, node, "ovs-dpctl", "dump-conntrack").splitlines()  # they live for 3 seconds
@@ -223,7 +224,5 @@ async def test_nothing_is_left_of_a_pod_that_went_while_the_agent_was_dead(arena
         await asyncio.sleep(1.0)  # the kubelet tries in vain
     finally:
         await asyncio.to_thread(lab.start_process, agent)
-    deadline = time.monotonic() + 6 * PATIENCE  # the agent has to start first
-    while (left := await asyncio.to_thread(traces, made)) and time.monotonic() < deadline:
-        await asyncio.sleep(0.2)
-    assert left == []
+    # The agent has to start first.
+    await eventually(lambda: traces(made), equals=[], timeout=6 * PATIENCE, in_thread=True)

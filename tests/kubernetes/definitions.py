@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from pathlib import Path
 
 from tests.kubernetes.cluster import Cluster
 from tests.openapi.recorded import Api
+from tests.support.waiting import wait_until
 
 CRDS = Path(__file__).parents[2] / "openapi" / "crds"
 
@@ -16,8 +16,11 @@ def install(cluster: Cluster) -> None:
     cluster.kubectl("apply", "-k", str(CRDS))
     cluster.kubectl("wait", "--for=condition=Established", "crd", "--all", "--timeout=60s")
     for role in ("view", "edit", "admin"):
-        while "crd.antrea.io" not in cluster.kubectl("get", "clusterrole", role, "-o", "json").stdout:
-            time.sleep(0.1)
+        wait_until(
+            lambda role=role: (
+                "crd.antrea.io" in cluster.kubectl("get", "clusterrole", role, "-o", "json").stdout
+            )
+        )
 
 
 def connect(cluster: Cluster) -> Api:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import AsyncIterator
 
 import pytest
@@ -11,6 +10,7 @@ import pytest_asyncio
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.definitions import connect
 from tests.openapi.recorded import Api
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.kubernetes
 
@@ -45,10 +45,8 @@ def may(api: Api, user: str, verb: str, resource: str) -> bool:
 @pytest.mark.parametrize(
     ("user", "verbs"), [("admin", {*READS, *WRITES}), ("edit", {*READS, *WRITES}), ("view", {*READS})]
 )
-def test_who_may_what(api: Api, user: str, verbs: set[str]) -> None:
+def test_aggregated_roles_grant_exactly_the_expected_verbs(api: Api, user: str, verbs: set[str]) -> None:
     asked = [(verb, resource) for verb in VERBS for resource in (*AGGREGATED, *NOT_AGGREGATED)]
     expected = {(verb, resource) for verb in verbs for resource in AGGREGATED}
-    deadline = time.monotonic() + 60
-    while (allowed := {each for each in asked if may(api, user, *each)}) != expected:
-        assert time.monotonic() < deadline, f"{user} may {sorted(allowed ^ expected)}, or may not"
-        time.sleep(0.2)  # the controller manager aggregates in the background
+    # The controller manager aggregates roles in the background.
+    wait_until(lambda: {each for each in asked if may(api, user, *each)} ^ expected, equals=set())
