@@ -37,7 +37,9 @@ def removed_on_failure(
         with signals_ignored(), _removing:
             base = directories[0].path.parent
             if isinstance(error, LabError) and _is_full(base):
-                remedy = f"\nThe file system of {base} is full: free some space, or set ANTREA_LAB_HOME."
+                remedy = (
+                    f"\nThe file system of {base} is full: free space and inodes, or set ANTREA_LAB_HOME."
+                )
                 error.args = (str(error).removesuffix(remedy) + remedy,)
             # Report last, because the failure may be a closed output.
             outcomes = [_remove(each, error) for each in reversed(directories) if _has_token(each, token)]

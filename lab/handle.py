@@ -168,7 +168,10 @@ class Lab:
                 self.directory.create(facts)
                 self._start_supervisor(facts, nodes, say)
             except OSError as error:
-                raise LabError(f"cannot create the lab in {self.directory.path.parent}: {error}") from error
+                raise LabError(
+                    f"cannot create the lab in {self.directory.path.parent}: {error}; "
+                    "ANTREA_LAB_HOME selects another directory"
+                ) from error
 
     def _start_supervisor(self, facts: LabFacts, nodes: int, say: Say) -> None:
         """Start the supervisor, and wait until it reports that the lab is ready."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -354,6 +355,7 @@ def test_a_supervisor_that_is_killed_while_it_comes_up_leaves_nothing(seconds: f
         if lab.directory.exists:
             lab.down()
     nothing_is_left(lab, token)
+    shutil.rmtree(lab.directory.kept_logs, ignore_errors=True)
 
 
 def test_namespaces_of_others_are_left_alone() -> None:
