@@ -15,7 +15,7 @@ from tests.deploy import helm, image
 from tests.kernel import guest
 from tests.kubernetes import binaries
 
-pytest_plugins = ["tests.support.tiers", "tests.support.daemons", "tests.support.virtualtime"]
+pytest_plugins = ["tests.support.tiers", "tests.support.virtualtime"]
 
 # CI uses fixed examples, so that its result depends only on the change. Other runs try new ones.
 settings.register_profile(

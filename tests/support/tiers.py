@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import daemons
+
 # A test belongs to the first tier of which it has a marker.
 MARKERS = {
     "kernel": ("kernel",),
@@ -70,7 +72,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    if not _is_collected_for(tier := tier_of(item), item.path):
+    tier = tier_of(item)
+    daemons.running_unit_test = item.nodeid if tier == UNIT else None
+    if not _is_collected_for(tier, item.path):
         remedy = f"write pytest.mark.{MARKERS[tier][0]} in {item.path.name} itself"
         pytest.fail(f"the {tier} tier does not collect this test: {remedy}", pytrace=False)
 

@@ -60,6 +60,23 @@ def test_test_that_its_own_tier_would_miss_fails_the_unit_tier(run_pytest):
     assert "write pytest.mark.lab in test_a.py itself" in done.stdout
 
 
+def test_unit_test_that_starts_a_daemon_fails(run_pytest):
+    text = """
+from tests.support.daemons import forbid_in_unit_tier
+def test_unit(): forbid_in_unit_tier('a controller')
+@pytest.mark.daemons
+def test_marked(): forbid_in_unit_tier('a controller')
+"""
+    done = run_pytest({"test_a": text})
+    assert passed(done) == ["marked"]
+    assert "add pytest.mark.daemons to tests/test_a.py::test_unit" in done.stdout
+
+
+def test_lab_helpers_of_the_benchmarks_do_not_import_pytest():
+    code = "import sys, benchmarks.policies; assert 'pytest' not in sys.modules"
+    subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)
+
+
 def test_files_of_one_group_run_consecutively(run_pytest):
     group = "pytestmark = pytest.mark.xdist_group('lab')\n"
     files = {f"test_{name}": f"{'' if name == 'b' else group}def test_{name}(): pass" for name in "abc"}
