@@ -6,8 +6,8 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -22,26 +22,28 @@ def ending_in_order() -> Iterator[None]:
         _raised.append(KeyboardInterrupt() if number == signal.SIGINT else SystemExit(128 + number))
         raise _raised[-1]
 
-    handled = [number for number in SIGNALS if signal.getsignal(number) != signal.SIG_IGN]  # respect nohup
-    before = {number: signal.signal(number, end) for number in handled}
     try:
-        yield
+        with _handled_by(end):
+            yield
     finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
         _raised.clear()
 
 
-@contextmanager
-def signals_ignored() -> Iterator[None]:
+def signals_ignored() -> AbstractContextManager[None]:
     """Let the clean-up code in this block finish, even if the user presses Ctrl-C again."""
+    return _handled_by(signal.SIG_IGN)
+
+
+@contextmanager
+def _handled_by(handler: Callable[[int, object], None] | signal.Handlers) -> Iterator[None]:
     numbers = SIGNALS if threading.current_thread() is threading.main_thread() else ()  # others get none
-    before = {number: signal.signal(number, signal.SIG_IGN) for number in numbers}
+    handled = [number for number in numbers if signal.getsignal(number) != signal.SIG_IGN]  # respect nohup
+    before = {number: signal.signal(number, handler) for number in handled}
     try:
         yield
     finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
+        for number, previous in before.items():
+            signal.signal(number, previous)
 
 
 def pause(seconds: float) -> None:

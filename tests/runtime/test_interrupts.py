@@ -2,6 +2,7 @@
 
 import io
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -20,6 +21,11 @@ def test_a_signal_during_a_finalizer_ends_the_next_wait():
         SignalledResponse()
         with pytest.raises(SystemExit, match="143"):
             pause(0)
+
+
+def test_command_also_runs_outside_the_main_thread():
+    with ThreadPoolExecutor() as pool:
+        assert pool.submit(ending_in_order()(lambda: "done")).result() == "done"
 
 
 def test_clean_up_code_and_later_commands_can_wait():
