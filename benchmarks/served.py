@@ -19,6 +19,8 @@ from typing import Any
 
 from apis.kubernetes.codec import NAMESPACES, NETWORK_POLICIES, PODS
 from apiserver.delegation import Access
+from apiserver.dynamiccertificates.publication import Publisher
+from apiserver.dynamiccertificates.serving import Certificates
 from apiserver.listener import Listener
 from apiserver.request import Context
 from apiserver.responses.render import respond
@@ -26,10 +28,8 @@ from apiserver.server import ApiServer
 from client import kubeconfig
 from client.rest import RestClient
 from computation.graph import Graph
-from controller.api import policies
-from controller.certificates.publication import Publisher
-from controller.certificates.serving import Certificates
-from controller.status.realization import Realization
+from controller.core.api import policies
+from controller.core.status.realization import Realization
 from runtime import log, process, version
 from runtime.tasks import Supervisor
 

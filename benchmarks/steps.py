@@ -140,12 +140,12 @@ class Controller:
         from apiserver.watch.watcher import Watcher
         from client.resources import NETWORK_POLICIES
         from computation.graph import Graph
-        from controller.api.policies import AGENT_STORES
-        from controller.informers import sources
-        from controller.informers.batch_processor import BatchProcessor
-        from controller.informers.markers import Markers
-        from controller.informers.watches import Watches
-        from controller.statistics.counters import Statistics
+        from controller.core.api.policies import AGENT_STORES
+        from controller.core.informers import sources
+        from controller.core.informers.batch_processor import BatchProcessor
+        from controller.core.informers.markers import Markers
+        from controller.core.informers.watches import Watches
+        from controller.features.statistics.counters import Statistics
 
         self._encoder, self._watcher, self._sender = BodyEncoder, Watcher, Sender
         self._selection, self._media = Selection, Media

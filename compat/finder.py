@@ -10,6 +10,7 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 
 from compat.aliases import add_aliases
+from compat.deprecation import warn_renamed
 from compat.renames import MODULES, NAMES
 
 
@@ -53,6 +54,7 @@ class _MovedLoader(SourceFileLoader):
 
     def exec_module(self, module: ModuleType) -> None:
         current, old_name = import_module(self.name), module.__name__
+        warn_renamed(old_name, self.name)
         if not hasattr(module, "__path__"):
             sys.modules[old_name] = current
             return

@@ -1,6 +1,6 @@
 """Start antrea-controller, which computes policies from Kubernetes objects and serves them to agents.
 
-``controller/context.py`` has the shared components, and ``controller/features.py`` lists the features.
+``controller/core/context.py`` has the shared components, and ``controller/registry.py`` lists the features.
 """
 
 from __future__ import annotations
@@ -14,14 +14,16 @@ from apiserver.delegation import Access
 from apiserver.health import HealthNote
 from apiserver.listener import Limits, Listener
 from client import kubernetes_asyncio_light
-from controller import config, features
+from client.leaderelection.leader_tasks import LeaderTasks
+from controller import config, registry
+from controller.assembly import register_features
 from controller.config import Environment, Settings
-from controller.context import Controller
-from controller.nodeidentity.reviews import AgentReviews
-from controller.nodeidentity.tokens import agent_account
-from controller.readiness import ReadinessAuthorizer
-from controller.replicas.leader_tasks import LeaderTasks
-from controller.replicas.peers import Peers
+from controller.core.agents.reviews import AgentReviews
+from controller.core.agents.tokens import agent_account
+from controller.core.context import Controller
+from controller.core.feature import Feature
+from controller.core.readiness import ReadinessAuthorizer
+from controller.core.replicas.peers import Peers
 from runtime import allocator, command, log
 from runtime.tasks import OnCrash, Supervisor
 
@@ -36,13 +38,13 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
         server=settings.config.kube_api_server_override or None,
     )
     controller = Controller(supervisor, settings, Environment.read(), endpoint)
-    controller.register_features(features.FEATURES)
+    features = register_features(controller, registry.FEATURES)
     access = await _listen(controller)
     _compute(controller)
     _start_background_tasks(controller, access)
-    for feature in controller.features:
+    for feature in features:
         feature.start(supervisor)
-    _lead(controller)
+    _lead(controller, features)
 
 
 async def _listen(controller: Controller) -> Access:
@@ -96,16 +98,16 @@ def _start_background_tasks(controller: Controller, access: Access) -> None:
     controller.publisher.start(supervisor)
 
 
-def _lead(controller: Controller) -> None:
+def _lead(controller: Controller, features: Sequence[Feature]) -> None:
     """Start leader election, and run the leader-only tasks while this replica leads."""
-    duties = {name: work for feature in controller.features for name, work in feature.duties().items()}
+    tasks = {name: work for feature in features for name, work in feature.leader_tasks().items()}
     controller.supervisor.on_close("the Lease", controller.leadership.release)
     controller.supervisor.start("leadership", controller.leadership.run)
-    controller.supervisor.start("duties", LeaderTasks(controller.leadership, controller.leader, duties).run)
+    controller.supervisor.start("duties", LeaderTasks(controller.leadership, controller.leader, tasks).run)
 
 
 def _settings(path: str) -> Settings:
-    settings = config.load(path, features.FEATURES)
+    settings = config.load(path, registry.FEATURES)
     kubernetes_asyncio_light.modules()  # import now, or it would block the event loop for 50 ms
     return settings
 

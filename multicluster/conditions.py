@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from apiserver.documents.clock import stamp
 from multicluster.store import Document
+from runtime.clock import stamp
 
 MAX_MESSAGE = 2048
 

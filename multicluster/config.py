@@ -11,7 +11,7 @@ import msgspec
 
 from apis.multicluster import names
 from apis.multicluster.details import MAX_POD_CIDRS
-from controller.replicas.config import LeaderElection
+from client.leaderelection.config import LeaderElection
 from runtime import config
 from runtime.config import Inert, Section
 from runtime.errors import ConfigurationError

@@ -10,9 +10,9 @@ import click
 from apis.multicluster import names
 from client import kubeconfig
 from client.endpoint import Endpoint
+from client.leaderelection.leader_tasks import LeadersClient, LeaderTasks, Work
+from client.leaderelection.lease import Leadership
 from client.rest import RestClient
-from controller.replicas.leader_tasks import LeadersClient, LeaderTasks, Work
-from controller.replicas.lease import Leadership
 from multicluster import config, serving
 from multicluster.config import Settings
 from multicluster.leader.role import run_leader

@@ -9,12 +9,12 @@ from aiohttp import web
 
 from apis.multicluster import names
 from apiserver.admission import Admission
+from apiserver.dynamiccertificates.profile import Profile
+from apiserver.dynamiccertificates.publication import Publisher
+from apiserver.dynamiccertificates.serving import Certificates
 from apiserver.listener import HttpListener, Listener
 from apiserver.server import ApiServer
 from client.rest import RestClient
-from controller.certificates.profile import Profile
-from controller.certificates.publication import Publisher
-from controller.certificates.serving import Certificates
 from multicluster.admission.routes import handlers
 from multicluster.config import Settings, bind_address
 from runtime import log, metrics, version

@@ -13,7 +13,7 @@ import subprocess
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
-from agent.host.files import replace_file
+from runtime.files import replace_file
 
 PATIENCE = 10.0  # seconds for a plugin to respond to VERSION
 

@@ -17,7 +17,8 @@ import click
 
 from agent.container import bundle, hostplugins, launcher
 from agent.core.cni import plugin
-from agent.host.files import CONFIGURATIONS, CONFLIST, replace_file
+from agent.host.files import CONFIGURATIONS, CONFLIST
+from runtime.files import replace_file
 
 PLUGIN = "antrea"
 BUNDLE = "antrea.d"

@@ -16,8 +16,9 @@ from typing import Any
 import click
 
 from agent.container.install_cni import CHAINED, PLUGIN, file_mode
-from agent.host.files import CONFLIST, replace_file
+from agent.host.files import CONFLIST
 from runtime import log, process
+from runtime.files import replace_file
 from runtime.tasks import Supervisor
 
 logger = log.get("agent.container.cni")

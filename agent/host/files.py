@@ -1,20 +1,6 @@
-"""Write host files that other processes may read at any time."""
+"""The location of Antrea's CNI configuration on the host."""
 
 from __future__ import annotations
 
-import os
-from pathlib import Path
-
 CONFIGURATIONS = "etc/cni/net.d"  # below the host's root
 CONFLIST = "10-antrea.conflist"
-
-
-def replace_file(path: Path, content: bytes, mode: int) -> None:
-    """Replace a file atomically."""
-    aside = path.with_name(f".{path.name}.{os.getpid()}")
-    try:
-        aside.write_bytes(content)
-        aside.chmod(mode)
-        os.replace(aside, path)
-    finally:
-        aside.unlink(missing_ok=True)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import datetime
 
-from apiserver.documents import clock
 from apiserver.documents.kind import Kind, clone
 from apiserver.documents.metadata import FOREGROUND, ORPHAN
 from apiserver.documents.refusals import check_uid, check_version
 from apiserver.resources import Object
+from runtime import clock
 
 
 def check_preconditions(kind: Kind, name: str, old: Object, version: int, options: Object) -> None:

@@ -6,9 +6,9 @@ import datetime
 from collections.abc import Callable
 from typing import Any
 
-from apiserver.documents.clock import now
 from apiserver.documents.kind import Kind
 from apiserver.resources import Column, Object, ResourceInfo, Subresource
+from runtime.clock import now
 
 
 class _Row:

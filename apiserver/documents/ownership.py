@@ -11,12 +11,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from apiserver.documents import clock, fieldsets
+from apiserver.documents import fieldsets
 from apiserver.documents.fieldsets import FieldSet, Path
 from apiserver.documents.kind import Kind
 from apiserver.documents.shape import Shape
 from apiserver.errors import StatusError
 from apiserver.resources import Object
+from runtime import clock
 
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _BEFORE = "before-first-apply"

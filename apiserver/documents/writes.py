@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from apis.record import Media
 from apiserver import errors
-from apiserver.documents import clock, deletion
+from apiserver.documents import deletion
 from apiserver.documents.fielderrors import FieldErrors
 from apiserver.documents.kind import Kind, clone
 from apiserver.documents.metadata import validate_metadata, validate_metadata_update
@@ -23,6 +23,7 @@ from apiserver.documents.refusals import check_uid, info_for, refuse
 from apiserver.resources import Object
 from apiserver.storage.objects import Stored
 from apiserver.stores import Stores
+from runtime import clock
 
 _SERVER_METADATA = (
     "uid",

@@ -26,7 +26,7 @@ from benchmarks.footprint import AGENT, PATIENCE, Footprint
 from benchmarks.node import NODE
 from benchmarks.scale import members
 from client import resources
-from controller.externalips import gossip_key
+from controller.features.egress.externalips import gossip_key
 from lab.handle import Lab
 from lab.nodes import netns
 from tests.support.lab import command, running_lab

@@ -11,9 +11,9 @@ from itertools import cycle
 from benchmarks.common import Row
 from client.endpoint import Endpoint, tls_context
 from client.errors import ApiError, ConnectionFailed
+from client.leaderelection.lease import LEASE
 from client.resources import LEASES
 from client.rest import RestClient
-from controller.replicas.lease import LEASE
 from tests.controller.control_plane import watching
 from tests.support.waiting import eventually
 

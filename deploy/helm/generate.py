@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 
 import agent.registry
-import controller.features
+import controller.registry
 from agent.config import AgentConfig
 from aggregator.config import READ_ONCE, AggregatorConfig
 from antctl.multicluster import manifests as multicluster
@@ -68,7 +68,7 @@ def _gates() -> Iterator[Document]:
     """Yield a settings row per feature gate. If any daemon uses a gate, all that declare it receive it."""
     heeded = {
         AGENT: {gate for each in agent.registry.FEATURES for gate in each.gates},
-        CONTROLLER: {gate for each in controller.features.FEATURES if each.built for gate in each.gates},
+        CONTROLLER: {gate for each in controller.registry.FEATURES if each.built for gate in each.gates},
     }
     for name, gate in {**GATES, **REMOVED}.items():
         files = {file for file in FILES if name in heeded[file]}

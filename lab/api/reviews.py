@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from apiserver import errors
-from apiserver.documents.clock import stamp
 from apiserver.documents.schema import DecodeError
 from apiserver.endpoints import FunctionEndpoint, Functions
 from apiserver.request import Context
@@ -15,6 +14,7 @@ from lab.api.access.authorization import who
 from lab.api.access.rbac import Rbac, RequestAttributes, UserInfo
 from lab.api.access.tokens import TokenError
 from lab.api.schema.decode import decode
+from runtime.clock import stamp
 
 _AUTHENTICATION, _AUTHORIZATION = "authentication.k8s.io", "authorization.k8s.io"
 Handler = Callable[[Context, str, Object], Awaitable[Object]]

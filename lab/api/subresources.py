@@ -10,7 +10,6 @@ import datetime
 from aiohttp import web
 
 from apiserver import errors
-from apiserver.documents import clock
 from apiserver.documents.endpoint import DocumentEndpoint, SubHandler
 from apiserver.documents.operation import Operation
 from apiserver.documents.refusals import info_for
@@ -20,6 +19,7 @@ from apiserver.request import Context
 from apiserver.resources import Object, Subresource
 from lab.api.access.tokens import ISSUER, TokenSigner
 from lab.api.controllers.nodes import bind
+from runtime import clock
 
 STREAMS = ("exec", "attach", "log", "portforward", "proxy")
 _MIN_TOKEN_SECONDS = 600

@@ -9,7 +9,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from apis.multicluster import names
-from apiserver.documents.clock import stamp
 from client.endpoint import Endpoint, tls_context
 from client.errors import ApiError, ConnectionFailed
 from client.resources import MEMBER_CLUSTER_ANNOUNCES, SECRETS
@@ -17,6 +16,7 @@ from client.rest import RestClient
 from multicluster.conditions import cluster_status, condition, with_times
 from multicluster.store import API_ERRORS, Document, Store, decode, delete_if_present, reconcile_loop
 from runtime import log
+from runtime.clock import stamp
 
 logger = log.get(__name__)
 

@@ -11,7 +11,6 @@ import asyncio
 from apis.antrea.tiers import tier_name
 from apis.kubernetes.enforcement import ANNOTATION as ENFORCEMENT
 from apis.multicluster import names
-from apiserver.documents.clock import stamp
 from client.errors import ApiError
 from client.events import Subject
 from client.resources import CLUSTER_POLICIES, EVENTS, RESOURCE_IMPORTS, TIERS
@@ -19,6 +18,7 @@ from multicluster.conditions import cluster_status, condition
 from multicluster.member.context import Member
 from multicluster.store import Document, Index, Snapshot, annotations_of, work_queue
 from runtime import log
+from runtime.clock import stamp
 
 logger = log.get(__name__)
 

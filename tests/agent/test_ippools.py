@@ -30,9 +30,9 @@ from client.errors import ConnectionFailed
 from client.ippools import read_pool
 from client.resources import IP_POOLS, PODS, STATEFUL_SETS
 from client.rest import MERGE_PATCH, RestClient
-from controller.antreaipam.caches import Caches
-from controller.antreaipam.reconciler import PoolReconciler
-from controller.informers.watches import Watches
+from controller.core.informers.watches import Watches
+from controller.features.antreaipam.caches import Caches
+from controller.features.antreaipam.reconciler import PoolReconciler
 from runtime import metrics
 from runtime.errors import ConfigurationError
 from tests.controller.control_plane import ControlPlane
@@ -308,7 +308,7 @@ async def test_bridging_mode_names_what_it_needs(tmp_path: Path, change: dict[st
 
 
 async def test_only_the_feature_classes_are_imported_without_the_gate() -> None:
-    program = "import sys, agent.registry, controller.features; print(*sys.modules)"
+    program = "import sys, agent.registry, controller.registry; print(*sys.modules)"
     modules = (await asyncio.to_thread(subprocess.check_output, [sys.executable, "-c", program])).split()
     assert {name.rpartition(b".")[2] for name in modules if b".antreaipam." in name} == {b"feature"}
     assert b"agent.core.ippools" not in modules

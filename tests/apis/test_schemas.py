@@ -10,7 +10,7 @@ import pytest
 
 from apis.meta import builtin_schema
 from apis.schemas import definition_name, definitions
-from controller.api import resources
+from controller.core.api import resources
 
 INFOS = [value for value in vars(resources).values() if isinstance(value, resources.ResourceInfo)]
 

@@ -17,7 +17,7 @@ from apiserver.certificates import ServingTLS
 from apiserver.conversion import Conversion
 from apiserver.issuing import self_signed
 from apiserver.listener import Limits, Listener
-from controller.conversions.versions import egress
+from controller.core.conversions.versions import egress
 from tests.apiserver.cluster import make_cluster
 
 

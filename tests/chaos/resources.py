@@ -9,9 +9,9 @@ from collections import Counter
 from contextlib import suppress
 from pathlib import Path
 
+from client.leaderelection.lease import LEASE
 from client.resources import LEASES
 from client.rest import RestClient
-from controller.replicas.lease import LEASE
 from lab.addressing import CONTROLLER_PORT, controller_addresses
 from lab.handle import Lab
 from lab.supervisor.plan import controller_pod

@@ -16,7 +16,6 @@ from antctl.multicluster import manifests
 from apis.antrea.ippools import Allocations, IPPool
 from apis.multicluster import details
 from apis.multicluster.names import LEADER_NAMESPACE
-from apiserver.documents.clock import stamp
 from client.resources import RESOURCE_IMPORTS
 from controller import config as controller_config
 from lab import apply, bootstrap
@@ -24,6 +23,7 @@ from lab.pods import namespace
 from multicluster.config import MultiClusterConfig
 from multicluster.leader.role import run_leader
 from multicluster.store import decode
+from runtime.clock import stamp
 from tests.lab.api.process import LabApi
 from tests.multicluster.clusters import client_of
 from tests.support.release import CHECKOUT

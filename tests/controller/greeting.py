@@ -10,12 +10,12 @@ from aiohttp import web
 from apiserver.admission import Handler, refused
 from apiserver.request import Context
 from apiserver.server import ApiServer
+from client.leaderelection.leader_tasks import Work
 from client.resources import NODES
-from controller import features
-from controller.feature import Feature
-from controller.informers.tables import Metadata, Table
-from controller.informers.watches import Watches
-from controller.replicas.leader_tasks import Work
+from controller import registry
+from controller.core.feature import Feature
+from controller.core.informers.tables import Metadata, Table
+from controller.core.informers.watches import Watches
 
 
 class Node(msgspec.Struct):
@@ -27,7 +27,7 @@ class Greeting(Feature):
     webhooks = ("/validate/greeting",)
     led = False
 
-    def follow(self, watches: Watches) -> None:
+    def add_watches(self, watches: Watches) -> None:
         self.nodes = watches.add(Table(NODES, "Node", Node, lambda node: node.metadata.name))
 
     def serve(self, server: ApiServer) -> None:
@@ -39,7 +39,7 @@ class Greeting(Feature):
     def admit(self, path: str) -> Handler:
         return lambda request: refused(f"{len(self.nodes.objects)} Nodes have been greeted already")
 
-    def duties(self) -> Mapping[str, Work]:
+    def leader_tasks(self) -> Mapping[str, Work]:
         return {"greeting": self.lead}
 
     async def lead(self) -> None:
@@ -47,7 +47,7 @@ class Greeting(Feature):
 
 
 if __name__ == "__main__":
-    features.FEATURES = (*features.FEATURES, Greeting)
+    registry.FEATURES = (*registry.FEATURES, Greeting)
     from controller.main import main
 
     main()

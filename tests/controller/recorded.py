@@ -28,14 +28,15 @@ from apiserver.listener import Listener
 from apiserver.stores import Stores
 from client.endpoint import Endpoint
 from computation.graph import Graph
-from controller.api.resources import StatsCodec
+from controller.assembly import register_features
 from controller.config import ControllerConfig, Environment, Settings
-from controller.context import Controller
-from controller.features import FEATURES
-from controller.networkpolicy.feature import NetworkPolicy
-from controller.statistics.counters import Statistics
-from controller.statistics.feature import NetworkPolicyStats
-from controller.status.realization import Realization
+from controller.core.api.resources import StatsCodec
+from controller.core.context import Controller
+from controller.core.status.realization import Realization
+from controller.features.networkpolicy.feature import NetworkPolicy
+from controller.features.statistics.counters import Statistics
+from controller.features.statistics.feature import NetworkPolicyStats
+from controller.registry import FEATURES
 from runtime.features import FeatureGates
 from runtime.tasks import Supervisor
 from tests.computation.harness import upsert
@@ -160,7 +161,7 @@ async def controller(
         Environment("kube-system", "antrea-controller-0", "n0"),
         Endpoint("http://127.0.0.1:1"),  # nobody is there: defaults are answered
     )
-    whole.register_features(FEATURES)
+    register_features(whole, FEATURES)
     whole.pump.synced.set()
     server, graph = whole.server, whole.graph
     server.authenticators = [StaticTokens({"secret": User("admin", ("system:masters",))})]

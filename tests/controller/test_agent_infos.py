@@ -2,7 +2,7 @@
 
 import asyncio
 
-from controller.infos.agents import AgentInfos
+from controller.features.infos.agents import AgentInfos
 from tests.support.waiting import eventually
 
 

@@ -8,7 +8,7 @@ from apiserver.auth import Decision, User
 from apiserver.authentication import BearerTokens
 from apiserver.authorization import ReviewedAccess
 from apiserver.server import parse_path
-from controller.nodeidentity.reviews import AgentReviews
+from controller.core.agents.reviews import AgentReviews
 
 
 @pytest.mark.parametrize(("name", "expected"), [("agent", 1), ("other", 3)])

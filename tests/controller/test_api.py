@@ -15,8 +15,8 @@ import pytest
 import pytest_asyncio
 
 from apis.envelope import unwrap, wrap
-from controller.api import resources
-from controller.api.resources import StatsCodec, go_duration
+from controller.core.api import resources
+from controller.core.api.resources import StatsCodec, go_duration
 from runtime import log
 from tests.controller import recorded
 from tests.controller.recorded import Recorded

@@ -10,7 +10,7 @@ import pytest
 
 from apis.antrea.sourcenat import ANNOTATION
 from computation.reachability.ends import Address, End
-from controller.reachability import arrival, source_ips
+from controller.features.reachability import arrival, source_ips
 
 NEAR, FAR = "192.0.2.200", "198.51.100.7"
 NODE, OWN, EGRESS = "192.0.2.1 of Node n", "its own address", "192.0.2.9 of Egress 0"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from controller import config
-from controller.features import FEATURES
+from controller.registry import FEATURES
 from runtime import tls
 from runtime.errors import ConfigurationError
 from tests.support.patience import stretched

@@ -17,10 +17,10 @@ pytest.importorskip("botocore")
 from client import kubeconfig
 from client.resources import CONFIG_MAPS, EGRESSES, NODES
 from client.rest import RestClient
-from controller.egress.aws import addresses, reconciler, records
-from controller.egress.aws.ec2 import EC2, EC2Error
-from controller.egress.aws.nodes import MAX_EGRESS_IPS
-from controller.egress.config import EgressAWS
+from controller.config.egress import EgressAWS
+from controller.features.egress.aws import addresses, reconciler, records
+from controller.features.egress.aws.ec2 import EC2, EC2Error
+from controller.features.egress.aws.nodes import MAX_EGRESS_IPS
 from lab import apply
 from runtime.config import ConfigurationError
 from runtime.features import FeatureGates
@@ -237,6 +237,7 @@ async def test_settings_are_validated():
 
 async def test_it_is_not_imported_while_disabled():
     script = (
-        "import sys, controller.features; assert not {'botocore', 'controller.egress.aws'} & {*sys.modules}"
+        "import sys, controller.registry; "
+        "assert not {'botocore', 'controller.features.egress.aws'} & {*sys.modules}"
     )
     await asyncio.to_thread(subprocess.run, [sys.executable, "-c", script], check=True)

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from controller.config import effective
-from controller.feature import Feature
-from controller.features import FEATURES
+from controller.core.feature import Feature
+from controller.registry import FEATURES
 from tests.controller.admission.replay import review, settings
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
@@ -55,8 +55,8 @@ def test_any_gate_is_enough_unless_all_are_needed(every: bool, on: dict[str, boo
         gates = ("AntreaIPAM", "Multicluster")
         all_gates = every
 
-    assert Both.wanted(settings(on)) is wanted
-    assert Feature.wanted(settings(on))  # for no gate: always
+    assert Both.is_enabled(settings(on)) is wanted
+    assert Feature.is_enabled(settings(on))  # for no gate: always
 
 
 def test_which_gates_have_an_effect_follows_from_the_features() -> None:

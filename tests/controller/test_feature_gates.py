@@ -14,7 +14,7 @@ from aiohttp import web
 from antctl.commands.featuregates import render
 from client.endpoint import Endpoint
 from client.rest import RestClient
-from controller.api.paths import FeatureGatesPath
+from controller.features.infos.paths import FeatureGatesPath
 from lab import gates as lab_gates
 from lab.directory import LabFacts
 from runtime.features import FeatureGates

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from apiserver.errors import StatusError
-from controller.replicas.replication import ReportReplicator
-from controller.statistics.multicast import LIFETIME, MulticastGroups
+from controller.core.replicas.replication import ReportReplicator
+from controller.features.statistics.multicast import LIFETIME, MulticastGroups
 
 A, B = ({"namespace": "default", "name": name} for name in "ab")
 

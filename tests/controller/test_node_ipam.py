@@ -16,8 +16,8 @@ import pytest_asyncio
 from client.errors import ApiError, ConnectionFailed
 from client.resources import GROUP_EVENTS, NODES
 from client.rest import RestClient
-from controller.nodeipam.allocator import CIDRAllocator
-from controller.nodeipam.config import NodeIPAM
+from controller.config.nodeipam import NodeIPAM
+from controller.features.nodeipam.allocator import CIDRAllocator
 from runtime.config import ConfigurationError
 from runtime.metrics import REGISTRY
 from tests.controller.control_plane import ControlPlane

@@ -12,9 +12,9 @@ import pytest
 import pytest_asyncio
 import yaml
 
+from apiserver.dynamiccertificates.rotation import split
 from client.resources import API_SERVICES, CONFIG_MAPS, CP_NETWORK_POLICIES, NAMESPACES
-from controller.certificates.rotation import split
-from controller.installation import apiservice
+from controller.features.installation import apiservice
 from tests.controller.control_plane import ControlPlane, running
 from tests.controller.objects import namespace
 from tests.deploy import monitoring

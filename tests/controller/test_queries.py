@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from apis.controlplane.v1beta2 import API_VERSION
-from controller.api import queries
+from controller.features.networkpolicy import queries
 from tests.computation.harness import upsert
 from tests.computation.manifests import pod, policy
 from tests.controller import recorded

@@ -20,7 +20,7 @@ import pytest_asyncio
 import yaml
 
 from apis.envelope import ProtobufWatchDecoder
-from controller.api.resources import REACHABILITY
+from controller.core.api.resources import REACHABILITY
 from tests.controller.recorded import DISCOVERY, REQUESTS, WATCHES, Case, Recorded, controller, decoded
 
 _EXPIRED = "a version of no known past is Expired; upstream never looks at it"

@@ -8,8 +8,8 @@ from unittest.mock import patch
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from controller.statistics import counters
-from controller.statistics.counters import BEGINNINGS, PolicyStatistics
+from controller.features.statistics import counters
+from controller.features.statistics.counters import BEGINNINGS, PolicyStatistics
 
 report = st.tuples(
     st.sampled_from(("n", "n-1", "n0", "n/vm-1", "n/vm-2")),

@@ -8,7 +8,7 @@ import pytest
 
 from client.errors import ApiError
 from client.resources import CLUSTER_POLICIES
-from controller.status.writer import Statuses, Target
+from controller.core.status.writer import Statuses, Target
 
 TARGET = Target(CLUSTER_POLICIES, "", "p")
 

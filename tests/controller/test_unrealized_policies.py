@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from apis.controlplane.records import PolicyRecord
 from apis.record import Change
-from controller.status.metrics import UNREALIZED, UnrealizedPolicies
-from controller.status.realization import Realization
+from controller.core.status.realization import Realization
+from controller.features.networkpolicy.metrics import UNREALIZED, UnrealizedPolicies
 
 
 async def test_a_policy_counts_while_it_stays_unrealized() -> None:

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import pytest
 
-from controller.whatif.scheduler import CAPACITY, WORKERS, Scheduler
+from controller.features.whatif.scheduler import CAPACITY, WORKERS, Scheduler
 from runtime.quota import QuotaExceeded
 
 

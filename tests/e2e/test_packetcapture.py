@@ -44,9 +44,9 @@ from client.resources import (
     SERVICE_ACCOUNTS,
 )
 from client.rest import RestClient
-from controller.informers.tables import Table
-from controller.packetcapture.agents import AgentEndpoints
-from controller.packetcapture.local import delete_expired
+from controller.core.informers.tables import Table
+from controller.features.packetcapture.agents import AgentEndpoints
+from controller.features.packetcapture.local import delete_expired
 from lab import pods
 from lab.handle import Lab
 from lab.inventory import LabPod

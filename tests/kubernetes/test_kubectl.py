@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from controller.api.resources import NOT_COUNTED
+from controller.core.api.resources import NOT_COUNTED
 from tests.controller.control_plane import ControlPlane
 from tests.kubernetes import binaries, inputs
 from tests.kubernetes.cluster import Cluster

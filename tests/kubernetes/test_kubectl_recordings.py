@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from controller.api.resources import NOT_COUNTED
+from controller.core.api.resources import NOT_COUNTED
 from tests.kubernetes import inputs
 from tests.kubernetes.cluster import Cluster
 

@@ -37,7 +37,7 @@ from client.resources import (
     TRACEFLOWS,
     VALIDATING_WEBHOOKS,
 )
-from controller.nodeidentity.feature import BINDINGS, POLICY
+from controller.features.nodeidentity.feature import BINDINGS, POLICY
 from lab import apply
 from lab.bootstrap import IPSEC_ACCESS
 from tests.controller.admission import end_to_end

@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from apiserver.dynamiccertificates.rotation import contains, split
 from apiserver.issuing import create_authority, issue
 from client.controller import ControllerLocator
 from client.endpoint import Endpoint, bearer, tls_context
@@ -30,7 +31,6 @@ from client.resources import (
 )
 from client.rest import RestClient
 from client.watch import watch
-from controller.certificates.rotation import contains, split
 from tests.controller.control_plane import ControlPlane, running
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.published import LABELS, webhook

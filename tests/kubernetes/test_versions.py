@@ -16,7 +16,7 @@ import pytest_asyncio
 import yaml
 
 from apiserver.conversion import HUGE
-from controller.conversions.external_ip_pools import WRITTEN_AS_V1ALPHA2
+from controller.features.egress.externalips.conversion import WRITTEN_AS_V1ALPHA2
 from openapi.definitions import DEFINITIONS
 from tests.controller.admission import end_to_end
 from tests.controller.admission.phases import *  # noqa: F403  # fixtures

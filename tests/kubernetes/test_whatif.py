@@ -18,8 +18,8 @@ from client import kubeconfig
 from client.errors import ApiError
 from client.resources import LOCAL_CHANGE_REVIEWS, SERVICE_ACCOUNTS
 from client.rest import RestClient
-from controller.whatif import reviews
-from controller.whatif.scheduler import Scheduler
+from controller.features.whatif import reviews
+from controller.features.whatif.scheduler import Scheduler
 from lab.apply import apply_all
 from runtime.manifestfiles import Document, parse
 from tests.controller.control_plane import ControlPlane, running

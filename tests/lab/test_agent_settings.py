@@ -8,7 +8,7 @@ import pytest
 
 from agent import config, registry
 from controller import config as controller_config
-from controller.features import FEATURES
+from controller.registry import FEATURES
 from lab import agentsettings, gates
 from lab.directory import LabDirectory, LabFacts
 from lab.errors import LabError

@@ -18,7 +18,6 @@ from typing import Any
 from antctl.multicluster import manifests
 from apis.multicluster import details, names
 from apis.multicluster.names import LEADER_NAMESPACE, MEMBER_NAMESPACE
-from apiserver.documents.clock import stamp
 from client import resources as r
 from client.endpoint import Endpoint, bearer
 from client.errors import ApiError
@@ -29,6 +28,7 @@ from multicluster.config import MultiClusterConfig
 from multicluster.leader.role import run_leader
 from multicluster.member.role import run_member
 from multicluster.store import Document, decode, delete_if_present
+from runtime.clock import stamp
 from tests.lab.api.process import ROOT, LabApi
 from tests.support import periods
 from tests.support.waiting import eventually

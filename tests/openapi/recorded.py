@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from controller.admission.unbuilt import remark
-from controller.externalnodes.feature import SWITCHED_OFF
+from controller.core.admission.unbuilt import remark
+from controller.features.externalnodes.feature import SWITCHED_OFF
 from tests.support.patience import stretched
 
 DATA = Path(__file__).parents[1] / "data" / "crd"

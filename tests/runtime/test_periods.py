@@ -12,8 +12,8 @@ from agent.features.multicluster import probes
 from antctl.errors import CommandError
 from antctl.install.settings import Settings
 from antctl.multicluster import settings as multicluster_settings
+from client.leaderelection import election
 from controller import config as controller_config
-from controller.replicas import election
 from multicluster import config as multicluster_config
 from runtime.errors import ConfigurationError
 from runtime.periods import GATEWAY, GOSSIP, HEARTBEAT, LEASE, PERIODS

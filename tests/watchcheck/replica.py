@@ -53,7 +53,8 @@ FAULTS = {
 }
 
 if __name__ == "__main__":
-    from controller import commands, context
+    from controller import commands
+    from controller.core import context
 
     context.Stores = {"correct": CorrectStores, **FAULTS}[sys.argv.pop(1)]
     commands.controller()

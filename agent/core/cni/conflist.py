@@ -14,8 +14,8 @@ import stat
 from collections.abc import Callable
 from pathlib import Path
 
-from agent.host.files import replace_file
 from runtime import log
+from runtime.files import replace_file
 
 logger = log.get(__name__)
 

@@ -9,8 +9,8 @@ from typing import Literal
 import msgspec
 
 from agent.datapath.pipeline import conntrack
-from agent.host.files import replace_file
 from runtime import log
+from runtime.files import replace_file
 
 logger = log.get(__name__)
 

@@ -9,7 +9,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
-from agent.host.files import replace_file
+from runtime.files import replace_file
 
 EGRESS_PREFIX = "egress_"  # of a protocol's name, followed by the Egress IP in hexadecimal
 TIMEOUT = 10.0

@@ -20,12 +20,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from agent.host.files import replace_file
 from agent.host.nft import NftError, Table
 from agent.net.model import IPAddress, IPNetwork
 from agent.net.tunnels import Tunnels
 from agent.net.wellknown import FLOWTABLE, TUNNEL_PORTS
 from runtime.errors import ConfigurationError
+from runtime.files import replace_file
 
 if TYPE_CHECKING:
     from agent.core.nodes.objects import NodeFacts

@@ -15,13 +15,13 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
-from agent.host.files import replace_file
 from agent.net.model import IPAddress, IPNetwork
 from client.errors import ApiError, ConnectionFailed
 from client.resources import CONFIG_MAPS, PODS
 from client.rest import RestClient
 from runtime import log, userfiles
 from runtime.errors import ConfigurationError
+from runtime.files import replace_file
 from runtime.timeouts import wait_for
 
 logger = log.get(__name__)

@@ -7,8 +7,8 @@ from pathlib import Path
 import msgspec
 
 from agent.features.multicluster.model import Topology
-from agent.host.files import replace_file
 from runtime import log
+from runtime.files import replace_file
 
 logger = log.get(__name__)
 

@@ -13,12 +13,12 @@ from collections.abc import Sequence
 import aiohttp
 import msgspec
 
-from apiserver.documents import clock
 from apiserver.documents.kind import Kind
 from apiserver.documents.registry import Registry
 from apiserver.resources import Object
 from lab.api.aggregation.backends import BackendError, Backends, format_call_error
 from lab.api.reactor import Reactor
+from runtime import clock
 from runtime.tasks import OnCrash, Supervisor
 from runtime.timeouts import wait_for
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import datetime
 
-from apiserver.documents import clock
 from apiserver.documents.kind import Kind
 from apiserver.documents.registry import Registry
 from apiserver.errors import StatusError
 from apiserver.resources import Object
 from lab.api.reactor import Reactor
+from runtime import clock
 
 EVENT_LIFE = datetime.timedelta(hours=1)
 NODE_QUARANTINE = 5.0  # seconds in which a Node can re-register and keep its Pods

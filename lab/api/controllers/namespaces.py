@@ -8,13 +8,13 @@ from __future__ import annotations
 import copy
 from typing import Any
 
-from apiserver.documents import clock
 from apiserver.documents.kind import Kind
 from apiserver.documents.registry import Registry
 from apiserver.errors import StatusError
 from apiserver.resources import Object
 from lab.api.kinds.namespaces import FINALIZER
 from lab.api.reactor import Reactor
+from runtime import clock
 
 ROOT_CA = "kube-root-ca.crt"
 

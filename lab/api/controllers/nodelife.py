@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 
-from apiserver.documents import clock
 from apiserver.documents.kind import Kind
 from apiserver.documents.registry import Registry
 from apiserver.resources import Object
 from lab.api.reactor import Reactor
+from runtime import clock
 from runtime.loopclock import loop_time
 
 GRACE = 40.0  # seconds without a heartbeat; the former default of node-monitor-grace-period

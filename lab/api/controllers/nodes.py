@@ -9,7 +9,6 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterator, Sequence
 
-from apiserver.documents import clock
 from apiserver.documents.kind import Kind
 from apiserver.documents.refusals import info_for
 from apiserver.documents.registry import Registry
@@ -18,6 +17,7 @@ from apiserver.resources import Object
 from lab.api.access.rbac import selects
 from lab.api.controllers.recorder import Recorder
 from lab.api.reactor import Reactor
+from runtime import clock
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 NODE_BITS = {4: 24, 6: 64}  # kube-controller-manager's default mask sizes

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import random
 
-from apiserver.documents import clock
 from apiserver.documents.kind import Kind
 from apiserver.documents.registry import Registry
 from apiserver.errors import StatusError
 from apiserver.resources import Object
+from runtime import clock
 
 _REMEMBERED = 1024
 _Story = tuple[str, str, str, str]  # uid of the object, type, reason, message

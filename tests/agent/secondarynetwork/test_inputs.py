@@ -139,10 +139,10 @@ def test_static_bridges_load_as_dictionaries(enabled: bool, bridge: dict[str, An
 
 
 def test_disabled_features_import_only_their_declarations() -> None:
-    script = "import sys, agent.registry, controller.features; print(*sys.modules)"
+    script = "import sys, agent.registry, controller.registry; print(*sys.modules)"
     modules = subprocess.check_output([sys.executable, "-c", script], text=True).split()
-    packages = ("agent.features.secondarynetwork.", "controller.nodeipam.")
-    assert {name.rpartition(".")[2] for name in modules if name.startswith(packages)} == {"feature", "config"}
+    packages = ("agent.features.secondarynetwork.", "controller.features.nodeipam.")
+    assert {name.rpartition(".")[2] for name in modules if name.startswith(packages)} == {"feature"}
 
 
 async def test_a_failed_write_leaves_no_file_after_deletion(tmp_path: Path) -> None:

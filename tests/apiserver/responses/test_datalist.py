@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 
 from apiserver.endpoints import FunctionEndpoint, Functions
 from apiserver.responses import indenting, render
-from controller.api import stats
-from controller.api.resources import NETWORK_POLICY_STATS as INFO
-from controller.statistics.counters import Statistics
+from controller.core.api.resources import NETWORK_POLICY_STATS as INFO
+from controller.features.statistics import stats
+from controller.features.statistics.counters import Statistics
 from runtime import pace
 from tests.apiserver.conftest import bare_server
 

@@ -15,7 +15,7 @@ from apis.record import Change, Media
 from apiserver.endpoints import StoreEndpoint
 from apiserver.responses import render
 from apiserver.server import ApiServer
-from controller.api.resources import ADDRESS_GROUPS, APPLIED_TO_GROUPS
+from controller.core.api.resources import ADDRESS_GROUPS, APPLIED_TO_GROUPS
 from runtime import pace
 from tests.apiserver.conftest import Serve, bare_server
 from tests.apiserver.responses.test_incremental import STORE, members, record

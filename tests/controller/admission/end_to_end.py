@@ -26,7 +26,7 @@ from client.resources import (
     TIERS,
     VALIDATING_WEBHOOKS,
 )
-from controller.admission.unbuilt import remark
+from controller.core.admission.unbuilt import remark
 from lab import apply
 from tests.controller.admission.replay import Case, recording
 from tests.controller.control_plane import PROJECT, ControlPlane

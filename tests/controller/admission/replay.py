@@ -24,12 +24,13 @@ from apis.antrea.tiers import BUILT_IN
 from apiserver.listener import Listener
 from client.endpoint import Endpoint
 from client.rest import RestClient
-from controller.admission.unbuilt import remark
+from controller.assembly import register_features
 from controller.config import ControllerConfig, Environment, Settings
-from controller.context import Controller
-from controller.features import FEATURES
-from controller.informers.tables import Table
-from controller.informers.watches import Watches
+from controller.core.admission.unbuilt import remark
+from controller.core.context import Controller
+from controller.core.informers.tables import Table
+from controller.core.informers.watches import Watches
+from controller.registry import FEATURES
 from runtime.features import FeatureGates
 from runtime.tasks import Supervisor
 
@@ -127,7 +128,7 @@ async def webhooks(
     supervisor = Supervisor()
     endpoint = client.endpoint if client is not None else Endpoint("http://127.0.0.1:1")
     controller = Controller(supervisor, settings(gates), Environment("kube-system", "", ""), endpoint)
-    controller.register_features(FEATURES)
+    register_features(controller, FEATURES)
     controller.server.holding.known = lambda address: True  # reviews are kube-apiserver's here
     if existing is not None:
         await fill_all(controller.watches, existing)

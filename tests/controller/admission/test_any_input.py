@@ -20,12 +20,12 @@ from apiserver.admission import (
 )
 from apiserver.auth import ANONYMOUS
 from client.resources import CLUSTER_GROUPS, CLUSTER_POLICIES, POLICIES
-from controller.antreapolicy.admission.groups import ClusterGroup, GroupRules, Groups
-from controller.antreapolicy.admission.policies import naming
-from controller.antreapolicy.admission.policies.rules import PolicyRules
-from controller.antreapolicy.admission.references import TierReferences
-from controller.antreapolicy.admission.tiers import TierRules, Tiers
-from controller.networkpolicy import admission as namespaces
+from controller.features.antreapolicy.admission.groups import ClusterGroup, GroupRules, Groups
+from controller.features.antreapolicy.admission.policies import naming
+from controller.features.antreapolicy.admission.policies.rules import PolicyRules
+from controller.features.antreapolicy.admission.references import TierReferences
+from controller.features.antreapolicy.admission.tiers import TierRules, Tiers
+from controller.features.networkpolicy import admission as namespaces
 from tests.controller.admission.replay import ACCOUNT, recording
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from client.resources import TIERS
 from client.rest import RestClient
-from controller.antreapolicy.built_in_tiers import BuiltInTiers
+from controller.features.antreapolicy.built_in_tiers import BuiltInTiers
 from lab import apply
 from runtime.backoff import Backoff
 from tests.controller.control_plane import PROJECT, ControlPlane

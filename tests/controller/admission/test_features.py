@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from client.endpoint import Endpoint
 from client.rest import RestClient
-from controller.admission import secret_access
+from controller.core.admission import secret_access
 from runtime.loopclock import loop_time
 from tests.controller.admission.replay import Case, Webhooks, recording, webhooks
 from tests.controller.control_plane import ControlPlane

@@ -8,9 +8,15 @@ import msgspec
 import pytest
 
 from client.resources import CLUSTER_GROUPS, CLUSTER_POLICIES, GROUPS, POLICIES
-from controller.antreapolicy.admission.groups import ClusterGroup, Group, GroupRules, Groups, GroupSpec
-from controller.antreapolicy.admission.references import TierReferences
-from controller.antreapolicy.admission.tiers import Tier, TierRules, Tiers
+from controller.features.antreapolicy.admission.groups import (
+    ClusterGroup,
+    Group,
+    GroupRules,
+    Groups,
+    GroupSpec,
+)
+from controller.features.antreapolicy.admission.references import TierReferences
+from controller.features.antreapolicy.admission.tiers import Tier, TierRules, Tiers
 from tests.controller.admission.replay import ACCOUNT, fill
 
 

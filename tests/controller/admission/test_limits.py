@@ -11,8 +11,8 @@ from apis.antrea.groups import Group
 from apis.antrea.policies import AntreaPolicy
 from apiserver.admission import ALLOWED, AdmissionRequest, GroupVersionKind, GroupVersionResource, Verdict
 from apiserver.auth import User
-from controller.limits import NamespaceLimits
-from controller.networkpolicy.limits import PolicyLimits
+from controller.config.limits import NamespaceLimits
+from controller.core.admission.limits import PolicyLimits
 
 BLOCK = {"cidr": "10.0.0.0/8"}
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import yaml
 
-from controller.admission.webhooks import unauthenticated_paths
-from controller.features import FEATURES
+from controller.core.admission.webhooks import unauthenticated_paths
+from controller.registry import FEATURES
 from runtime.features import GATES
 from tests.controller.admission.replay import webhooks
 from tests.controller.control_plane import PROJECT

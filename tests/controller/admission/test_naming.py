@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from apis.gojson import marshal
-from controller.antreapolicy.admission.policies import naming
-from controller.antreapolicy.admission.policies.objects import ClusterNetworkPolicySpec, Rule
+from controller.features.antreapolicy.admission.policies import naming
+from controller.features.antreapolicy.admission.policies.objects import ClusterNetworkPolicySpec, Rule
 from tests.controller.admission.replay import recording, webhooks
 
 FOO = {"podSelector": {"matchLabels": {"foo2": "bar2"}}}

@@ -10,10 +10,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from apis.ippools import parse
-from controller.admission.pools import IPRange, Refused, SubnetInfo, checked_ranges
-from controller.egress.admission import EgressSpec, spec_refusal
-from controller.externalips.admission import ExternalIPPool, overlap_error, warnings
-from controller.externalips.known_pools import ExternalIPPools
+from controller.core.admission.pools import IPRange, Refused, SubnetInfo, checked_ranges
+from controller.features.egress.admission import EgressSpec, spec_refusal
+from controller.features.egress.externalips.admission import ExternalIPPool, overlap_error, warnings
+from controller.features.egress.externalips.known_pools import ExternalIPPools
 from tests.controller.admission.replay import fill
 
 

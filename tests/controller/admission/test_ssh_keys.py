@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.serialization import (
 from hypothesis import given
 from hypothesis import strategies as st
 
-from controller.supportbundles.ssh_keys import KeyRefused, check
+from controller.features.supportbundles.ssh_keys import KeyRefused, check
 
 PRIVATE: dict[
     str, Callable[[], ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey]

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from apiserver.admission import Admission
-from controller.admission.switched_off import switched_off as refusal
-from controller.admission.webhooks import unauthenticated_paths
-from controller.feature import Feature
-from controller.features import FEATURES
+from controller.core.admission.switched_off import switched_off as refusal
+from controller.core.admission.webhooks import unauthenticated_paths
+from controller.core.feature import Feature
+from controller.registry import FEATURES
 from tests.controller.admission.replay import Webhooks, webhooks
 
 OPEN_PATHS = unauthenticated_paths(FEATURES)

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from controller.storedonly.feature import StoredOnly
+from controller.features.storedonly.feature import StoredOnly
 from tests.controller.admission.replay import review, webhooks
 
 SELECTOR = {"podSelector": {"matchLabels": {"app": "web"}}}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from controller.nodeconfig.vlans import vlan_error
+from controller.features.nodeconfig.vlans import vlan_error
 
 
 @pytest.mark.parametrize("text", ["0", "7", " 7 ", "4094", "0-4094", "7-7", "\t1-2\n", "0007"])

@@ -16,12 +16,12 @@ import pytest
 import pytest_asyncio
 
 from apiserver.certificates import KeyPair
+from apiserver.dynamiccertificates import serving as module
+from apiserver.dynamiccertificates.files import ProvidedFiles
+from apiserver.dynamiccertificates.rotation import Identity, RotationState, contains, joined, split
+from apiserver.dynamiccertificates.serving import Certificates, usable
 from apiserver.issuing import create_authority, issue, self_signed
 from client.errors import ApiError, ConnectionFailed
-from controller.certificates import serving as module
-from controller.certificates.files import ProvidedFiles
-from controller.certificates.rotation import Identity, RotationState, contains, joined, split
-from controller.certificates.serving import Certificates, usable
 from tests.support.virtualtime import sleep_until
 from tests.support.waiting import eventually
 

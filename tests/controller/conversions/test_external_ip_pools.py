@@ -12,13 +12,13 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from apis.ippools import PoolRange, parse
-from controller.conversions.external_ip_pools import (
+from controller.core.conversions.versions import NEW, OLD
+from controller.features.egress.externalips.conversion import (
     LONGEST,
     WRITTEN_AS_V1ALPHA2,
     WRITTEN_AS_V1BETA1,
     external_ip_pool,
 )
-from controller.conversions.versions import NEW, OLD
 
 Pool = dict[str, Any]
 

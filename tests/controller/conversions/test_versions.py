@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from apiserver.webhooks.conversionreview import ConversionError, Converter
-from controller.conversions.external_ip_pools import external_ip_pool
-from controller.conversions.ip_pools import ip_pool
-from controller.conversions.versions import NEW, OLD, egress
+from controller.core.conversions.versions import NEW, OLD, egress
+from controller.features.antreaipam.conversion import ip_pool
+from controller.features.egress.externalips.conversion import external_ip_pool
 
 EGRESS = {
     "apiVersion": OLD,

@@ -9,8 +9,8 @@ from typing import Any
 
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, GROUP_EVENTS, SERVICES
 from client.rest import RestClient
-from controller.externalips.assignment import Assignment, Tables
-from controller.informers.watches import Watches
+from controller.core.informers.watches import Watches
+from controller.features.egress.externalips.assignment import Assignment, Tables
 from runtime.features import FeatureGates
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually

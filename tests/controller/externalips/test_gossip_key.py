@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from client.resources import SECRETS
-from controller.externalips.gossip_key import SECRET, GossipKey, gossip_key_error
+from controller.features.egress.externalips.gossip_key import SECRET, GossipKey, gossip_key_error
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
 

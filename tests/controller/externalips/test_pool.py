@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from apis.addresses import IPAddress
 from apis.ippools import PoolRange, parse
-from controller.externalips.pool import AddressPool, PoolError
+from controller.features.egress.externalips.pool import AddressPool, PoolError
 
 
 def written(text: str) -> PoolRange:

@@ -13,9 +13,9 @@ from client.errors import ConnectionFailed
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, SERVICES, Resource
 from client.rest import Response, RestClient
 from client.watch import WatchFrame
-from controller.externalips.assignment import Assignment, Tables, egress_table
-from controller.externalips.cache_sync import caught_up
-from controller.informers.watches import Watches
+from controller.core.informers.watches import Watches
+from controller.features.egress.externalips.assignment import Assignment, Tables, egress_table
+from controller.features.egress.externalips.cache_sync import caught_up
 from runtime.features import FeatureGates
 from tests.controller.externalips.cluster import Cluster, assigning
 from tests.support.patience import stretched

@@ -20,12 +20,12 @@ from client.protobuf_listing import MessageSplitter
 from client.resources import CLUSTER_POLICIES, NAMESPACES, NETWORK_POLICIES, NODES, PODS, Resource
 from client.rest import RestClient
 from computation.graph import Graph
-from controller.antreapolicy.admission.references import TierReferences
-from controller.informers import sources
-from controller.informers.batch_processor import BatchProcessor
-from controller.informers.inputs import Key, Queue
-from controller.informers.markers import Markers
-from controller.informers.watches import Watches, name_of
+from controller.core.informers import sources
+from controller.core.informers.batch_processor import BatchProcessor
+from controller.core.informers.inputs import Key, Queue
+from controller.core.informers.markers import Markers
+from controller.core.informers.watches import Watches, name_of
+from controller.features.antreapolicy.admission.references import TierReferences
 from runtime.backoff import Backoff
 from tests.client.kubernetes_api import serving
 from tests.controller.informers.cluster import Cluster
@@ -42,7 +42,7 @@ def small_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     """A few objects meet all the pauses that a large cluster does."""
     monkeypatch.setattr(Backoff, "next", lambda _: 0.002)
     monkeypatch.setattr("runtime.pace.SLICE_SECONDS", 0.0)
-    monkeypatch.setattr("controller.informers.watches.Queue", functools.partial(Queue, 2))
+    monkeypatch.setattr("controller.core.informers.watches.Queue", functools.partial(Queue, 2))
     monkeypatch.setattr("client.reflector.ListSplitter", functools.partial(ListSplitter, 1))
     monkeypatch.setattr("client.reflector.MessageSplitter", functools.partial(MessageSplitter, 1))
 

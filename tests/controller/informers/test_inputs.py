@@ -23,13 +23,13 @@ from apis.record import Change
 from apiserver.stores import Stores
 from client.resources import NETWORK_POLICIES
 from computation.graph import Graph
-from controller.informers import sources
-from controller.informers.batch_processor import BatchProcessor
-from controller.informers.inputs import Input, Keys, Operation, Queue
-from controller.informers.markers import Markers
-from controller.informers.watches import Watches
-from controller.statistics.counters import PolicyStatistics, Statistics
-from controller.status.realization import Realization
+from controller.core.informers import sources
+from controller.core.informers.batch_processor import BatchProcessor
+from controller.core.informers.inputs import Input, Keys, Operation, Queue
+from controller.core.informers.markers import Markers
+from controller.core.informers.watches import Watches
+from controller.core.status.realization import Realization
+from controller.features.statistics.counters import PolicyStatistics, Statistics
 from runtime.pace import Pace
 from tests.apis.goprotobuf import listed, message
 from tests.client.kubernetes_api import nested
@@ -360,7 +360,9 @@ async def test_a_question_sees_no_part_of_a_batch(
     await controller.list(**shop())
     await asyncio.wait_for(controller.pump.synced.wait(), 60)
     monkeypatch.setattr("runtime.pace.SLICE_SECONDS", 0.0)  # a pause after each object
-    monkeypatch.setattr("controller.informers.inputs.Pace", lambda: Pace(3600))  # they are queued at once
+    monkeypatch.setattr(
+        "controller.core.informers.inputs.Pace", lambda: Pace(3600)
+    )  # they are queued at once
     new = [f"new-{number}" for number in range(20)]
 
     def known() -> Generator[None, None, int]:

@@ -13,8 +13,8 @@ from apiserver.errors import StatusError
 from client.reflector import Reflector
 from client.resources import Resource
 from client.rest import RestClient
-from controller.informers.tables import Metadata, Table
-from controller.informers.watches import Watches
+from controller.core.informers.tables import Metadata, Table
+from controller.core.informers.watches import Watches
 from tests.client.kubernetes_api import ScriptedApi, serving
 from tests.support.waiting import eventually
 

@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from agent.features.encryption.ipsec.credentials import PEM, Credentials, signing_request
 from apiserver.issuing import create_authority
-from controller.ipsec.authority import Authority
-from controller.ipsec.requests import Refused, read
+from controller.features.ipsec.authority import Authority
+from controller.features.ipsec.requests import Refused, read
 
 
 def spec(pem: bytes) -> dict[str, Any]:

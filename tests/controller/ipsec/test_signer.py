@@ -24,8 +24,8 @@ from client import kubeconfig
 from client.endpoint import bearer
 from client.resources import SECRETS, SERVICE_ACCOUNTS, SIGNING_REQUESTS
 from client.rest import RestClient
-from controller.ipsec.config import IPsecCSRSigner
-from controller.ipsec.signer import Signer
+from controller.config.ipsec import IPsecCSRSigner
+from controller.features.ipsec.signer import Signer
 from lab import apply, pods
 from lab.bootstrap import IPSEC_ACCESS, MANIFESTS
 from tests.controller.control_plane import ControlPlane
@@ -171,11 +171,11 @@ async def test_a_certificate_of_a_signer_whose_clock_was_ahead_is_given_up(
     clients: Clients, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("agent.features.encryption.ipsec.certificates.EARLY", 0.0)
-    monkeypatch.setattr("controller.ipsec.authority.BACKDATED", timedelta(days=-1))
+    monkeypatch.setattr("controller.features.ipsec.authority.BACKDATED", timedelta(days=-1))
     node = agent(clients.agent, tmp_path)
     async with working(clients, node):
         await says(node, "its clock is before that")
-        monkeypatch.setattr("controller.ipsec.authority.BACKDATED", timedelta(minutes=5))
+        monkeypatch.setattr("controller.features.ipsec.authority.BACKDATED", timedelta(minutes=5))
         await eventually(lambda: node.current and not node.problem, "another certificate")
 
 

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from controller.replicas.election import LONGEST, RENEWALS, SECONDS, SPREAD, Claim, Election
+from client.leaderelection.election import LONGEST, RENEWALS, SECONDS, SPREAD, Claim, Election
 
 OTHER = "other-pod_1"
 

@@ -16,11 +16,11 @@ from apiserver.listener import Listener
 from apiserver.server import ApiServer
 from client.endpoint import Endpoint
 from client.rest import RestClient
-from controller.replicas import replication as exchange_module
-from controller.replicas.peers import Peers
-from controller.replicas.replication import PATH, ReplicatedEntry, ReportReplicator
-from controller.statistics.counters import Statistics
-from controller.status.realization import REALIZED, Realization
+from controller.core.replicas import replication as exchange_module
+from controller.core.replicas.peers import Peers
+from controller.core.replicas.replication import PATH, ReplicatedEntry, ReportReplicator
+from controller.core.status.realization import REALIZED, Realization
+from controller.features.statistics.counters import Statistics
 from tests.support.waiting import eventually
 
 NODES = ("n1", "n2", "n3")

@@ -6,7 +6,7 @@ from itertools import permutations
 
 import pytest
 
-from controller.statistics import latency
+from controller.features.statistics import latency
 from tests.controller.replicas.test_exchange import Replica
 
 NODE = ("", "n1")

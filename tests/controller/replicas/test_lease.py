@@ -12,11 +12,11 @@ import pytest
 
 from client import kubeconfig
 from client.errors import ConnectionFailed
+from client.leaderelection.election import SECONDS
+from client.leaderelection.leader_tasks import LeadersClient, LeaderTasks
+from client.leaderelection.lease import LEASE, Leadership
 from client.resources import CONFIG_MAPS, LEASES
 from client.rest import RestClient
-from controller.replicas.election import SECONDS
-from controller.replicas.leader_tasks import LeadersClient, LeaderTasks
-from controller.replicas.lease import LEASE, Leadership
 from tests.controller.control_plane import ControlPlane
 from tests.support import periods
 from tests.support.waiting import API_ERRORS, eventually

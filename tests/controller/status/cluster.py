@@ -15,9 +15,9 @@ from apis.controlplane.records import NativePolicyRecord, Source
 from apis.kubernetes.enforcement import AUDIT, PolicyAnnotations, PolicyMeta
 from apis.record import Change
 from client.errors import ApiError
-from controller.status.outcomes import Outcomes
-from controller.status.realization import Realization
-from controller.status.writer import Statuses
+from controller.core.status.realization import Realization
+from controller.core.status.writer import Statuses
+from controller.features.antreapolicy.status.outcomes import Outcomes
 
 NODES = frozenset({"n1", "n2"})
 LONG = 200.0  # seconds: longer than every pause between two attempts

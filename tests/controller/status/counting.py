@@ -8,8 +8,8 @@ import msgspec
 
 from apis.controlplane.records import PolicyRecord
 from apis.record import Change
-from controller.replicas.replication import Key, ReplicatedEntry, ReportReplicator
-from controller.status.realization import REALIZED, Realization
+from controller.core.replicas.replication import Key, ReplicatedEntry, ReportReplicator
+from controller.core.status.realization import REALIZED, Realization
 
 POLICY = "the-uid"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from controller.status import realization
+from controller.core.status import realization
 from tests.controller.status.counting import POLICY, Counter
 
 HERE, NOWHERE = frozenset({"n1"}), frozenset[str]()

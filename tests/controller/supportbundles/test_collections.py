@@ -17,12 +17,12 @@ from client.resources import (
     SECRETS,
 )
 from client.resources import SUPPORT_BUNDLE_COLLECTIONS as COLLECTIONS
-from controller.informers.watches import Watches
-from controller.replicas.replication import ReportReplicator
-from controller.status.writer import Statuses
-from controller.supportbundles import collections
-from controller.supportbundles.admission import SupportBundleCollections
-from controller.supportbundles.collections import Collections
+from controller.core.informers.watches import Watches
+from controller.core.replicas.replication import ReportReplicator
+from controller.core.status.writer import Statuses
+from controller.features.supportbundles import collections
+from controller.features.supportbundles.admission import SupportBundleCollections
+from controller.features.supportbundles.collections import Collections
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apis.antrea.supportbundles import CollectionStatus
-from controller.supportbundles.conditions import Report, expired_before_start, progress
+from controller.features.supportbundles.conditions import Report, expired_before_start, progress
 
 DONE, SPAN = Report(True), frozenset(("a", "b", "n/c"))
 

@@ -12,11 +12,11 @@ import pytest
 import pytest_asyncio
 
 from apis.antrea.traceflows import TAGS
-from apiserver.documents.clock import now, stamp
 from client.resources import TRACEFLOWS
 from client.rest import RestClient
-from controller.informers.watches import Watches
-from controller.traceflow import assignment
+from controller.core.informers.watches import Watches
+from controller.features.traceflow import assignment
+from runtime.clock import now, stamp
 from tests.controller.control_plane import ControlPlane
 from tests.support.waiting import API_ERRORS, eventually
 

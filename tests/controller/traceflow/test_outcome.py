@@ -17,7 +17,7 @@ from apis.antrea.traceflows import (
     TraceflowSpec,
     TraceflowStatus,
 )
-from controller.traceflow import outcome
+from controller.features.traceflow import outcome
 
 CLIENT, WEB = End("shop", "client"), End("shop", "web")
 SENT = Observation(Component.SPOOF_GUARD, action=Action.FORWARDED)

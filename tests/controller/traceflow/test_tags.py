@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from apis.antrea.traceflows import TAGS
-from controller.traceflow.tags import RESERVED, Tags
+from controller.features.traceflow.tags import RESERVED, Tags
 
 NAMES = st.sampled_from([f"t{number}" for number in range(len(TAGS) + 6)])
 

@@ -6,13 +6,13 @@ import datetime
 
 import pytest
 
-from apiserver.documents import clock
 from apiserver.documents.registry import Registry
 from apiserver.stores import Stores
 from lab.api.cluster import versions_after
 from lab.api.controllers.housekeeping import Housekeeping
 from lab.api.kinds import catalogue
 from lab.api.reactor import Reactor
+from runtime import clock
 
 
 def test_an_event_lives_for_an_hour_from_its_last_write(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,8 +12,8 @@ from msgspec import Struct, msgpack
 
 from agent.features.egress.handover.protocol import COPY_INTERVAL, Binding
 from agent.features.egress.memberlist.messages import UNREADABLE
-from agent.host.files import replace_file
 from runtime import log
+from runtime.files import replace_file
 from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)

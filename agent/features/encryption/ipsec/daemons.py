@@ -21,10 +21,10 @@ from pathlib import Path
 import click
 
 from agent.config.ipsec import DIRECTORY, VICI_SOCKET
-from agent.host.files import replace_file
 from runtime import log, process
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
+from runtime.files import replace_file
 from runtime.tasks import Supervisor
 
 logger = log.get("agent.container.ipsec")

@@ -1,0 +1,184 @@
+"""antrea-controller.conf: upstream's keys, and a few of our own for processes that share a file system."""
+
+from __future__ import annotations
+
+import os
+import ssl
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import ClassVar, Protocol
+
+import msgspec
+
+from apiserver.listener import Limits
+from client.leaderelection.config import LeaderElection
+from controller.config.egress import EgressAWS
+from controller.config.ipsec import IPsecCSRSigner
+from controller.config.limits import NamespaceLimits
+from controller.config.nodeipam import NodeIPAM
+from runtime import config, tls
+from runtime.config import Inert, Section
+from runtime.features import GATES, FeatureGates
+from runtime.quota import check_limits
+from runtime.settings import DaemonConfig, check_address, notes
+
+DEFAULT_PATH = "/etc/antrea/antrea-controller.conf"
+
+
+class ClientConnection(Section):
+    kubeconfig: str = ""
+    qps: Inert[float] = 50.0
+    burst: Inert[int] = 100
+    accept_content_types: Inert[str] = ""
+    content_type: Inert[str] = ""
+
+
+class Multicluster(Section):
+    enable_stretched_network_policy: bool = False
+    namespace: str = ""  # of the member's antrea-mc-controller; default: the controller's
+
+
+class ControllerConfig(DaemonConfig):
+    """The contents of antrea-controller.conf. The last group of keys is specific to antrea-py."""
+
+    client_connection: ClientConnection = msgspec.field(default_factory=ClientConnection)
+    api_port: int = 10349
+    self_signed_cert: bool | None = None
+    tls_cipher_suites: str = ""
+    tls_min_version: str = ""
+    client_ca_file: str = msgspec.field(name="clientCAFile", default="")
+    node_ipam: NodeIPAM = msgspec.field(name="nodeIPAM", default_factory=NodeIPAM)
+    ipsec_csr_signer: IPsecCSRSigner = msgspec.field(name="ipsecCSRSigner", default_factory=IPsecCSRSigner)
+    multicluster: Multicluster = msgspec.field(default_factory=Multicluster)
+    # An Antrea 1.x key.
+    legacy_crd_mirroring: Inert[bool] = msgspec.field(name="legacyCRDMirroring", default=False)
+
+    api_address: str = ""  # the address to listen on; empty: every IPv4 and IPv6 address
+    run_dir: str = "/var/run/antrea"  # certificates and the loopback token are written below it
+    namespace_limits: NamespaceLimits = msgspec.field(default_factory=NamespaceLimits)
+    max_connections: int = Limits().connections
+    max_connections_per_address: int = Limits().connections_per_peer  # kubectl shares kube-apiserver's IP
+    egress_aws: EgressAWS = msgspec.field(name="egressAWS", default_factory=EgressAWS)
+    leader_election: LeaderElection = msgspec.field(default_factory=LeaderElection)
+
+    @property
+    def self_signed(self) -> bool:
+        return self.self_signed_cert is not False
+
+
+class Environment(msgspec.Struct, frozen=True):
+    """The controller's identity, from its Pod's environment variables."""
+
+    namespace: str
+    pod: str
+    node: str
+    service_account: str = "antrea-controller"
+
+    @property
+    def account(self) -> str:
+        """The controller's Kubernetes user name."""
+        return f"system:serviceaccount:{self.namespace}:{self.service_account}"
+
+    @classmethod
+    def read(cls) -> Environment:
+        return cls(
+            os.environ.get("POD_NAMESPACE", "") or "kube-system",
+            os.environ.get("POD_NAME", ""),
+            os.environ.get("NODE_NAME", ""),
+            os.environ.get("SERVICEACCOUNT_NAME", "") or "antrea-controller",
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """A validated configuration, with the notes to log at startup."""
+
+    config: ControllerConfig
+    gates: FeatureGates
+    notes: tuple[str, ...]
+    source: str
+    minimum_tls: ssl.TLSVersion | None = None
+    cipher_suites: tuple[str, ...] = ()
+
+    @property
+    def stretches_policies(self) -> bool:
+        """Whether peers with ``scope: ClusterSet`` select label identities."""
+        return self.gates.enabled("Multicluster") and self.config.multicluster.enable_stretched_network_policy
+
+    @property
+    def tls_key_type(self) -> tls.KeyType | None:
+        return tls.required_key_type(self.cipher_suites)
+
+    def apply_tls(self, context: ssl.SSLContext) -> None:
+        tls.apply(context, self.minimum_tls, self.cipher_suites)
+
+
+class GatedFeature(Protocol):
+    """The attributes of a ``Feature`` that determine whether a feature gate has an effect."""
+
+    gates: ClassVar[tuple[str, ...]]
+    admission_gates: ClassVar[tuple[str, ...]]
+    built: ClassVar[bool]
+
+
+def load(path: str, features: Iterable[type[GatedFeature]], *, strict: bool = False) -> Settings:
+    """Read and check the file; an empty path means the defaults. Raises ConfigurationError.
+
+    ``strict``: unknown keys and feature gates are errors instead of warnings.
+    """
+    if not path:
+        return Settings(ControllerConfig(), FeatureGates("C"), (), "the defaults")
+    return _checked(config.load(path, ControllerConfig, strict=strict), path, features, strict)
+
+
+def _checked(
+    loaded: config.Loaded[ControllerConfig], source: str, features: Iterable[type[GatedFeature]], strict: bool
+) -> Settings:
+    value = loaded.value
+    config.check(1 <= value.api_port <= 65535, "apiPort", source, value.api_port, "a port is 1 to 65535")
+    for key, count in (
+        ("maxConnections", value.max_connections),
+        ("maxConnectionsPerAddress", value.max_connections_per_address),
+    ):
+        config.check(count >= 1, key, source, count, "without connections no client is served")
+    check_limits(value.namespace_limits, source)
+    if value.api_address:
+        check_address(value.api_address, "apiAddress", source)
+    gates = FeatureGates("C", value.feature_gates, source, strict=strict)
+    if gates.enabled("NodeIPAM"):
+        value.node_ipam.check(source)
+    value.egress_aws.check(gates, source)
+    value.leader_election.check(source)
+    implemented, admitting = effective(features)
+    return Settings(
+        value,
+        gates,
+        (
+            *notes(loaded, gates, implemented | admitting, source, "antrea-controller"),
+            *_only_admitted(gates, admitting, source),
+        ),
+        source,
+        tls.minimum_version(value.tls_min_version, source),
+        tuple(tls.cipher_suites(value.tls_cipher_suites, source)),
+    )
+
+
+def effective(features: Iterable[type[GatedFeature]]) -> tuple[set[str], set[str]]:
+    """Return the controller's implemented feature gates, and those that affect only admission."""
+    implemented, admitting = set[str](), set[str]()
+    for feature in features:
+        (implemented if feature.built else admitting).update(feature.gates)
+        admitting.update(feature.admission_gates)
+    own = {name for name, gate in GATES.items() if "C" in gate.components}
+    return implemented & own, admitting & own
+
+
+def _only_admitted(gates: FeatureGates, admitting: set[str], source: str) -> list[str]:
+    """Return a warning about enabled feature gates that affect only admission."""
+    named = [name for name in gates.without_effect(()) if name in admitting and gates.enabled(name)]
+    if not named:
+        return []
+    return [
+        f"{source} sets feature gates of which antrea-controller only admits the objects so far, and does "
+        f"nothing else with them: {', '.join(named)}."
+    ]

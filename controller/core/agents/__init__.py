@@ -1,0 +1,1 @@
+"""Identify agents by their ServiceAccount tokens, and cache their access reviews."""

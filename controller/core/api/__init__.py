@@ -1,0 +1,1 @@
+"""The resources of the antrea-controller API, and the endpoint code that features share."""

@@ -1,0 +1,122 @@
+"""Watch caches for admission rules and reconcilers.
+
+    tiers = watches.add(Table(TIERS, "Tier", Tier, lambda tier: tier.spec.priority))
+    tiers.objects[("", "emergency")]            # 50
+
+Rules for large objects run in threads while the event loop updates the cache. They may use only atomic
+operations: a key lookup, ``len``, or a copy (``list(table.objects.values())``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Generic, TypeVar
+
+import msgspec
+
+from apiserver.errors import unavailable
+from client.reflector import Reflector
+from client.resources import Resource
+from controller.core.informers.inputs import Input, Key, Operation, Queue
+
+Value = TypeVar("Value")
+Listener = Callable[[Key, Value | None, Value | None], None]  # an object's old and new value
+
+
+class Metadata(msgspec.Struct):
+    """The metadata fields that a table's struct must have."""
+
+    name: str = ""
+    namespace: str = ""
+    uid: str = ""
+
+
+class _ImmediateQueue(Queue):
+    """Applies each operation immediately instead of queueing it."""
+
+    def __init__(self, apply: Callable[[Operation], None]) -> None:
+        super().__init__()
+        self._apply = apply
+
+    def put(self, operation: Operation) -> None:
+        self._apply(operation)
+
+
+class Table(Generic[Value]):
+    """Caches the objects of one resource, each reduced to a value.
+
+    Objects are decoded into the partial struct ``shape``, whose ``metadata`` has Metadata's fields.
+    ``reduce`` returns the value to keep, or None to skip the object. Override ``changed`` to maintain an
+    index.
+    """
+
+    def __init__(
+        self, resource: Resource, kind: str, shape: type[Any], reduce: Callable[[Any], Value | None]
+    ) -> None:
+        self.resource = resource
+        self.kind = kind
+        self.input = Input(
+            resource.plural, kind, msgspec.json.Decoder(shape).decode, _ImmediateQueue(self._operation)
+        )
+        self._reduce = reduce
+        self._values: dict[Key, Value] = {}
+        self._reflector: Reflector | None = None
+        self._listeners: list[Listener[Value]] = []
+
+    @property
+    def listed(self) -> bool:
+        """Whether the cache is synced. A resource that is not served counts as synced and empty."""
+        if self._reflector is not None and self._reflector.unlisted:
+            return self.missing
+        return self.input.listed or self.missing
+
+    @property
+    def missing(self) -> bool:
+        """Whether the resource is not served, which can also happen while the API server starts."""
+        return self._reflector is not None and self._reflector.missing
+
+    @property
+    def objects(self) -> Mapping[Key, Value]:
+        """The values by (namespace, name). Raises StatusError (503) while the cache is not synced."""
+        self.require()
+        return {} if self.missing else self._values
+
+    @property
+    def heard(self) -> Mapping[Key, Value]:
+        """The values received so far by (namespace, name), even if the cache is not synced."""
+        return self._values
+
+    def require(self) -> None:
+        """Raise StatusError (503) if the cache is not synced."""
+        if not self.listed:
+            raise unavailable(
+                f"antrea-controller has not read the cluster's {self.resource.plural} yet; try again"
+            )
+
+    def followed(self, reflector: Reflector) -> None:
+        """Set the reflector that feeds this table."""
+        self._reflector = reflector
+
+    @contextmanager
+    def subscribed(self, listener: Listener[Value]) -> Iterator[None]:
+        """Call ``listener`` on every change during the ``with`` block."""
+        self._listeners.append(listener)
+        try:
+            yield
+        finally:
+            self._listeners.remove(listener)
+
+    def changed(self, key: Key, old: Value | None, new: Value | None) -> None:
+        """Hook called when an object is added, updated or deleted (``new`` is None)."""
+
+    def _operation(self, operation: Operation) -> None:
+        new = None if operation.value is None else self._reduce(operation.value)
+        old = self._values.get(operation.key)
+        if new is None:
+            self._values.pop(operation.key, None)
+        else:
+            self._values[operation.key] = new
+        self.changed(operation.key, old, new)
+        for listener in self._listeners:
+            listener(operation.key, old, new)

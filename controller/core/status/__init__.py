@@ -1,0 +1,1 @@
+"""Track which Nodes have realized each policy, and write the status of custom resources."""

@@ -1,0 +1,1 @@
+"""Compute the status of tiered policies and groups."""

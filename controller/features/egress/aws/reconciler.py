@@ -1,0 +1,189 @@
+"""Follow ``status.egressNode``: assign each Egress IP in EC2, and report in the CloudIPAssigned condition."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+import msgspec
+
+from apis.addresses import IPAddress
+from apis.antrea.egresses import Egress, ExternalIPPool
+from apis.kubernetes.meta import Condition
+from apis.labels import Selector, literal_selector
+from client.errors import ApiError, ConnectionFailed
+from client.reflector import Reflector
+from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES
+from client.rest import RestClient
+from client.table import Table
+from controller.core.status.writer import condition
+from controller.features.egress.aws.addresses import Addresses, NotAssignable
+from controller.features.egress.aws.ec2 import EC2, EC2Error, Interface
+from controller.features.egress.aws.nodes import AWS_CAPACITY, MAX_EGRESS_IPS, Node, read_node
+from controller.features.egress.aws.records import Records, RecordsError
+from controller.features.egress.externalips.conditions import (
+    CLOUD_IP_ASSIGNED,
+    IP_ALLOCATED,
+    find_condition,
+    updated_status,
+)
+from controller.features.egress.externalips.pool import parsed
+from runtime import log
+from runtime.backoff import Backoff
+from runtime.pace import paced
+from runtime.workqueue import ReconcileLoop
+
+logger = log.get("controller.egress.aws")
+
+RESYNC = 60.0  # seconds between comparisons with EC2
+RETRY = 2.0  # seconds before the first retry; the delay doubles up to RESYNC
+
+
+class _Failure(NamedTuple):
+    """A failed change of one address, which is not repeated before ``retry_at``."""
+
+    interface_id: str  # empty for a release
+    error: EC2Error
+    backoff: Backoff
+    retry_at: float
+
+
+def _read_pool(raw: bytes | msgspec.Raw) -> Selector:
+    return literal_selector(msgspec.json.decode(raw, type=ExternalIPPool).spec.node_selector)
+
+
+class AWSReconciler:
+    """Reconciles Egress IPs with EC2 for one term of leadership."""
+
+    def __init__(
+        self, client: RestClient, namespace: str, region: str, is_leader: Callable[[], bool]
+    ) -> None:
+        self._client = client
+        self._ec2 = EC2(region)
+        self._addresses = Addresses(self._ec2, Records(client, namespace), is_leader)
+        self._egresses: Table[Egress] = Table("Egress", msgspec.json.Decoder(Egress).decode)
+        self._pools = Table("ExternalIPPool", _read_pool)
+        self._nodes = Table("Node", read_node)
+        self._failures: dict[IPAddress, _Failure] = {}
+        self._loop = ReconcileLoop(
+            "egress-aws",
+            self._reconcile,
+            expected=(ApiError, ConnectionFailed, EC2Error, RecordsError),
+            backoff=Backoff(initial=RETRY, maximum=RESYNC),
+            resync=RESYNC,
+            cooldown=0.1,
+        )
+
+    async def run(self) -> None:
+        """Reconcile until cancelled."""
+        tables: list[Table[Any]] = [self._egresses, self._pools, self._nodes]
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                for resource, table in zip((EGRESSES, EXTERNAL_IP_POOLS, NODES), tables, strict=True):
+                    table.on_change(self._loop.trigger)
+                    tasks.create_task(Reflector(self._client, resource.path(), table).run())
+                tasks.create_task(self._loop.run())
+        finally:
+            self._ec2.close()
+
+    async def _reconcile(self) -> None:
+        if not (self._egresses.synced and self._pools.synced and self._nodes.synced):
+            return
+        nodes = {
+            name: node
+            async for name, node in paced(list(self._nodes.objects.items()))
+            if node.instance and any(pool.matches(node.labels) for pool in self._pools.objects.values())
+        }
+        try:
+            await self._addresses.refresh({node.instance for node in nodes.values()})
+        except (EC2Error, RecordsError) as error:
+            unknown = Condition(CLOUD_IP_ASSIGNED, "Unknown", None, "CheckFailed", str(error))
+            async for egress in paced(list(self._egresses.objects.values())):
+                await self._report(egress, unknown if _allocated_ip(egress) else None)
+            raise
+        egresses = [
+            (each, _allocated_ip(each)) async for each in paced(list(self._egresses.objects.values()))
+        ]
+        in_use = {ip for egress, ip in egresses if egress.status and egress.status.egress_node}
+        for unused in self._addresses.owned - in_use:  # first, to make room
+            await self._change(unused, None)
+        async for egress, ip in paced(egresses):
+            await self._report(egress, await self._assign(egress, ip) if ip else None)
+        async for name, node in paced(list(nodes.items())):
+            await self._publish_capacity(name, node)
+
+    async def _assign(self, egress: Egress, ip: IPAddress) -> Condition:
+        try:
+            interface = self._target(egress, ip)
+            if error := await self._change(ip, interface):
+                return condition(CLOUD_IP_ASSIGNED, False, "EC2Error", str(error))
+        except NotAssignable as problem:
+            return condition(CLOUD_IP_ASSIGNED, False, problem.reason, str(problem))
+        message = f"{ip} is assigned to {interface.id} of instance {interface.instance}"
+        return condition(CLOUD_IP_ASSIGNED, True, "Assigned", message)
+
+    def _target(self, egress: Egress, ip: IPAddress) -> Interface:
+        """Return the interface that should have the IP. Raises NotAssignable."""
+        name = egress.status.egress_node if egress.status and parsed(egress.status.egress_ip) == ip else ""
+        node, pool = self._nodes.objects.get(name), self._pools.objects.get(egress.spec.external_ip_pool)
+        # Any agent can name its own Node in the status, so the pool's selector is checked here too.
+        if node is None or pool is None or not pool.matches(node.labels):
+            message = f"No Node of the ExternalIPPool has {ip}; see the IPAssigned condition"
+            raise NotAssignable("NoEgressNode", message)
+        if (interface := self._interface(node)) is None:
+            message = f"EC2 has no instance for Node {name}; check its spec.providerID and egressAWS.region"
+            raise NotAssignable("InstanceNotFound", message)
+        return interface
+
+    def _interface(self, node: Node) -> Interface | None:
+        return node.egress_interface(self._addresses.by_instance.get(node.instance, ()))
+
+    async def _change(self, ip: IPAddress, target: Interface | None) -> EC2Error | None:
+        """Assign or release an address. One that EC2 refuses backs off without delaying the others."""
+        interface_id = target.id if target else ""
+        failure = self._failures.pop(ip, None)
+        if failure is not None and failure.interface_id != interface_id:
+            failure = None
+        if failure is None or failure.retry_at <= time.monotonic():
+            try:
+                await (self._addresses.assign(ip, target) if target else self._addresses.release(ip))
+                return None
+            except EC2Error as error:
+                if failure is None or str(failure.error) != str(error):
+                    logger.warning("Failed to update the Egress IP %s in EC2, retrying: %s", ip, error)
+                backoff = failure.backoff if failure else Backoff(initial=RETRY, maximum=RESYNC)
+                failure = _Failure(interface_id, error, backoff, time.monotonic() + backoff.next())
+        self._failures[ip] = failure
+        self._loop.trigger_after(failure.retry_at - time.monotonic())
+        return failure.error
+
+    async def _report(self, egress: Egress, desired: Condition | None) -> None:
+        if (status := updated_status(egress, CLOUD_IP_ASSIGNED, desired)) is not None:
+            patch = {"metadata": {"resourceVersion": egress.metadata.resource_version}, "status": status}
+            await self._patch(EGRESSES.path(egress.metadata.name, subresource="status"), patch)
+
+    async def _publish_capacity(self, name: str, node: Node) -> None:
+        """Annotate the Node, so that the agents give it no more Egress IPs than its interface can have."""
+        if (interface := self._interface(node)) is None:
+            return
+        capacity = str(self._addresses.capacity(interface))
+        if node.capacity not in (None, capacity):
+            annotations = {MAX_EGRESS_IPS: capacity, AWS_CAPACITY: capacity}
+            await self._patch(NODES.path(name), {"metadata": {"annotations": annotations}})
+
+    async def _patch(self, path: str, patch: dict[str, Any]) -> None:
+        try:
+            await self._client.patch(path, patch)
+        except ApiError as error:
+            if error.status not in (404, 409):  # the watch will deliver the change
+                raise
+
+
+def _allocated_ip(egress: Egress) -> IPAddress | None:
+    """Return the Egress's IP if it was allocated from a pool."""
+    allocated = find_condition(egress, IP_ALLOCATED)
+    if egress.spec.external_ip_pool and allocated is not None and allocated.status == "True":
+        return parsed(egress.spec.egress_ip)
+    return None

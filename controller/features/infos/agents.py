@@ -1,0 +1,95 @@
+"""Create and delete AntreaAgentInfos to match the Nodes. Agents only update theirs.
+
+Writes are sequential and retried on failure. After the initial Node list, the objects of Nodes that were
+deleted while no controller ran are removed too (Antrea v2.7, "AntreaAgentInfo").
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from typing import Any
+
+from client.errors import ApiError, ConnectionFailed
+from client.resources import AGENT_INFOS
+from client.rest import RestClient
+from controller.core.informers.inputs import Key
+from runtime.backoff import Backoff
+from runtime.workqueue import ReconcileLoop
+
+NO_SUCH_KIND_WAIT = 60.0  # the CustomResourceDefinition may be installed later
+
+
+class AgentInfos:
+    """Creates and deletes AntreaAgentInfos to match the Nodes that are reported to ``seen``."""
+
+    def __init__(self, client: RestClient) -> None:
+        self._client = client
+        self._nodes: set[str] = set()
+        self._due: dict[str, None] = {}  # names to reconcile, in order
+        self._surveyed = False  # nothing needs queueing before the initial full sync
+        self._loop = ReconcileLoop(
+            "agent-infos", self._reconcile, expected=(ApiError, ConnectionFailed), backoff=Backoff(1, 60)
+        )
+
+    def seen(self, key: Key, node: object | None) -> None:
+        """Record a Node update, or its deletion (None)."""
+        name = key[1]
+        if node is None:
+            self._nodes.discard(name)
+            self._note(name)
+        elif name not in self._nodes:
+            self._nodes.add(name)
+            self._note(name)
+
+    def _note(self, node: str) -> None:
+        if self._surveyed:
+            self._due[node] = None
+            self._loop.trigger()
+
+    async def run(self, nodes_listed: asyncio.Event) -> None:
+        """Reconcile until cancelled. Can be restarted."""
+        await nodes_listed.wait()
+        self._surveyed = False
+        await self._loop.run()
+
+    async def _reconcile(self) -> None:
+        self._loop.cooldown = 0
+        try:
+            if not self._surveyed:
+                await self._survey()
+            while self._due:
+                await self._settle(next(iter(self._due)))
+        except ApiError as error:
+            if error.status == 404:
+                self._loop.cooldown = NO_SUCH_KIND_WAIT
+            raise
+
+    async def _survey(self) -> None:
+        """Queue the Nodes without an AntreaAgentInfo, and the AntreaAgentInfos without a Node."""
+        body = await self._client.get(AGENT_INFOS.path())
+        present = {item["metadata"]["name"] for item in json.loads(body).get("items") or ()}
+        self._due = dict.fromkeys(sorted(self._nodes ^ present))
+        self._surveyed = True
+
+    async def _settle(self, name: str) -> None:
+        exists = name in self._nodes
+        if exists:
+            document: dict[str, Any] = {
+                "apiVersion": AGENT_INFOS.api_version,
+                "kind": "AntreaAgentInfo",
+                "metadata": {"name": name},
+            }
+            await self._ignoring(409, self._client.create(AGENT_INFOS.path(), document))
+        else:
+            await self._ignoring(404, self._client.delete(AGENT_INFOS.path(name)))
+        if exists == (name in self._nodes):  # otherwise the Node changed during the request
+            del self._due[name]
+
+    @staticmethod
+    async def _ignoring(status: int, request: Any) -> None:
+        try:
+            await request
+        except ApiError as error:
+            if error.status != status or (error.reason == "" and status == 404):
+                raise

@@ -1,0 +1,121 @@
+"""Build the AntreaControllerInfo, served live under system.antrea.io and stored as a custom resource."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+from apiserver.stores import Stores
+from client.errors import ApiError, ConnectionFailed
+from client.overwrite import overwrite
+from client.resources import CONTROLLER_INFOS
+from client.rest import RestClient
+from controller.config import Environment
+from runtime import log
+from runtime.clock import now_text
+from runtime.version import FULL
+
+logger = log.get("controller.info")
+
+NAME = "antrea-controller"
+PERIOD = 60.0  # seconds between heartbeats
+SOON = 1.0  # seconds between checks for changed counts
+RETRY = 5.0
+
+
+class ControllerInfo:
+    """The present state of the process as the fields of an AntreaControllerInfo."""
+
+    def __init__(
+        self,
+        stores: Stores,
+        environment: Environment,
+        port: int,
+        agents: Callable[[], int],
+        missing: Callable[[], str] = lambda: "",
+    ) -> None:
+        self._stores = stores
+        self._environment = environment
+        self._port = port
+        self._agents = agents  # how many agents are connected
+        self._missing = missing  # returns a message about missing APIServices
+
+    def document(self) -> dict[str, Any]:
+        """The object without kind and apiVersion, fields in upstream's order."""
+        environment = self._environment
+        document: dict[str, Any] = {
+            "metadata": {"name": NAME},
+            "version": FULL,
+            "podRef": {},
+            "nodeRef": {},
+            "serviceRef": {"kind": "Service", "name": "antrea"},
+        }
+        if environment.pod:
+            document["podRef"] = {
+                "kind": "Pod",
+                "namespace": environment.namespace,
+                "name": environment.pod,
+            }
+        if environment.node:
+            document["nodeRef"] = {"kind": "Node", "name": environment.node}
+        numbers = {
+            "networkPolicyNum": self._stores.count("networkpolicies"),
+            "addressGroupNum": self._stores.count("addressgroups"),
+            "appliedToGroupNum": self._stores.count("appliedtogroups"),
+        }
+        document["networkPolicyControllerInfo"] = {key: value for key, value in numbers.items() if value}
+        if agents := self._agents():
+            document["connectedAgentNum"] = agents
+        condition = {"type": "ControllerHealthy", "status": "True", "lastHeartbeatTime": now_text()}
+        if missing := self._missing():
+            condition |= {"status": "False", "reason": "APIServiceMissing", "message": missing}
+        document["controllerConditions"] = [condition]
+        document["apiPort"] = self._port
+        return document
+
+    def fingerprint(self) -> str:
+        """Return a string that changes when any field except the heartbeat time does."""
+        document = self.document()
+        for condition in document["controllerConditions"]:
+            del condition["lastHeartbeatTime"]
+        return repr(document)
+
+
+class InfoWriter:
+    """Keeps the AntreaControllerInfo custom resource up to date. Retries slowly if the CRD is missing."""
+
+    def __init__(self, client: RestClient, info: ControllerInfo) -> None:
+        self._client = client
+        self._info = info
+
+    async def run(self) -> None:
+        """Write on each change and heartbeat, until cancelled."""
+        complained = False
+        while True:
+            written = self._info.fingerprint()
+            try:
+                await self._write()
+                complained = False
+                await self._wait_for_change(written)
+            except (ApiError, ConnectionFailed) as error:
+                if not complained:
+                    logger.warning("Cannot write AntreaControllerInfo %s: %s", NAME, error)
+                complained = True
+                await asyncio.sleep(PERIOD if getattr(error, "status", 0) == 404 else RETRY)
+
+    async def _wait_for_change(self, written: str) -> None:
+        waited = 0.0
+        while waited < PERIOD:
+            await asyncio.sleep(SOON)
+            waited += SOON
+            if self._info.fingerprint() != written:
+                return
+
+    async def _write(self) -> None:
+        document = {
+            "apiVersion": CONTROLLER_INFOS.api_version,
+            "kind": "AntreaControllerInfo",
+            **self._info.document(),
+        }
+        await overwrite(self._client, CONTROLLER_INFOS, document)

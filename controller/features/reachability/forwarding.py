@@ -1,0 +1,108 @@
+"""Follow a packet to an address that is not load-balanced: egress policies, source NAT, ingress policies."""
+
+from __future__ import annotations
+
+from computation.reachability.ends import Traffic
+from computation.reachability.rules import EGRESS, INGRESS
+from controller.features.reachability import arrival, source_ips
+from controller.features.reachability.arrival import Arrivals
+from controller.features.reachability.paths import FixedCheck, Path, PolicyCheck
+from controller.features.reachability.places import Place
+from controller.features.reachability.topology import NodeView, Topology, to_ip
+
+OWN_ADDRESS = "its own address"
+
+
+class Forwarding:
+    """Models the policy checks and source NAT that traffic from one source meets, in one IP family."""
+
+    def __init__(self, topology: Topology, source: Place) -> None:
+        self.topology = topology
+        self.source = source
+        self.untranslated: Arrivals = {OWN_ADDRESS: source.side.end}
+
+    async def direct(self, path: Path) -> Path:
+        if self.source.text == path.destination.text:
+            reason = f"{self.source.text} always reaches itself"
+            return path.check(FixedCheck(EGRESS, True, reason)).check(FixedCheck(INGRESS, True, reason))
+        path = await self.leave(path)
+        if self.source.is_node and path.destination.pod and path.destination.node == self.source.node:
+            return self.from_own_node(path)
+        return await self.arrive(path, await self.source_addresses(path.destination))
+
+    def from_own_node(self, path: Path) -> Path:
+        return path.check(FixedCheck(INGRESS, True, f"{self.source.text} always reaches its own Pods"))
+
+    async def leave(self, path: Path) -> Path:
+        """Append a check of the source's egress policies against the path's current destination."""
+        peers = {path.destination.text: path.destination.side.end}
+        return path.check(await self.policies(EGRESS, self.source, peers, path.traffic))
+
+    async def arrive(self, path: Path, sources: Arrivals) -> Path:
+        """Append a check of the destination's ingress policies against the possible source addresses."""
+        if cluster := path.destination.cluster:
+            path = path.step(f"a gateway forwards the connection to cluster {cluster}")
+            return path.check(FixedCheck(INGRESS, None, f"the policies of cluster {cluster} decide"))
+        remark = ""
+        if list(sources) != [OWN_ADDRESS]:
+            remark = f"the {'Pod' if self.source.pod else 'connection'} arrives with {' or '.join(sources)}"
+            path = path.step(f"the destination sees the source as {' or '.join(sources)}")
+        return path.check(await self.policies(INGRESS, path.destination, sources, path.traffic, remark))
+
+    async def policies(
+        self, direction: str, subject: Place, peers: Arrivals, traffic: Traffic, remark: str = ""
+    ) -> PolicyCheck | FixedCheck:
+        if subject.is_node and subject.side.policies:
+            settings = (await self.topology.node(subject.node)).settings
+            if not settings.node_policies:
+                reason = "policies for Nodes have no effect: the feature gate NodeNetworkPolicy is off"
+                return FixedCheck(direction, True, reason)
+            if f"{traffic.port}/{traffic.protocol}" in settings.exempt_ports:
+                return FixedCheck(direction, True, "policies for Nodes never filter Antrea's own ports")
+        return PolicyCheck(direction, subject, peers, traffic, remark)
+
+    async def source_addresses(self, destination: Place) -> Arrivals:
+        """Return the source addresses that the destination may see after source NAT."""
+        source, topology = self.source, self.topology
+        if destination.side.end.name or not source.in_cluster or (source.pod and destination.pod):
+            return self.untranslated
+        node = await topology.node(source.node)
+        if source.is_node:
+            return await self.node_addresses(node, destination)
+        if destination.node == source.node or await self._in_pod_network(destination):
+            return self.untranslated
+        assert source.pod is not None
+        address = destination.side.end.addresses[0]
+        origin = await topology.ask(arrival.origin(topology.graph, source.pod, source.side.end))
+        if destination.is_node or not origin.egresses:  # Egresses do not apply to traffic for Nodes
+            return arrival.possible(origin, source_ips.ways(node.agent, {}, to_ip(address)))
+        found = await arrival.look_up(topology.kube, origin, address)
+        return await topology.ask(arrival.with_owners(topology.graph, found))
+
+    async def node_addresses(self, node: NodeView, destination: Place) -> Arrivals:
+        """Return the source addresses that the Node's kernel may use for packets to the destination."""
+        ip = to_ip(destination.side.end.addresses[0])
+        gateway = node.sending_from(node.gateway_ip(ip.version))
+        transport = node.sending_from(node.transport_ip(ip.version))
+        if not await self._in_pod_network(destination):
+            primary = node.sending_from(node.primary_ip(ip.version))
+            return transport if node.is_on_link(ip) else primary | transport
+        if not node.reported:
+            return gateway | transport
+        local = destination.node == node.name
+        return gateway if local or await self.is_tunnelled(node, destination) else transport
+
+    async def is_tunnelled(self, node: NodeView, destination: Place) -> bool:
+        if destination.node == node.name or not await self._in_pod_network(destination):
+            return False
+        if node.settings.traffic_mode == "encap":
+            return True
+        version = destination.side.end.addresses[0].version
+        return node.tunnels_to(await self.topology.node(destination.node), version)
+
+    async def _in_pod_network(self, place: Place) -> bool:
+        if not place.is_node:
+            return place.pod is not None
+        ip = to_ip(place.side.end.addresses[0])
+        node = await self.topology.node(place.node)
+        return ip == node.gateway_ip(ip.version) != node.transport_ip(ip.version)
