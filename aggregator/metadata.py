@@ -10,6 +10,7 @@ from datetime import datetime
 import msgspec
 
 from apis.flow.record import Flow, FlowType
+from apis.kubernetes.meta import IdentityMeta
 from client.errors import ApiError
 from client.resources import CONFIG_MAPS, NAMESPACES
 from client.rest import RestClient
@@ -29,10 +30,7 @@ class Pod(msgspec.Struct, frozen=True, gc=False):
     addresses: tuple[str, ...]
 
 
-class _Meta(msgspec.Struct, rename="camel"):
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
+class _Meta(IdentityMeta):
     labels: dict[str, str] | None = None
     creation_timestamp: datetime | None = None
 

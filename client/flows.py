@@ -7,8 +7,9 @@ from contextlib import aclosing
 
 import msgspec
 
-from apis.flow.query import FlowList, FlowQuery, Position
+from apis.flow.query import FlowList, FlowQuery
 from apis.flow.record import Flow
+from apis.kubernetes.meta import VersionMeta
 from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 from client.watch import watch
@@ -18,7 +19,7 @@ SILENCE = 90.0  # seconds; the server sends bookmarks more often
 
 
 class _Event(msgspec.Struct):
-    metadata: Position
+    metadata: VersionMeta
     problem: str = ""
 
 

@@ -10,17 +10,13 @@ import re
 
 import msgspec
 
+from apis.kubernetes.meta import ListMeta
 from client.nesting import decoded
 
 PIECE = 1 << 20  # bytes per batch
 _ITEMS = b'"items":['
 _FIRST_KEY = re.compile(rb'\{"[^"\\]*":')
 _ATTEMPTS = 8
-
-
-class ListMeta(msgspec.Struct, rename="camel"):
-    resource_version: str = ""
-    continue_: str = msgspec.field(name="continue", default="")
 
 
 class RawList(msgspec.Struct):

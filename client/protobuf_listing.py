@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from apis.envelope import MAGIC, EnvelopeError, fields
-from client.listing import ListMeta
+from apis.kubernetes.meta import ListMeta
 
 PIECE = 1 << 18  # bytes per batch
 MAX_OBJECT = 64 << 20  # bytes; etcd's default limit is 1.5 MB

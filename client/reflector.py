@@ -22,8 +22,9 @@ from typing import Any, Protocol
 import msgspec
 
 from apis.envelope import EnvelopeError
+from apis.kubernetes.meta import ListMeta, VersionedObject
 from client.errors import ApiError, ConnectionFailed, Silent
-from client.listing import ListMeta, ListSplitter, decode_list
+from client.listing import ListSplitter, decode_list
 from client.nesting import shallow
 from client.protobuf_listing import MessageSplitter
 from client.resources import CUSTOM_RESOURCE_DEFINITIONS
@@ -63,15 +64,7 @@ class Handler(Protocol):
         """Handle a non-empty, ordered batch of ADDED, MODIFIED and DELETED events."""
 
 
-class _Meta(msgspec.Struct, rename="camel"):
-    resource_version: str = ""
-
-
-class _Object(msgspec.Struct):
-    metadata: _Meta = msgspec.field(default_factory=_Meta)
-
-
-_decode_object = msgspec.json.Decoder(_Object).decode
+_decode_object = msgspec.json.Decoder(VersionedObject).decode
 
 
 class Reflector:

@@ -12,6 +12,7 @@ from typing import Generic, TypeVar
 
 import msgspec
 
+from apis.kubernetes.meta import NamedObject
 from client.nesting import decoded
 from client.watch import WatchFrame
 from runtime import log
@@ -24,17 +25,7 @@ T = TypeVar("T")
 S = TypeVar("S")
 
 
-class _Metadata(msgspec.Struct, gc=False):
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
-
-
-class _Named(msgspec.Struct, gc=False):
-    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
-
-
-_decode_name = msgspec.json.Decoder(_Named).decode
+_decode_name = msgspec.json.Decoder(NamedObject).decode
 
 
 class Table(Generic[T]):

@@ -7,14 +7,8 @@ from __future__ import annotations
 
 import msgspec
 
-from apis.kubernetes.meta import Condition, ObjectMeta
+from apis.kubernetes.meta import Condition, ObjectMeta, TimestampedMeta
 from apis.labels import LabelSelector
-
-
-class EgressMeta(ObjectMeta):
-    """Metadata with the creation time: the oldest Egresses win when nodes lack capacity."""
-
-    creation_timestamp: str = ""
 
 
 class AppliedTo(msgspec.Struct, rename="camel", omit_defaults=True):
@@ -47,7 +41,7 @@ class EgressStatus(msgspec.Struct, rename="camel"):
 
 
 class Egress(msgspec.Struct, omit_defaults=True):
-    metadata: EgressMeta = msgspec.field(default_factory=EgressMeta)
+    metadata: TimestampedMeta = msgspec.field(default_factory=TimestampedMeta)
     spec: EgressSpec = msgspec.field(default_factory=EgressSpec)
     status: EgressStatus | None = None
 

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import field
 
 from apis.antrea.traceflows import NAMESPACE_LABEL, local_prefix
-from apis.kubernetes.meta import Condition, ObjectMeta
+from apis.kubernetes.meta import Condition, TimestampedMeta
 
 STARTED: Final = "PacketCaptureStarted"
 COMPLETE: Final = "PacketCaptureComplete"
@@ -178,12 +178,8 @@ class PacketCaptureStatus(_Shape):
         return self.condition(kind).status == "True"
 
 
-class PacketCaptureMeta(ObjectMeta):
-    creation_timestamp: str = ""
-
-
 class PacketCapture(_Shape):
-    metadata: PacketCaptureMeta = field(default_factory=PacketCaptureMeta)
+    metadata: TimestampedMeta = field(default_factory=TimestampedMeta)
     spec: PacketCaptureSpec = field(default_factory=PacketCaptureSpec)
     status: PacketCaptureStatus = field(default_factory=PacketCaptureStatus)
 

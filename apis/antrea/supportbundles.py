@@ -7,14 +7,8 @@ from __future__ import annotations
 
 import msgspec
 
-from apis.kubernetes.meta import Condition, ObjectMeta
+from apis.kubernetes.meta import Condition, TimestampedMeta
 from apis.labels import LabelSelector
-
-
-class CollectionMeta(ObjectMeta):
-    """Metadata with the creation time, for expiry and for starting the oldest collection first."""
-
-    creation_timestamp: str = ""
 
 
 class BundleNodes(msgspec.Struct, rename="camel", omit_defaults=True):
@@ -67,7 +61,7 @@ class CollectionStatus(msgspec.Struct, rename="camel"):
 
 
 class SupportBundleCollection(msgspec.Struct, omit_defaults=True):
-    metadata: CollectionMeta = msgspec.field(default_factory=CollectionMeta)
+    metadata: TimestampedMeta = msgspec.field(default_factory=TimestampedMeta)
     spec: CollectionSpec = msgspec.field(default_factory=CollectionSpec)
     status: CollectionStatus | None = None
 

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from apis.kubernetes.meta import ObjectMeta
+from apis.kubernetes.meta import TimestampedMeta
 
 DEFAULT_TIMEOUT: Final = 20  # seconds
 # Marks the Traceflow that stores a LocalTraceflow, and holds its Namespace.
@@ -66,10 +66,6 @@ ENDS: Final = DENIED | {Action.DELIVERED, Action.OUT_OF_NETWORK}
 
 class _Shape(msgspec.Struct, rename="camel", omit_defaults=True):
     pass
-
-
-class TraceflowMeta(ObjectMeta):
-    creation_timestamp: str = ""
 
 
 class End(_Shape):
@@ -202,7 +198,7 @@ class TraceflowStatus(_Shape):
 
 
 class Traceflow(_Shape):
-    metadata: TraceflowMeta = msgspec.field(default_factory=TraceflowMeta)
+    metadata: TimestampedMeta = msgspec.field(default_factory=TimestampedMeta)
     spec: TraceflowSpec = msgspec.field(default_factory=TraceflowSpec)
     status: TraceflowStatus = msgspec.field(default_factory=TraceflowStatus)
 

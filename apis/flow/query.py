@@ -8,6 +8,7 @@ import msgspec
 
 from apis.flow.record import Flow
 from apis.flow.words import POLICY_TYPES
+from apis.kubernetes.meta import VersionMeta
 
 GROUP = "flow.antrea.io"
 VERSION = "v1alpha1"
@@ -78,12 +79,8 @@ class FlowSum(Flow):
     connections: int = 0
 
 
-class Position(msgspec.Struct, rename="camel"):
-    resource_version: str = ""  # a watch from here has the records that came later
-
-
 class FlowList(msgspec.Struct):
-    metadata: Position
+    metadata: VersionMeta  # a watch from this version has the records that came later
     items: list[FlowSum]
     more: bool = False  # the limit has left some out
     problem: str = ""  # why recent flows may be missing

@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from apis.kubernetes.meta import ObjectMeta
+from apis.kubernetes.meta import TimestampedMeta
 
 POOL_ANNOTATION: Final = "service.antrea.io/external-ip-pool"
 SHARING_ANNOTATION: Final = "service.antrea.io/allow-shared-load-balancer-ip"
@@ -19,8 +19,7 @@ class Annotations(msgspec.Struct, gc=False, omit_defaults=True):
     sharing: str | None = msgspec.field(default=None, name=SHARING_ANNOTATION)
 
 
-class Metadata(ObjectMeta):
-    creation_timestamp: str = ""
+class Metadata(TimestampedMeta):
     annotations: Annotations | None = None
 
 

@@ -9,18 +9,12 @@ from typing import Final, NamedTuple
 import msgspec
 
 from apis.kubernetes.codec import Codec
+from apis.kubernetes.meta import AnnotatedMeta
 from apis.multicluster import details, names
 from apis.multicluster.identities import MAX_ID
 
 NAMESPACE_NAME: Final = "kubernetes.io/metadata.name"
 MAX_LABEL_LENGTH: Final = 16 * 1024  # a Pod with a longer normalized label has no identity
-
-
-class Metadata(msgspec.Struct, gc=False):
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
-    annotations: dict[str, str] | None = None
 
 
 class IdentitySpec(msgspec.Struct, frozen=True, gc=False):
@@ -33,7 +27,7 @@ class IdentitySpec(msgspec.Struct, frozen=True, gc=False):
 
 
 class LabelIdentity(msgspec.Struct, gc=False):
-    metadata: Metadata
+    metadata: AnnotatedMeta
     spec: IdentitySpec = IdentitySpec()
 
 
@@ -83,7 +77,7 @@ class _ClusterInfo(msgspec.Struct, rename="camel"):
 
 
 class ClusterInfoImport(msgspec.Struct):
-    metadata: Metadata
+    metadata: AnnotatedMeta
     spec: _ClusterInfo = msgspec.field(default_factory=_ClusterInfo)
 
     def peer(self) -> PeerCluster | None:

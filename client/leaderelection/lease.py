@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import msgspec
 
+from apis.kubernetes.meta import VersionMeta
 from client.errors import ApiError, ConnectionFailed
 from client.leaderelection.election import SECONDS, Claim, Election
 from client.reflector import Reflector
@@ -39,12 +40,8 @@ class _Spec(msgspec.Struct, rename="camel"):
     lease_transitions: int | None = None
 
 
-class _Meta(msgspec.Struct, rename="camel"):
-    resource_version: str = ""
-
-
 class _Lease(msgspec.Struct):
-    metadata: _Meta = msgspec.field(default_factory=_Meta)
+    metadata: VersionMeta = msgspec.field(default_factory=VersionMeta)
     spec: _Spec = msgspec.field(default_factory=_Spec)
 
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 import msgspec
 from aiohttp import web
 
+from apis.kubernetes.meta import IdentityMeta
 from apiserver.admission import Handler, refused
 from apiserver.request import Context
 from apiserver.server import ApiServer
@@ -14,12 +15,12 @@ from client.leaderelection.leader_tasks import Work
 from client.resources import NODES
 from controller import registry
 from controller.core.feature import Feature
-from controller.core.informers.tables import Metadata, Table
+from controller.core.informers.tables import Table
 from controller.core.informers.watches import Watches
 
 
 class Node(msgspec.Struct):
-    metadata: Metadata
+    metadata: IdentityMeta
 
 
 class Greeting(Feature):

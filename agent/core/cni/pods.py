@@ -7,6 +7,7 @@ import ipaddress
 import msgspec
 
 from agent.net.model import IPAddress
+from apis.kubernetes.meta import IdentityMeta
 from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 from runtime import log
@@ -40,10 +41,7 @@ class _Annotations(msgspec.Struct):
     config_hash: str = msgspec.field(name="kubernetes.io/config.hash", default="")
 
 
-class _Meta(msgspec.Struct):
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
+class _Meta(IdentityMeta):
     annotations: _Annotations | None = None
 
 

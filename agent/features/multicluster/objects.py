@@ -9,16 +9,10 @@ import msgspec
 from agent.config.multicluster import Multicluster
 from agent.features.multicluster.model import LocalGateway, Peer, RemoteGateway
 from agent.host.wireguard import PUBLIC_KEY
+from apis.kubernetes.meta import AnnotatedMeta
 from apis.multicluster import names
 from apis.multicluster.details import MAX_POD_CIDRS, cluster_details
 from apis.multicluster.tunnels import tunnel_address
-
-
-class _Metadata(msgspec.Struct, rename="camel"):
-    name: str = ""
-    uid: str = ""
-    creation_timestamp: str | None = None
-    annotations: dict[str, str] | None = None
 
 
 class _WireGuard(msgspec.Struct, rename="camel"):
@@ -30,7 +24,7 @@ class _GatewayInfo(msgspec.Struct):
 
 
 class _Gateway(_GatewayInfo, rename="camel"):
-    metadata: _Metadata
+    metadata: AnnotatedMeta
     internal_ip: str = msgspec.field(name="internalIP")
     service_cidr: str = msgspec.field(default="", name="serviceCIDR")
     wire_guard: _WireGuard | None = None
@@ -45,7 +39,7 @@ class _ClusterInfo(msgspec.Struct, rename="camel"):
 
 
 class _Import(msgspec.Struct):
-    metadata: _Metadata
+    metadata: AnnotatedMeta
     spec: _ClusterInfo
 
 

@@ -14,6 +14,7 @@ import msgspec
 from agent.datapath.pipeline.counters import Traffic
 from agent.features.statistics.totals import WOULD_ALLOW, WOULD_DROP, Rule
 from apis.controlplane.summaries import TOTALS
+from apis.kubernetes.meta import AnnotatedMeta
 from client.resources import NODE_STATS_SUMMARIES
 from client.rest import RestClient
 
@@ -34,12 +35,8 @@ LISTS: Mapping[str, str] = {
 AT_ONCE = 500  # rules in a request: each side handles one in a single step
 
 
-class _Metadata(msgspec.Struct):
-    annotations: dict[str, str] = {}
-
-
 class _Answer(msgspec.Struct):
-    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
+    metadata: AnnotatedMeta = msgspec.field(default_factory=AnnotatedMeta)
 
 
 class Reporter:
@@ -96,7 +93,8 @@ class Reporter:
         if self._controller or not rules:
             body["metadata"]["annotations"] = {TOTALS: self._name}
         answer = await client.create(NODE_STATS_SUMMARIES.path(), body)
-        controller = msgspec.json.decode(answer, type=_Answer).metadata.annotations.get(TOTALS, "")
+        metadata = msgspec.json.decode(answer, type=_Answer).metadata
+        controller = (metadata.annotations or {}).get(TOTALS, "")
         another = controller != self._controller
         self._controller = controller
         return bool(controller) and another

@@ -13,6 +13,7 @@ import msgspec
 from agent.datapath.ovs.ports import LAYER7_PREFIX
 from agent.net.model import IPAddress
 from agent.net.wellknown import TUNNEL_PORTS
+from apis.kubernetes.meta import IdentityMeta
 from apis.labels import LabelSelector, Selector, SelectorError, from_label_selector, literal_selector
 
 Action = Literal["Mirror", "Redirect"]
@@ -22,10 +23,7 @@ _DEVICE_NAME = re.compile(r"\w[\w.-]{0,14}", re.ASCII)
 _RESERVED_NAMES = ("all", "default", "ovs-system", "ovs-netdev")
 
 
-class Metadata(msgspec.Struct, rename="camel"):
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
+class Metadata(IdentityMeta):
     creation_timestamp: str = ""
     labels: dict[str, str] | None = None
 

@@ -16,6 +16,7 @@ import msgspec
 
 from apis.envelope import WatchFrame
 from apis.kubernetes.codec import Malformed
+from apis.kubernetes.meta import IdentityMeta, NamedObject
 from client.nesting import decoded, shallow
 from runtime import log, metrics
 from runtime.pace import Pace
@@ -136,21 +137,11 @@ class Keys:
                 yield namespace, name
 
 
-class _Metadata(msgspec.Struct):
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
-
-
-class _Named(msgspec.Struct):
-    metadata: _Metadata
-
-
 class _Undecoded(Malformed, frozen=True):
     uid: str
 
 
-_decode_name = msgspec.json.Decoder(_Named).decode
+_decode_name = msgspec.json.Decoder(NamedObject).decode
 
 
 class Input:
@@ -297,9 +288,9 @@ class FanOutHandler:
             await handler.events(events)
 
 
-def _metadata_of(raw: bytes | msgspec.Raw) -> _Metadata:
+def _metadata_of(raw: bytes | msgspec.Raw) -> IdentityMeta:
     """Decode an object's metadata; it is empty if decoding fails."""
     try:
         return decoded(_decode_name, raw).metadata
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        return _Metadata()
+        return IdentityMeta()

@@ -24,14 +24,6 @@ Value = TypeVar("Value")
 Listener = Callable[[Key, Value | None, Value | None], None]  # an object's old and new value
 
 
-class Metadata(msgspec.Struct):
-    """The metadata fields that a table's struct must have."""
-
-    name: str = ""
-    namespace: str = ""
-    uid: str = ""
-
-
 class _ImmediateQueue(Queue):
     """Applies each operation immediately instead of queueing it."""
 
@@ -46,7 +38,7 @@ class _ImmediateQueue(Queue):
 class Table(Generic[Value]):
     """Caches the objects of one resource, each reduced to a value.
 
-    Objects are decoded into the partial struct ``shape``, whose ``metadata`` has Metadata's fields.
+    Objects are decoded into the partial struct ``shape``, whose ``metadata`` has IdentityMeta's fields.
     ``reduce`` returns the value to keep, or None to skip the object. Override ``changed`` to maintain an
     index.
     """

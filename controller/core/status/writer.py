@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from apis.kubernetes.meta import Condition
+from apis.kubernetes.meta import Condition, VersionedObject
 from client.errors import ApiError, ConnectionFailed
 from client.resources import CLUSTER_POLICIES, POLICIES, Resource
 from client.rest import RestClient
@@ -48,14 +48,6 @@ class Target(NamedTuple):
     resource: Resource
     namespace: str
     name: str
-
-
-class _Meta(msgspec.Struct, rename="camel"):
-    resource_version: str = ""
-
-
-class _Written(msgspec.Struct):
-    metadata: _Meta = msgspec.field(default_factory=_Meta)
 
 
 Status = Any  # a struct, with ``conditions`` or without
@@ -204,7 +196,7 @@ class Statuses:
             )
             return
         if self._versions.get(target) == version:  # otherwise the watch may be ahead of the response
-            self._versions[target] = msgspec.json.decode(body, type=_Written).metadata.resource_version
+            self._versions[target] = msgspec.json.decode(body, type=VersionedObject).metadata.resource_version
             self._present[target] = status
         if target.resource in _UPDATES:
             _UPDATES[target.resource].inc()

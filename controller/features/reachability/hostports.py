@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import msgspec
 
+from apis.kubernetes.meta import AnnotatedMeta
 from client.resources import PODS
 from computation.reachability.ends import Traffic
 from controller.features.reachability.places import NotFound, Place
@@ -28,12 +29,8 @@ class _Spec(msgspec.Struct):
     containers: list[_Container] | None = None
 
 
-class _Metadata(ObjectName):
-    annotations: dict[str, str] | None = None
-
-
 class _Pod(msgspec.Struct):
-    metadata: _Metadata
+    metadata: AnnotatedMeta
     spec: _Spec
 
 
@@ -49,7 +46,8 @@ async def find(topology: Topology, node: str, address: str, traffic: Traffic) ->
         for port in _ports(pod):
             if (port.protocol, port.host_port) == traffic and port.host_ip in ("", "0.0.0.0", "::", address):
                 with suppress(NotFound):  # it has ended, or uses the Node's network
-                    return await topology.place(ConnectionEnd(pod=pod.metadata)), port.container_port
+                    name = ObjectName(pod.metadata.name, pod.metadata.namespace)
+                    return await topology.place(ConnectionEnd(pod=name)), port.container_port
     return None
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from apis.antrea.supportbundles import BundleNodes, CollectionSpec
+from apis.kubernetes.meta import ListMeta
 from apis.labels import from_label_selector
 from client.resources import EXTERNAL_NODES, NODES
 from client.rest import RestClient
@@ -20,12 +21,8 @@ class _Node(msgspec.Struct):
     metadata: _Named
 
 
-class _Meta(msgspec.Struct):
-    next: str = msgspec.field(default="", name="continue")
-
-
 class _Page(msgspec.Struct):
-    metadata: _Meta = msgspec.field(default_factory=_Meta)
+    metadata: ListMeta = msgspec.field(default_factory=ListMeta)
     items: list[_Node] | None = None
 
 
@@ -64,6 +61,6 @@ async def _names(client: RestClient, path: str, selector: str) -> set[str]:
     while True:
         page = _decode(await client.get(path, query))
         found |= {node.metadata.name for node in page.items or ()}
-        if not page.metadata.next:
+        if not page.metadata.continue_:
             return found
-        query["continue"] = page.metadata.next
+        query["continue"] = page.metadata.continue_

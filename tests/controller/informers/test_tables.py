@@ -9,11 +9,12 @@ import msgspec
 import pytest
 
 from apis.kubernetes.codec import Codec
+from apis.kubernetes.meta import IdentityMeta
 from apiserver.errors import StatusError
 from client.reflector import Reflector
 from client.resources import Resource
 from client.rest import RestClient
-from controller.core.informers.tables import Metadata, Table
+from controller.core.informers.tables import Table
 from controller.core.informers.watches import Watches
 from tests.client.kubernetes_api import ScriptedApi, serving
 from tests.support.waiting import eventually
@@ -22,7 +23,7 @@ THINGS = Resource("", "v1", "things")
 
 
 class Thing(msgspec.Struct):
-    metadata: Metadata
+    metadata: IdentityMeta
     size: int = 0
 
 

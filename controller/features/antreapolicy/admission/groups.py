@@ -8,6 +8,7 @@ from typing import Annotated, Final
 import msgspec
 
 from apis.gojson import Named, unmarshal
+from apis.kubernetes.meta import IdentityMeta
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.resources import Resource
 from controller.core.admission.objects import (
@@ -19,7 +20,7 @@ from controller.core.admission.objects import (
     fields_set,
 )
 from controller.core.informers.inputs import Key
-from controller.core.informers.tables import Metadata, Table
+from controller.core.informers.tables import Table
 from controller.features.antreapolicy.admission.enforceable import group_error
 from controller.features.antreapolicy.admission.selectors import (
     block_refusal,
@@ -70,7 +71,7 @@ class _ListedSpec(msgspec.Struct, rename="camel"):
 
 
 class _Listed(msgspec.Struct):
-    metadata: Metadata
+    metadata: IdentityMeta
     spec: _ListedSpec | None = None
 
 

@@ -7,9 +7,10 @@ from collections import Counter
 
 import msgspec
 
+from apis.kubernetes.meta import IdentityMeta
 from client.resources import Resource
 from controller.core.informers.inputs import Key
-from controller.core.informers.tables import Metadata, Table
+from controller.core.informers.tables import Table
 
 
 class _Spec(msgspec.Struct):
@@ -17,7 +18,7 @@ class _Spec(msgspec.Struct):
 
 
 class _Policy(msgspec.Struct):
-    metadata: Metadata
+    metadata: IdentityMeta
     spec: _Spec | None = None
 
 

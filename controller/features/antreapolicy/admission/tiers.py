@@ -8,12 +8,13 @@ import msgspec
 
 from apis.antrea.tiers import BUILT_IN
 from apis.gojson import Int32, unmarshal
+from apis.kubernetes.meta import IdentityMeta
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.errors import ApiError, ConnectionFailed
 from client.resources import TIERS
 from client.rest import RestClient
 from controller.core.admission.objects import ObjectMeta, V1Beta1
-from controller.core.informers.tables import Metadata, Table
+from controller.core.informers.tables import Table
 from controller.features.antreapolicy.admission.references import TierReferences
 
 MAXIMUM: Final = 20  # built-in ones included
@@ -46,7 +47,7 @@ class _ListedSpec(msgspec.Struct):
 
 
 class _Listed(msgspec.Struct):
-    metadata: Metadata
+    metadata: IdentityMeta
     spec: _ListedSpec | None = None
 
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from apis.kubernetes.core import NodeMeta
 from controller.features.egress.aws.ec2 import Interface
 from controller.features.egress.externalips.pool import parsed
 
@@ -18,17 +19,12 @@ _TRANSPORT_ADDRESSES = "node.antrea.io/transport-addresses"
 _PROVIDER_ID = re.compile(r"aws://.*/(i-[0-9a-f]{1,32})")
 
 
-class _Metadata(msgspec.Struct):
-    labels: dict[str, str] | None = None
-    annotations: dict[str, str] | None = None
-
-
 class _Spec(msgspec.Struct):
     provider_id: str = msgspec.field(name="providerID", default="")
 
 
 class _NodeObject(msgspec.Struct):
-    metadata: _Metadata
+    metadata: NodeMeta
     spec: _Spec = msgspec.field(default_factory=_Spec)
 
 

@@ -13,8 +13,8 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from apis.kubernetes.meta import ListMeta
 from client.errors import ApiError, ConnectionFailed
-from client.listing import ListMeta
 from client.nesting import decoded
 from client.reflector import PAGE_SIZE
 from client.resources import SERVICES, Resource
