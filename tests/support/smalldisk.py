@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import resource
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -26,6 +27,17 @@ class SmallDisk:
 
     def empty(self) -> None:
         self._ballast.unlink(missing_ok=True)
+
+
+@contextmanager
+def file_size_limit(size: int, pid: int = 0) -> Iterator[None]:
+    """Make a Python process, by default this one, fail to write past ``size`` bytes of any file."""
+    before = resource.prlimit(pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(pid, resource.RLIMIT_FSIZE, (size, before[1]))
+    try:
+        yield
+    finally:
+        resource.prlimit(pid, resource.RLIMIT_FSIZE, before)
 
 
 @contextmanager
