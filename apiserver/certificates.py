@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import ssl
-import tempfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,6 +12,7 @@ import msgspec
 
 from apiserver.connections.openssl import accept_any
 from runtime import memoryfile
+from runtime.files import replace_file
 
 if TYPE_CHECKING:
     from cryptography import x509
@@ -57,15 +56,7 @@ class KeyPair(msgspec.Struct, frozen=True):
 def write_private(path: Path, data: bytes) -> None:
     """Writes a file of mode 0600, atomically."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    descriptor, scratch = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(data)
-        os.replace(scratch, path)
-    except OSError:
-        with contextlib.suppress(OSError):
-            os.unlink(scratch)
-        raise
+    replace_file(path, data, 0o600)
 
 
 class ServingTLS:

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from lab.errors import LabError
+from runtime.files import replace_file
 
 FAMILIES = ("ipv4", "ipv6", "dual")
 DATAPATHS = ("userspace", "kernel")
@@ -279,8 +280,4 @@ def labs(base: Path | None = None) -> Iterator[LabDirectory]:
 
 def write_atomically(path: Path, text: str, mode: int = 0o600) -> None:
     """Replace ``path`` so that a reader sees the old or the new text, never a part."""
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")
-    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
-    with os.fdopen(descriptor, "w") as file:
-        file.write(text)
-    os.replace(temporary, path)
+    replace_file(path, text.encode(), mode)

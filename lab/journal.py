@@ -13,8 +13,10 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
+
+from runtime.files import replace_file
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +27,10 @@ class Entry:
     gone: bool = False
 
 
+def _line(entry: Entry) -> bytes:
+    return json.dumps(asdict(entry)).encode() + b"\n"
+
+
 class Journal:
     """An append-only record of created resources. The supervisor and each kubelet have their own file."""
 
@@ -32,11 +38,10 @@ class Journal:
         self.path = path
 
     def write(self, entry: Entry) -> None:
-        line = json.dumps({"kind": entry.kind, "name": entry.name, "inode": entry.inode, "gone": entry.gone})
         # O_APPEND makes one short write one line, even when two processes write at the same time.
         descriptor = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
         try:
-            os.write(descriptor, line.encode() + b"\n")
+            os.write(descriptor, _line(entry))
         finally:
             os.close(descriptor)
 
@@ -63,12 +68,4 @@ class Journal:
 
     def compact(self) -> None:
         """Drop the entries of removed resources, so that Pod churn does not grow the file."""
-        kept = self.remaining().values()
-        temporary = self.path.with_suffix(".new")
-        temporary.write_text(
-            "".join(
-                json.dumps({"kind": e.kind, "name": e.name, "inode": e.inode, "gone": False}) + "\n"
-                for e in kept
-            )
-        )
-        os.replace(temporary, self.path)
+        replace_file(self.path, b"".join(map(_line, self.remaining().values())), None)

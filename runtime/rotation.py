@@ -12,6 +12,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from runtime.files import replacing
+
 _DAY = 86400
 
 
@@ -83,16 +85,10 @@ def _private(path: str, flags: int) -> int:
 
 
 def _compress(path: Path) -> None:
-    packed = path.with_name(f".{path.name}.gz")
-    try:
-        with (
-            path.open("rb") as source,
-            open(packed, "wb", opener=_private) as file,
-            gzip.open(file, "wb", compresslevel=6) as target,
-        ):
-            shutil.copyfileobj(source, target, 1 << 20)
-    except OSError:
-        packed.unlink(missing_ok=True)
-        raise
-    packed.replace(path.with_name(f"{path.name}.gz"))
+    with (
+        path.open("rb") as source,
+        replacing(f"{path}.gz", 0o600) as file,
+        gzip.GzipFile(path.name, "wb", compresslevel=6, fileobj=file) as target,
+    ):
+        shutil.copyfileobj(source, target, 1 << 20)
     path.unlink()

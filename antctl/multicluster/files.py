@@ -42,6 +42,7 @@ def write_private(path: str, text: str) -> None:
             Path(path).write_text(text, encoding="utf-8")
             return
         target = Path(os.path.realpath(path))
+        # Not replace_file: Windows ignores a file's mode, but the file inherits this directory's private ACL.
         with tempfile.TemporaryDirectory(dir=target.parent) as directory:
             staged = Path(directory, target.name)
             staged.touch(0o600)

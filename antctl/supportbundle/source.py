@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import os
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from antctl.errors import CommandError
 from antctl.output import decode
 from antctl.session import Session, status_message
+from runtime.files import replacing
 
 if TYPE_CHECKING:
     from antctl.transport import Answer
@@ -82,12 +82,8 @@ class Source:
 @contextmanager
 def new_file(target: Path) -> Iterator[BufferedRandom]:
     """Create an owner-only file that appears at ``target`` once it is complete. Raises CommandError."""
-    part = target.with_name(f".{target.name}.part")
     try:
-        with open(os.open(part, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600), "w+b") as file:
+        with replacing(target, 0o600) as file:
             yield file
-        part.replace(target)
     except OSError as error:
         raise CommandError(f"{target} cannot be written: {error.strerror or error}") from error
-    finally:
-        part.unlink(missing_ok=True)

@@ -26,6 +26,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from apiserver.errors import StatusError, internal
+from runtime.files import replacing
 
 _log = logging.getLogger(__name__)
 _COMPACT_AGAIN = 30.0  # seconds after a compaction that failed
@@ -138,15 +139,9 @@ class Journal:
 
     def _write_snapshot(self, number: int, entries: Iterable[Entry]) -> None:
         path = self._folder / f"snapshot-{number}"
-        temporary = path.with_name(path.name + ".new")
-        try:
-            with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-                for entry in entries:
-                    file.write(_encode(Line(entry.resource, entry.version, entry.document)) + b"\n")
-            os.replace(temporary, path)
-        except OSError:
-            temporary.unlink(missing_ok=True)
-            raise
+        with replacing(path, 0o600) as file:
+            for entry in entries:
+                file.write(_encode(Line(entry.resource, entry.version, entry.document)) + b"\n")
         self._base = path.stat().st_size
 
     def _remove_older(self, number: int) -> None:

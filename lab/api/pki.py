@@ -15,7 +15,6 @@ from __future__ import annotations
 import datetime
 import hashlib
 import ipaddress
-import os
 import pathlib
 import secrets
 import ssl
@@ -27,17 +26,15 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from runtime.files import replace_file
+
 _YEAR = datetime.timedelta(days=365)
 _MARGIN = datetime.timedelta(days=30)
 
 
 def write_private(path: pathlib.Path, data: bytes) -> None:
     """Atomically write a file with mode 0600."""
-    temporary = path.with_name(path.name + ".new")
-    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(descriptor, "wb") as file:
-        file.write(data)
-    os.replace(temporary, path)
+    replace_file(path, data, 0o600)
 
 
 def _key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:

@@ -57,6 +57,7 @@ from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
+from tests.support.smalldisk import file_size_limit
 from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
@@ -562,20 +563,13 @@ async def test_a_rule_that_is_refused_by_mishap_is_tried_again(world: World, cli
 
 async def test_a_full_disk_closes_only_the_rules_that_change(world: World, client: RestClient) -> None:
     await enforce(client, policy("ingress", "c", [{"http": {}}]), policy("egress", "c", PUBLIC))
-    directory = world.lab.directory.node("node-1").run / "suricata"
-    temporaries = [path.with_suffix(".rules.new") for path in directory.glob("antrea-*.rules")]
     with connect(world.pods["c"], world.pods["a"].ips[0]) as unchanged:
-        try:
-            for path in temporaries:
-                path.symlink_to("/dev/full")
+        with file_size_limit(0, world.lab.process(AGENT)["pid"]):
             await Applier(client).apply(policy("ingress", "c", PUBLIC))
-            await status(client, "ingress", "Failed", "No space left on device")
+            await status(client, "ingress", "Failed", "File too large")
             with pytest.raises(TimeoutError):
                 world.asks("GET /secret", timeout=0.3)
             assert answered(unchanged, "GET /public/a")
-        finally:
-            for path in temporaries:
-                path.unlink(missing_ok=True)
         await status(client, "ingress", "Realized")
         assert world.asks("GET /public/a")
         assert answered(unchanged, "GET /public/a")

@@ -31,6 +31,7 @@ from agent.core.policies.objects import ORDER, Kind
 from agent.core.policies.stream import Deleted, Item, Patched, Put, decode
 from apis import envelope
 from runtime import log
+from runtime.files import replace_file
 
 logger = log.get(__name__)
 
@@ -156,15 +157,7 @@ class PolicyDisk:
     def _write_file(self, kind: Kind, name: str, value: Object) -> None:
         directory = f"{self._directory}/{DIRECTORIES[kind]}"  # pathlib would take longer than the writing
         old, new = self._files.get((kind, name)), _file_name(value)
-        temporary = f"{directory}/.{new}.new"
-        try:
-            with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-                file.write(_enveloped(kind, value))
-            os.replace(temporary, f"{directory}/{new}")
-        except OSError:
-            with contextlib.suppress(OSError):
-                os.unlink(temporary)
-            raise
+        replace_file(f"{directory}/{new}", _enveloped(kind, value), 0o600)
         self._files[kind, name] = new
         if old is not None and old != new:
             Path(directory, old).unlink(missing_ok=True)

@@ -21,6 +21,7 @@ from typing import Any
 from agent.core.suricata import OUTLET, settings
 from agent.core.suricata.signatures import NOTHING, for_tenant, from_tenant, without_rule
 from runtime import log
+from runtime.files import replace_file
 
 logger = log.get(__name__)
 
@@ -309,7 +310,4 @@ def _write_tenant(directory: Path, vlan: int, signatures: str) -> str:
 
 def _write(directory: Path, files: dict[str, str]) -> None:
     for name, text in files.items():
-        temporary = directory / f"{name}.new"  # a script must never read half a file
-        temporary.write_text(text)
-        temporary.chmod(0o644)
-        temporary.replace(directory / name)
+        replace_file(directory / name, text.encode(), 0o644)  # a script must never read half a file

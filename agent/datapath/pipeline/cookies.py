@@ -14,6 +14,8 @@ import os
 import secrets
 from pathlib import Path
 
+from runtime.files import replace_file
+
 log = logging.getLogger(__name__)
 
 
@@ -86,11 +88,4 @@ def invalidate_round(path: Path) -> None:
 def write_atomically(path: Path, data: bytes) -> None:
     """Replace a file atomically: a crash leaves the old content."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")
-    try:
-        temporary.write_bytes(data)
-        temporary.replace(path)
-    except OSError:
-        with contextlib.suppress(OSError):
-            temporary.unlink()
-        raise
+    replace_file(path, data, None)

@@ -10,6 +10,7 @@ import msgspec
 
 from agent.features.secondarynetwork.networks import Selection
 from runtime import log
+from runtime.files import replace_file
 
 logger = log.get(__name__)
 
@@ -68,17 +69,11 @@ class Store:
     async def save(self, interface: Interface) -> None:
         path, data = self._path(interface), msgspec.json.encode(interface)
         self._interfaces[path] = interface
-
-        def write() -> None:
-            temporary = path.with_suffix(".tmp")
-            temporary.write_bytes(data)
-            temporary.replace(path)
-
-        await asyncio.to_thread(write)
+        await asyncio.to_thread(replace_file, path, data, None)
 
     async def delete(self, interface: Interface) -> None:
         path = self._path(interface)
-        for each in (path.with_suffix(".tmp"), path):
+        for each in (path.with_suffix(".tmp"), path):  # an earlier release may have left the first
             await asyncio.to_thread(each.unlink, missing_ok=True)
         self._interfaces.pop(path, None)
 

@@ -18,6 +18,7 @@ from agent.features.secondarynetwork.nodeconfig import UNCONFIGURED, NodeConfig,
 from agent.features.secondarynetwork.store import Interface, Store
 from apis.antrea.ippools import ALLOWED_NAMESPACES
 from runtime.config import ConfigurationError
+from tests.support.smalldisk import file_size_limit
 
 
 def test_both_forms_of_the_annotation() -> None:
@@ -147,8 +148,8 @@ def test_disabled_features_import_only_their_declarations() -> None:
 
 async def test_a_failed_write_leaves_no_file_after_deletion(tmp_path: Path) -> None:
     store, record = Store(tmp_path), interface("a", "eth1")
-    (tmp_path / "id@eth1.tmp").symlink_to("/dev/full")
-    with pytest.raises(OSError, match="No space left"):
+    (tmp_path / "id@eth1.tmp").write_text("left by an earlier release")
+    with pytest.raises(OSError, match="File too large"), file_size_limit(1):
         await store.save(record)
     await store.delete(record)
     assert os.listdir(tmp_path) == []
