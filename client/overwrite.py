@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 import msgspec
 
-from client.errors import ApiError
+from client.errors import ApiError, ConnectionFailed
 from client.resources import Resource
 from client.rest import RestClient
+from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
+from runtime.workqueue import ReconcileLoop
 
 
 async def overwrite(client: RestClient, resource: Resource, document: dict[str, Any]) -> None:
@@ -37,3 +41,39 @@ def _removals(stored: dict[str, Any], desired: dict[str, Any]) -> dict[str, Any]
         elif isinstance(value, dict) and (nested := _removals(value, desired[key])):
             patch[key] = nested
     return patch
+
+
+async def keep_updated(
+    name: str,
+    write: Callable[[], Awaitable[None]],
+    fingerprint: Callable[[], str],
+    *,
+    poll: float,
+    heartbeat: float,
+    retry: float,
+) -> None:
+    """Call ``write`` when ``fingerprint`` changes, and every ``heartbeat`` seconds, until cancelled.
+
+    ``name`` names the reconciler, which checks for changes every ``poll`` seconds. It repeats a failed write
+    after ``retry`` seconds, or after ``heartbeat`` seconds if the CRD is not installed.
+    """
+    written: str | None = None
+    written_at = 0.0
+
+    async def reconcile() -> None:
+        nonlocal written, written_at
+        current = fingerprint()
+        if current == written and loop_time() < written_at + heartbeat:
+            return
+        written, loop.cooldown = None, 0.0  # a write that fails may still be stored
+        try:
+            await write()
+        except ApiError as error:
+            if error.status == 404:
+                loop.cooldown = heartbeat
+            raise
+        written, written_at = current, loop_time()
+
+    backoff = Backoff(retry, retry, jitter=0)
+    loop = ReconcileLoop(name, reconcile, expected=(ApiError, ConnectionFailed), backoff=backoff, resync=poll)
+    await loop.run()

@@ -276,3 +276,20 @@ class ReconcileLoop(WorkQueue[None]):
         if not self._retry:
             raise error
         return super()._report(key, error)
+
+
+async def reconcile_until_success(
+    name: str,
+    reconcile: Callable[[], Awaitable[None]],
+    *,
+    expected: tuple[type[Exception], ...] = (),
+    backoff: Backoff | None = None,
+) -> None:
+    """Run a `ReconcileLoop` until ``reconcile`` has succeeded once."""
+
+    async def attempt() -> None:
+        await reconcile()
+        task.cancel()
+
+    async with asyncio.TaskGroup() as group:
+        task = group.create_task(ReconcileLoop(name, attempt, expected=expected, backoff=backoff).run())

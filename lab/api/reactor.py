@@ -12,9 +12,9 @@ from collections.abc import Callable, Hashable
 
 from lab.api.journal import JournalWriteError
 from runtime.pace import SLICE_SECONDS, Pace
+from runtime.workqueue import ReconcileLoop, Retry, WorkQueue
 
 _log = logging.getLogger(__name__)
-_RETRIES = 8
 _FULL_SECONDS = 1.0
 Work = Callable[[], None]
 
@@ -22,14 +22,15 @@ Work = Callable[[], None]
 class Reactor:
     def __init__(self) -> None:
         self._waiting: dict[Hashable, Work] = {}  # in order of arrival
-        self._failures: dict[Hashable, int] = {}
-        self._wake = asyncio.Event()
+        self._failed: dict[Hashable, Work] = {}
+        self._loop = ReconcileLoop("lab-controllers", self._drain_slice)
+        self._retries = WorkQueue(self._retry, name="lab-retries", expected=(Exception,), workers=1)
 
     def soon(self, key: Hashable, work: Work) -> None:
         """Queue the work unless its key is already queued."""
         if key not in self._waiting:
             self._waiting[key] = work
-            self._wake.set()
+            self._loop.trigger()
 
     def drain(self, seconds: float | None = None) -> bool:
         """Run queued work until none is left. Returns False if ``seconds`` elapse first."""
@@ -39,35 +40,30 @@ class Reactor:
             work = self._waiting.pop(key)
             try:
                 work()
-                self._failures.pop(key, None)
-            except JournalWriteError:
-                self._later(_FULL_SECONDS, key, work)  # disk full; the journal has logged it
-            except Exception:
-                self._failed(key, work)
+                self._failed.pop(key, None)
+            except Exception as error:
+                if key not in self._failed and not isinstance(error, JournalWriteError):
+                    _log.warning("Failed to reconcile %s, retrying", key, exc_info=True)
+                self._failed[key] = work
+                self._retries.add_unless_waiting(key)
             if pace is not None and pace.due():
                 return not self._waiting
         return True
 
-    def _failed(self, key: Hashable, work: Work) -> None:
-        count = self._failures[key] = self._failures.get(key, 0) + 1
-        if count > _RETRIES:
-            _log.exception("Failed to reconcile %s %d times, giving up until its object changes", key, count)
-            del self._failures[key]
-            return
-        _log.warning("Failed to reconcile %s, retrying", key, exc_info=count == 1)
-        self._later(0.05 * 2**count, key, work)
+    async def _drain_slice(self) -> None:
+        if not self.drain(SLICE_SECONDS):
+            self._loop.trigger()
 
-    def _later(self, seconds: float, key: Hashable, work: Work) -> None:
-        try:
-            loop = asyncio.get_running_loop()
-        except RuntimeError:
-            return
-        loop.call_later(seconds, self.soon, key, work)
+    async def _retry(self, key: Hashable) -> None:
+        if key in self._failed:
+            try:
+                self._failed[key]()
+            except JournalWriteError:
+                raise Retry(_FULL_SECONDS) from None  # the disk is full, and the journal has logged it
+            del self._failed[key]
 
     async def run(self) -> None:
         """Drain the queue until cancelled."""
-        while True:
-            await self._wake.wait()
-            self._wake.clear()
-            while not self.drain(SLICE_SECONDS):
-                await asyncio.sleep(0)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._loop.run())
+            group.create_task(self._retries.run())

@@ -13,7 +13,7 @@ import pytest
 from runtime import metrics
 from runtime.backoff import Backoff
 from runtime.loopclock import loop_time
-from runtime.workqueue import ReconcileLoop, Retry, WorkQueue
+from runtime.workqueue import ReconcileLoop, Retry, WorkQueue, reconcile_until_success
 from tests.support.virtualtime import sleep_until
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
@@ -242,3 +242,16 @@ async def test_without_retry_an_error_ends_the_run():
     for text in ("first", "second"):
         with pytest.raises(Refused, match=text):
             await loop.run(text)
+
+
+async def test_reconcile_until_success_returns_after_the_first_success() -> None:
+    started, attempts, tasks = loop_time(), [], asyncio.all_tasks()
+
+    async def reconcile() -> None:
+        attempts.append(round(loop_time() - started))
+        if len(attempts) < 3:
+            raise Refused
+
+    await reconcile_until_success("once", reconcile, expected=(Refused,), backoff=Backoff(1, jitter=0))
+    assert attempts == [0, 1, 3]
+    assert asyncio.all_tasks() == tasks

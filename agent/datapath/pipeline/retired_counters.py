@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from agent.datapath.openflow.codec.flow import Flow
@@ -38,6 +38,7 @@ class RetiredCounters:
         self.enabled = False
         self.rules: deque[RetiredRule] = deque()  # the oldest first
         self.pending = asyncio.Event()  # set while there are any
+        self.on_retire: Callable[[], None] = lambda: None
         self._programmer = programmer
         self._staged = staged
         self._live: dict[str, PolicyRule] = {}
@@ -65,6 +66,7 @@ class RetiredCounters:
                 self._staged.namespace_meters.hold(owner, Category.STAGED, [rule.policy.namespace])
         self.rules.append(RetiredRule(rule, number, time.monotonic(), owner))
         self.pending.set()
+        self.on_retire()
         if len(self.rules) > MAX_RULES:
             self._drop_oldest()
 

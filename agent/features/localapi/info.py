@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
@@ -14,8 +13,7 @@ from agent.core.interfaces import InterfaceStore
 from agent.core.policies.controller import PolicyController
 from agent.net.model import NodeConfig
 from apis.antrea import packetpath, sourcenat
-from client.errors import ApiError, ConnectionFailed
-from client.overwrite import overwrite
+from client.overwrite import keep_updated, overwrite
 from client.resources import AGENT_INFOS
 from client.rest import RestClient
 from runtime import log, version
@@ -132,24 +130,9 @@ class InfoWriter:
 
     async def run(self) -> None:
         """Write the object on changes and every PERIOD, until cancelled."""
-        complaint = ""
-        while True:
-            written = self._info.fingerprint()
-            try:
-                await self._write()
-                complaint = ""
-                await self._wait_for_change(written)
-            except (ApiError, ConnectionFailed) as error:
-                if str(error) != complaint:
-                    logger.warning("AntreaAgentInfo %s cannot be written: %s", self._node, error)
-                complaint = str(error)
-                await asyncio.sleep(PERIOD if getattr(error, "status", 0) == 404 else RETRY)
-
-    async def _wait_for_change(self, written: str) -> None:
-        for _ in range(int(PERIOD / SOON)):
-            await asyncio.sleep(SOON)
-            if self._info.fingerprint() != written:
-                return
+        await keep_updated(
+            "agent-info", self._write, self._info.fingerprint, poll=SOON, heartbeat=PERIOD, retry=RETRY
+        )
 
     async def _write(self) -> None:
         document = {

@@ -7,7 +7,6 @@ import random
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Set
-from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -26,10 +25,11 @@ from agent.features.statistics.totals import WOULD_ALLOW, WOULD_DROP, Rule, Tota
 from agent.net.model import Action, PolicyRule
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
+from runtime.backoff import Backoff
 from runtime.clustersize import period_factor
 from runtime.pace import paced
 from runtime.tasks import Supervisor
-from runtime.timeouts import wait_for
+from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
 
@@ -53,6 +53,16 @@ class PolicyStatistics(Feature):
         self._all_are_new = self._totals.continued
         self._retired = agent.switch.policies.retired
         self._retired.enabled = True
+        self._retired.on_retire = self._schedule_final_count
+        self._loop = ReconcileLoop(
+            "policy-statistics",
+            self._reconcile,
+            expected=(ApiError, ConnectionFailed, OpenFlowError, ProgrammerError, msgspec.MsgspecError),
+            backoff=Backoff(PERIOD, PERIOD, jitter=0),
+            resync=PERIOD,
+            cooldown=min(PERIOD, retired_counters.DELAY),
+            log_level=log.V(1),
+        )
         self.api_handlers = {"/networkpolicystats": self._answer}
 
     def switch_is_empty(self) -> None:
@@ -60,28 +70,18 @@ class PolicyStatistics(Feature):
         self._all_are_new = True
 
     def start(self, supervisor: Supervisor) -> None:
-        supervisor.start("policy-statistics", self._run)
+        supervisor.start("policy-statistics", self._loop.run)
 
-    async def _run(self) -> None:
-        complaint = ""
-        while True:
-            try:
-                await self._count()
-                complaint = ""
-            except (
-                ApiError,
-                ConnectionFailed,
-                OpenFlowError,
-                ProgrammerError,
-                msgspec.MsgspecError,
-            ) as error:
-                if str(error) != complaint:
-                    logger.log(log.V(1), "Failed to update policy statistics, retrying: %s", error)
-                complaint = str(error)
-            delay = min(PERIOD, retired_counters.DELAY)
-            with suppress(TimeoutError):
-                await wait_for(self._retired.pending.wait(), PERIOD - delay)
-            await asyncio.sleep(delay)
+    def _schedule_final_count(self) -> None:
+        """Count again as soon as the counters of removed rules are final."""
+        if self._retired.pending.is_set():
+            self._loop.trigger_after(retired_counters.DELAY)
+
+    async def _reconcile(self) -> None:
+        try:
+            await self._count()
+        finally:
+            self._schedule_final_count()
 
     async def _count(self) -> None:
         switch, read_at = self.agent.switch, time.monotonic()

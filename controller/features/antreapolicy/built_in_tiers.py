@@ -6,6 +6,7 @@ CRD is installed. It is retried indefinitely with exponential backoff. Edited de
 
 from __future__ import annotations
 
+import functools
 from typing import Final
 
 import msgspec
@@ -16,6 +17,7 @@ from client.resources import TIERS
 from client.rest import RestClient
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.workqueue import reconcile_until_success
 
 logger = log.get("controller.tiers")
 
@@ -57,17 +59,12 @@ class BuiltInTiers:
         """Create or repair the six Tiers, retrying until all exist."""
         self._well = True
         for name, words in TIERS_AT_START:
-            complaint = ""
-            while True:
-                try:
-                    await self._ensure(name, f"[READ-ONLY]: System generated {words} Tier")
-                    break
-                except (ApiError, ConnectionFailed, msgspec.MsgspecError) as error:
-                    if str(error) != complaint:
-                        complaint = str(error)
-                        logger.warning("Failed to create or update the Tier %s: %s", name, error)
-                await self._backoff.wait()
-            self._backoff.reset()
+            await reconcile_until_success(
+                "built-in-tiers",
+                functools.partial(self._ensure, name, f"[READ-ONLY]: System generated {words} Tier"),
+                expected=(ApiError, ConnectionFailed, msgspec.MsgspecError),
+                backoff=self._backoff,
+            )
         logger.info("Initialized the built-in Tiers")
 
     async def _ensure(self, name: str, description: str) -> None:

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from typing import Any
 
 from apiserver.stores import Stores
-from client.errors import ApiError, ConnectionFailed
-from client.overwrite import overwrite
+from client.overwrite import keep_updated, overwrite
 from client.resources import CONTROLLER_INFOS
 from client.rest import RestClient
 from controller.config import Environment
@@ -91,26 +89,9 @@ class InfoWriter:
 
     async def run(self) -> None:
         """Write on each change and heartbeat, until cancelled."""
-        complained = False
-        while True:
-            written = self._info.fingerprint()
-            try:
-                await self._write()
-                complained = False
-                await self._wait_for_change(written)
-            except (ApiError, ConnectionFailed) as error:
-                if not complained:
-                    logger.warning("Cannot write AntreaControllerInfo %s: %s", NAME, error)
-                complained = True
-                await asyncio.sleep(PERIOD if getattr(error, "status", 0) == 404 else RETRY)
-
-    async def _wait_for_change(self, written: str) -> None:
-        waited = 0.0
-        while waited < PERIOD:
-            await asyncio.sleep(SOON)
-            waited += SOON
-            if self._info.fingerprint() != written:
-                return
+        await keep_updated(
+            "controller-info", self._write, self._info.fingerprint, poll=SOON, heartbeat=PERIOD, retry=RETRY
+        )
 
     async def _write(self) -> None:
         document = {

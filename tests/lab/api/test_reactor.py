@@ -1,0 +1,29 @@
+"""The lab's built-in controllers retry failed work without delaying other work."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from lab.api.journal import JournalWriteError
+from lab.api.reactor import Reactor
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
+
+@pytest.mark.parametrize("error", [ValueError("bad object"), JournalWriteError(Path("journal"), OSError())])
+async def test_failed_work_is_retried_until_it_succeeds(error):
+    reactor, calls = Reactor(), []
+
+    def fail_three_times():
+        calls.append("failing")
+        if calls.count("failing") <= 3:
+            raise error
+
+    reactor.soon("failing", fail_three_times)
+    for _ in range(2):
+        reactor.soon("other", lambda: calls.append("other"))
+    with pytest.raises(TimeoutError):
+        async with asyncio.timeout(600):
+            await reactor.run()
+    assert calls == ["failing", "other", "failing", "failing", "failing"]
