@@ -24,7 +24,6 @@ from ovsdbapp.backend.ovs_idl import Backend, connection, idlutils, transaction
 from ovsdbapp.backend.ovs_idl.command import BaseCommand
 from ovsdbapp.exceptions import TimeoutException
 
-from agent.datapath.ovs import jsonstream
 from runtime import log
 from runtime.backoff import Backoff
 
@@ -222,7 +221,6 @@ class Database:
 
     def _connect_once(self) -> None:
         """Fetch the schema, load the rows and start the library's thread. Blocks."""
-        jsonstream.install()
         helper = idlutils.get_schema_helper(self.endpoint, "Open_vSwitch")
         for table, columns in COLUMNS.items():
             helper.register_columns(table, list(columns))

@@ -1,7 +1,4 @@
-"""Parse OVSDB messages with the standard library's JSON parser.
-
-The PyPI build of ``ovs`` parses character by character, which takes a tenth of the agent's startup time.
-"""
+"""Deprecated: the agent parses OVSDB messages with ``ovs.json.Parser``."""
 
 from __future__ import annotations
 
@@ -9,10 +6,11 @@ import json
 import re
 from typing import Any
 
-import ovs.json
+from compat.deprecation import warn_renamed
+
+warn_renamed(__name__, "ovs.json")
 
 _UP_TO_A_BRACE = re.compile(r'[^"{}]*(?:"[^"\\]*(?:\\.[^"\\]*)*"[^"{}]*)*([{}]?)', re.DOTALL)
-_LIBRARYS = ovs.json.Parser
 
 
 class MessageParser:
@@ -51,13 +49,5 @@ class MessageParser:
             return str(error)
 
 
-class _Parser(_LIBRARYS):  # type: ignore[misc, valid-type]
-    def __new__(cls, check_trailer: bool = False) -> Any:
-        """Return a MessageParser for connections, which are the only callers without ``check_trailer``."""
-        return object.__new__(cls) if check_trailer else MessageParser()
-
-
 def install() -> None:
-    """Use MessageParser for all connections of this process, unless the library's C parser is available."""
-    if ovs.json.PARSER == ovs.json.PARSER_PY:
-        ovs.json.Parser = _Parser
+    """Do nothing: the library's parser stays in place."""

@@ -1,4 +1,4 @@
-"""OVSDB's messages, in whatever pieces they arrive."""
+"""The deprecated OVSDB parser still works, and no longer replaces the library's."""
 
 import json
 
@@ -7,7 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.datapath.ovs import jsonstream
+with pytest.deprecated_call(match="use ovs.json"):
+    from agent.datapath.ovs import jsonstream
 
 TEXT = st.text('{}[]"\\ aä\n')
 VALUES = st.recursive(
@@ -27,11 +28,7 @@ def test_messages_come_out_as_they_went_in(messages, size):
     assert found == messages
 
 
-@pytest.mark.parametrize("rubbish", ["{no}", "HTTP/1.1 400"])
-def test_the_library_hears_of_rubbish_and_still_reads_other_values(rubbish):
+def test_install_leaves_the_library_unchanged():
+    parser = ovs.json.Parser
     jsonstream.install()
-    parser = ovs.json.Parser()
-    parser.feed(rubbish)
-    assert parser.is_done()
-    assert isinstance(parser.finish(), str)
-    assert ovs.json.from_string("[1]") == [1]
+    assert ovs.json.Parser is parser
