@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 
 import prometheus_client
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
@@ -56,8 +57,13 @@ async def watch_loop_lag(period: float = 0.1) -> None:
 
 def forget_default_registry() -> None:
     """Drop the collectors that importing prometheus_client has put into its own registry."""
-    for collector in list(prometheus_client.REGISTRY._collector_to_names):
-        prometheus_client.REGISTRY.unregister(collector)
+    for collector in (
+        prometheus_client.GC_COLLECTOR,
+        prometheus_client.PLATFORM_COLLECTOR,
+        prometheus_client.PROCESS_COLLECTOR,
+    ):
+        with suppress(KeyError):  # already dropped
+            prometheus_client.REGISTRY.unregister(collector)
 
 
 def unsuffixed_counter(name: str, text: str, *labels: str) -> Gauge:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 import tomllib
 from pathlib import Path
@@ -15,8 +14,7 @@ PROJECT = Path(__file__).resolve().parents[2]
 
 
 def lowest(requirement: str) -> str:
-    name, version = re.fullmatch(r"([\w-]+)>=([\w.]+)(;.*)?", requirement).group(1, 2)
-    return f"{name}=={version}"
+    return requirement.replace(">=", "==", 1)
 
 
 @pytest.mark.daemons
