@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import warnings
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from agent.feature import Feature
 
-from agent import assembly, features, registry, shared, switch
+from agent import assembly, features, registry
+
+with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+    from agent.feature import Feature
+
+    from agent import shared, switch
+
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 AGENT: Any = SimpleNamespace()
 HOOKS = [("known", "wait_synced"), ("removed", "after_prune"), ("datapath_is_back", "on_ovs_restart")]
@@ -51,6 +58,16 @@ async def test_old_class_methods_get_the_subclass() -> None:
     assert (Inverted.is_enabled(settings), Gated.is_enabled(settings)) == (False, True)
     await Gated.clean_up_disabled(AGENT)
     assert cleaned == [Gated]
+
+
+def test_overriding_an_old_hook_warns_at_the_class_definition() -> None:
+    with pytest.deprecated_call(match="use agent.core.feature.Feature.drop_stale_state instead") as caught:
+
+        class Old(Feature):
+            def forget(self) -> None:
+                pass
+
+    assert [each.filename for each in caught] == [__file__]
 
 
 def test_a_mixin_overrides_an_old_name() -> None:

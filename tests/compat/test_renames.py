@@ -6,20 +6,31 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from unittest import mock
 
 import pytest
 
 from benchmarks.compare import FROM_CHECKOUT
 from compat.finder import current_module
 from compat.renames import NAMES
+from runtime import sigterm
 from tests.support.release import CHECKOUT
 
 EVERY_ROW = """
+import contextlib, warnings
 from importlib import import_module
 from compat.renames import MODULES, NAMES
 
-for old_name, new_name in MODULES.items():
-    old, new = import_module(old_name), import_module(new_name)
+@contextlib.contextmanager
+def recommending(new):
+    with warnings.catch_warnings(record=True, action="always") as caught:
+        yield
+    own = [str(each.message) for each in caught if each.filename == "<string>"]
+    assert any(text.endswith(f"is deprecated; use {new} instead") for text in own), (new, own)
+
+for old_name, new_name in sorted(MODULES.items()):
+    with recommending(new_name):
+        old, new = import_module(old_name), import_module(new_name)
     assert new.__name__ == new.__spec__.name == new_name, old_name
     if not hasattr(new, "__path__"):
         assert old is new, old_name
@@ -33,15 +44,17 @@ for module_name, names in NAMES.items():
     module = import_module(module_name)
     for old, new in names.items():
         owner, _, member = old.rpartition(".")
-        if not owner:
-            home, _, name = new.rpartition(":")
-            assert getattr(module, old) is getattr(import_module(home or module_name), name), old
-        elif callable(getattr(cls := getattr(module, owner), new, None)):
-            assert getattr(cls, member) == getattr(cls, new), old  # a class method is bound at each access
-        else:
-            instance = type("Probe", (cls,), {new: (value := object())})
-            probe = instance() if hasattr(cls, "__struct_fields__") else object.__new__(instance)
-            assert getattr(probe, member) is value, old
+        home, _, name = new.rpartition(":")
+        holder = getattr(module, owner) if owner else module
+        if home or not owner:
+            with recommending(f"{home or module_name}.{name}"):
+                assert getattr(holder, member) is getattr(import_module(home or module_name), name), old
+            continue
+        if not callable(getattr(holder, new, None)):
+            probe = type("Probe", (holder,), {new: object()})
+            holder = probe() if hasattr(holder, "__struct_fields__") else object.__new__(probe)
+        with recommending(f"{module_name}.{owner}.{new}"):
+            assert getattr(holder, member) == getattr(holder, new), old
 """
 
 # These also run against released versions, or test the old names.
@@ -59,8 +72,30 @@ def python(*arguments: str) -> str:
     return done.stdout
 
 
-def test_every_old_name_is_the_current_object() -> None:
+def test_every_old_name_is_the_current_object_and_warns_with_the_new_name() -> None:
     python("-c", EVERY_ROW)
+
+
+@pytest.mark.parametrize(
+    "statement, new",
+    [
+        ("import apiserver.pace", "runtime.pace"),
+        ("from apiserver import pace", "runtime.pace"),
+        ("from controller.replicas import election", "client.leaderelection.election"),
+        ("from runtime.sigterm import heed", "runtime.sigterm.install_exit_handler"),
+        ("from runtime.sigterm import *; heed", "runtime.sigterm.install_exit_handler"),
+    ],
+)
+def test_warning_points_to_the_import_statement(statement: str, new: str) -> None:
+    printed = python("-c", f"import sys; sys.stderr = sys.stdout\n{statement}")
+    assert re.search(rf"<string>:2: DeprecationWarning: \S+ is deprecated; use {new} instead", printed)
+
+
+def test_old_name_can_be_patched_and_restored() -> None:
+    original = sigterm.install_exit_handler
+    with pytest.deprecated_call(), mock.patch("runtime.sigterm.heed") as patched:
+        assert sigterm.install_exit_handler is patched
+    assert sigterm.install_exit_handler is original
 
 
 def test_a_moved_module_runs_under_its_old_name() -> None:

@@ -17,9 +17,10 @@ from tests.support.waiting import API_ERRORS, eventually
 
 
 @pytest.mark.daemons
-async def test_a_feature_brings_what_it_follows_serves_admits_and_does_while_it_leads(tmp_path: Path) -> None:
+@pytest.mark.parametrize("example", ["tests.controller.greeting", "tests.compat.greeting_0_2_0"])
+async def test_added_feature_watches_serves_admits_and_leads(tmp_path: Path, example: str) -> None:
     plane = ControlPlane(tmp_path)
-    plane.program = ("-m", "tests.controller.greeting")
+    plane.program = ("-m", example)
     try:
         await plane.start_api()
         await plane.bootstrap()
