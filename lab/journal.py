@@ -68,4 +68,4 @@ class Journal:
 
     def compact(self) -> None:
         """Drop the entries of removed resources, so that Pod churn does not grow the file."""
-        replace_file(self.path, b"".join(map(_line, self.remaining().values())), None)
+        replace_file(self.path, b"".join(map(_line, self.remaining().values())), 0o600)

@@ -13,17 +13,17 @@ from pathlib import Path
 _ABANDONED = 3600  # seconds without a write, after which a temporary file has no writer
 
 
-def replace_file(path: Path | str, content: bytes, mode: int | None, *, durable: bool = False) -> None:
+def replace_file(path: Path | str, content: bytes, mode: int | None) -> None:
     """Replace a file atomically; see ``replacing``."""
-    with replacing(path, mode, durable=durable) as file:
+    with replacing(path, mode) as file:
         file.write(content)
 
 
 @contextmanager
-def replacing(path: Path | str, mode: int | None, *, durable: bool = False) -> Iterator[BufferedRandom]:
+def replacing(path: Path | str, mode: int | None) -> Iterator[BufferedRandom]:
     """Yield a file that replaces ``path`` if the block succeeds. The last writer wins. Raises OSError.
 
-    The umask applies only if ``mode`` is None. A ``durable`` file survives a power failure.
+    The umask applies only if ``mode`` is None. The file is not synced, so a power failure can lose it.
     """
     directory, name = os.path.split(path)
     _remove_leftovers(directory)
@@ -36,8 +36,6 @@ def replacing(path: Path | str, mode: int | None, *, durable: bool = False) -> I
             file.flush()
             if mode and mode & ~os.fstat(file.fileno()).st_mode:  # some file systems refuse every chmod
                 os.chmod(temporary, mode)
-            if durable:
-                os.fsync(file.fileno())
         os.replace(temporary, path)
     except BaseException as error:
         with suppress(OSError):
@@ -45,12 +43,6 @@ def replacing(path: Path | str, mode: int | None, *, durable: bool = False) -> I
         if isinstance(error, OSError) and error.filename == temporary:
             error.filename = os.fspath(path)  # so that a repeated failure has the same message
         raise
-    if durable and os.name == "posix":
-        descriptor = os.open(directory or ".", os.O_RDONLY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)
 
 
 @functools.lru_cache

@@ -95,13 +95,5 @@ def test_the_next_process_removes_only_old_leftovers(path: Path) -> None:
 def test_the_longest_name_in_the_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     name = "\N{ANT}" * 63 + "ant"
-    replace_file(name, b"new", 0o600, durable=True)
+    replace_file(name, b"new", 0o600)
     assert contents(tmp_path) == {name: b"new"}
-
-
-def test_durable_syncs_the_file_and_then_the_rename(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    synced: list[tuple[int, bytes]] = []
-    monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.fstat(fd).st_ino, path.read_bytes())))
-    replace_file(path, b"first", 0o600)
-    replace_file(path, b"second", 0o600, durable=True)
-    assert synced == [(path.stat().st_ino, b"first"), (path.parent.stat().st_ino, b"second")]
