@@ -7,7 +7,7 @@ import ipaddress
 import msgspec
 
 from agent.net.model import IPAddress
-from apis.kubernetes.meta import IdentityMeta
+from apis.kubernetes.meta import IdentityMeta, ListMeta
 from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 from runtime import log
@@ -51,12 +51,8 @@ class _Pod(msgspec.Struct):
     status: _Status = msgspec.field(default_factory=_Status)
 
 
-class _ListMeta(msgspec.Struct):
-    continue_: str | None = msgspec.field(name="continue", default=None)
-
-
 class _List(msgspec.Struct):
-    metadata: _ListMeta = msgspec.field(default_factory=_ListMeta)
+    metadata: ListMeta = msgspec.field(default_factory=ListMeta)
     items: list[msgspec.Raw] | None = None
 
 

@@ -16,9 +16,7 @@ from apis.antrea import packetpath, sourcenat
 from client.overwrite import keep_updated, overwrite
 from client.resources import AGENT_INFOS
 from client.rest import RestClient
-from runtime import log, version
-
-logger = log.get(__name__)
+from runtime import version
 
 PERIOD = 60.0  # seconds between heartbeats
 SOON = 2.0  # seconds between checks for changes

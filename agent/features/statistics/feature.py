@@ -31,8 +31,6 @@ from runtime.pace import paced
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
-logger = log.get(__name__)
-
 PERIOD = 7.0  # seconds; with what Open vSwitch takes to count, numbers are right within ten
 ABSENT_RULES = 4096  # rules whose totals are kept after their policy has left the node
 ISOLATED = "(isolation)"  # in the place of a rule: what no rule of a staged Kubernetes policy allows

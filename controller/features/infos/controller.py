@@ -10,11 +10,8 @@ from client.overwrite import keep_updated, overwrite
 from client.resources import CONTROLLER_INFOS
 from client.rest import RestClient
 from controller.config import Environment
-from runtime import log
 from runtime.clock import now_text
 from runtime.version import FULL
-
-logger = log.get("controller.info")
 
 NAME = "antrea-controller"
 PERIOD = 60.0  # seconds between heartbeats

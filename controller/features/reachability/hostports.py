@@ -46,7 +46,7 @@ async def find(topology: Topology, node: str, address: str, traffic: Traffic) ->
         for port in _ports(pod):
             if (port.protocol, port.host_port) == traffic and port.host_ip in ("", "0.0.0.0", "::", address):
                 with suppress(NotFound):  # it has ended, or uses the Node's network
-                    name = ObjectName(pod.metadata.name, pod.metadata.namespace)
+                    name = ObjectName(name=pod.metadata.name, namespace=pod.metadata.namespace)
                     return await topology.place(ConnectionEnd(pod=name)), port.container_port
     return None
 
