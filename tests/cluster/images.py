@@ -1,22 +1,21 @@
-"""The images that the nodes run, as archives: the project's, made as docs/install.md says, and the suite's.
+"""Build the archives of the images that the Nodes run.
 
-No registry is asked: deploy/image makes an archive from files, and so the suite's images are made of the
-programs that upstream's have, and Debian's packages for the tools that cases call in them.
+No registry is contacted: the suites' images are made from upstream's programs and Debian's packages.
 """
 
 from __future__ import annotations
 
 import fcntl
 import hashlib
-import tarfile
+import json
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any
 
+from apiserver.issuing import create_authority, issue
 from tests.cluster import programs
 from tests.deploy import image
-from tests.kubernetes.keys import Keys
 
 SUITE = "registry.k8s.io/e2e-test-images"
 PAUSE = "registry.k8s.io/pause:3.10.1"
@@ -39,88 +38,113 @@ WGET = b"""#!/bin/sh
 while [ $# -gt 1 ]; do case $1 in -T) limit=$2; shift 2;; -O) shift 2;; *) shift;; esac; done
 exec curl -s -m "${limit:-10}" "$1"
 """
-Members = dict[str, tuple[tarfile.TarInfo, bytes | None]]
+# Packages are only extracted, so these replace the work of their maintainer scripts.
+DIRECTORIES = ("usr/bin", "usr/sbin", "usr/lib", "usr/lib64", "usr/local/bin")
+LINKS = {
+    "bin": "usr/bin", "sbin": "usr/sbin", "lib": "usr/lib", "lib64": "usr/lib64",
+    "usr/bin/awk": "mawk", "usr/bin/nc": "nc.openbsd", "agnhost-2": "agnhost",
+}  # fmt: skip
+ETC = {
+    "passwd": "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n",
+    "group": "root:x:0:\nnogroup:x:65534:\n",
+    "nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
+}
+EXTRACT = """for package in "$0"/*.deb; do
+    dpkg-deb --fsys-tarfile "$package" |
+        tar -x -C "$1" --keep-directory-symlink --exclude=./usr/share/{doc,info,lintian,locale,man}
+done"""
+AGNHOST_COMMAND = {"entrypoint": ["/agnhost"], "cmd": ["pause"]}
+Commands = dict[str, dict[str, list[str]]]  # the "entrypoint" and "cmd" of each image, by its name
 
 
 def archives() -> list[Path]:
-    """All of them, made if they are missing. Raises binaries.Unavailable, OSError and CalledProcessError."""
-    target = programs.directory() / "images"
-    target.mkdir(parents=True, exist_ok=True)
-    with (target / ".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        return [*_suite(target), image.archive()]
+    """Return the archives that every cluster needs. Raises as ``build`` does."""
+    regression = "regression-issue-74839"
+    return [
+        build({PAUSE: {"entrypoint": ["/pause"]}}, {"pause": "pause"}),
+        build({REGRESSION: {"entrypoint": [f"/{regression}"]}}, {regression: regression}),
+        build({AGNHOST: AGNHOST_COMMAND}, {"agnhost": "agnhost", "coredns": "coredns"}, TOOLS),
+        image.archive(),
+    ]
 
 
 def of_policy_suite() -> Path:
-    """The agnhost that the suite of network-policy-api names. Its Pods would not start without SCTP sockets,
-    so tests/kubernetes/go/rawsctp stands in front of it. Raises as ``archives`` does."""
-    name, target = f"{SUITE}/agnhost:2.45", programs.directory() / "policyapi"
-    files: Members = {}
-    if not (target / _file_name(name)).exists():
-        target.mkdir(parents=True, exist_ok=True)
-        files = tool_files(target / "debs")
-        for path, program in (("agnhost", programs.RAW_SCTP), ("usr/bin/agnhost", "agnhost")):
-            files[path] = executable(path, programs.require(program).read_bytes())
-    return _write(target, name, files, "agnhost")
+    """Return network-policy-api's agnhost. Its Pods need SCTP, so tests/kubernetes/go/rawsctp wraps it."""
+    files = {"agnhost": programs.RAW_SCTP, "usr/bin/agnhost": "agnhost"}
+    return build({f"{SUITE}/agnhost:2.45": AGNHOST_COMMAND}, files, TOOLS)
 
 
-def _suite(target: Path) -> Iterator[Path]:
-    yield _write(target, PAUSE, {}, "pause")
-    yield _write(target, REGRESSION, {}, "regression-issue-74839")
-    archive = target / _file_name(AGNHOST)
-    if not archive.exists():
-        _write(target, AGNHOST, tool_files(programs.directory() / "debs"), "agnhost", "coredns")
-    yield archive
+def build(commands: Commands, files: dict[str, str | bytes], packages: Sequence[str] = ()) -> Path:
+    """Return an archive of images with the same files, rebuilt if the arguments or this module change.
 
-
-def tool_files(debs: Path, *more: str) -> Members:
-    """Return the files of ``TOOLS`` and of ``more`` Debian packages, which are downloaded into ``debs``."""
-    image.script("fetch").fetch_packages(debs, [*TOOLS, *more])
-    files: Members = image.script("build").debian(sorted(debs.glob("*.deb")))
-    files["usr/bin/nc"] = _link("usr/bin/nc", "nc.openbsd")
-    files.setdefault("usr/bin/wget", executable("usr/bin/wget", WGET))
-    files["agnhost-2"] = _link("agnhost-2", "agnhost")
-    with tempfile.TemporaryDirectory() as scratch:  # `agnhost porter` serves with what lies beside it
-        Keys(Path(scratch, "keys"), "https://localhost", ["localhost", "127.0.0.1"])
-        for kind in ("crt", "key"):
-            files[f"localhost.{kind}"] = executable(
-                f"localhost.{kind}", Path(scratch, "keys", f"server.{kind}").read_bytes()
-            )
-    return files
-
-
-def _write(target: Path, name: str, files: Members, *commands: str) -> Path:
-    """``commands`` lie in the image's root; the first is what it starts."""
-    archive = target / _file_name(name)
-    if not archive.exists():
-        for old in target.glob(f"{archive.name.rpartition('-')[0]}*"):
-            old.unlink()
-        for command in commands:
-            files.setdefault(command, executable(command, programs.require(command).read_bytes()))
-        config: dict[str, Any] = {"Entrypoint": [f"/{commands[0]}"], "Env": [PATH]}
-        if commands[0] == "agnhost":
-            config["Cmd"] = ["pause"]
-        oci = image.script("build").oci
-        layer = oci.Layer.of([files[key] for key in sorted(files)], name, EPOCH)
-        scratch = archive.with_suffix(".new")
-        oci.Image(name, "amd64", EPOCH, [layer], config).write(str(scratch))
-        scratch.rename(archive)
+    ``files`` maps each path to its content, or to a name for ``programs.require``.
+    Raises binaries.Unavailable, OSError and CalledProcessError.
+    """
+    cache = programs.directory() / "images"
+    cache.mkdir(parents=True, exist_ok=True)
+    stem = next(iter(commands)).rpartition("/")[2].replace(":", "-")
+    archive = cache / f"{stem}-{_digest(commands, files, packages, Path(__file__).read_bytes())}.tar"
+    with (cache / ".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not archive.exists():
+            for old in cache.glob(f"{stem}-*.tar"):
+                old.unlink()
+            with tempfile.TemporaryDirectory(dir=cache) as scratch:
+                root = Path(scratch, "root")
+                if packages:
+                    _add_tools(root, packages)
+                for path, each in files.items():
+                    _add(root / path, programs.require(each).read_bytes() if isinstance(each, str) else each)
+                _commit(root, commands, Path(scratch)).rename(archive)
     return archive
 
 
-def _file_name(name: str) -> str:
-    """Another one whenever this module is another: it says what is in the images."""
-    made_by = hashlib.sha256(Path(__file__).read_bytes()).hexdigest()[:8]
-    return f"{name.rpartition('/')[2].replace(':', '-')}-{made_by}.tar"
+def _commit(root: Path, commands: Commands, scratch: Path) -> Path:
+    """Turn ``root`` into an OCI archive. Use private storage: the product's build prunes its own."""
+    buildah = partial(
+        image.run, "buildah", f"--root={scratch}/storage", f"--runroot={scratch}/run", "--storage-driver=vfs"
+    )
+    container = buildah("from", "scratch")
+    image.run("cp", "--archive", "--link", f"{root}/.", buildah("mount", container))
+    for name, command in commands.items():
+        options = [f"--{key}={json.dumps(command.get(key, []))}" for key in ("entrypoint", "cmd")]
+        buildah("config", f"--env={PATH}", *options, container)
+        # With a fixed timestamp, all images share one layer.
+        buildah("commit", f"--timestamp={EPOCH}", container, f"oci:{scratch}/oci:{name}")
+    image.run("tar", "-cf", scratch / "new.tar", "-C", scratch / "oci", ".")
+    return scratch / "new.tar"
 
 
-def executable(name: str, content: bytes) -> tuple[tarfile.TarInfo, bytes]:
-    info = tarfile.TarInfo(name)
-    info.size, info.mode = len(content), 0o755
-    return info, content
+def _add_tools(root: Path, packages: Sequence[str]) -> None:
+    """Extract Debian packages with all their dependencies, and add the files that the suites expect."""
+    debs = programs.directory() / "debs" / _digest(packages)
+    (debs / "partial").mkdir(parents=True, exist_ok=True)
+    if not any(Path("/var/lib/apt/lists").glob("*_Packages*")):
+        image.run("apt-get", "update")
+    image.run(
+        "apt-get", "install", "-y", "--download-only", "--no-install-recommends", "-oDebug::NoLocking=1",
+        "-oDir::State::status=/dev/null", f"-oDir::Cache::archives={debs}", "-oAPT::Sandbox::User=root",
+        *packages,
+    )  # fmt: skip
+    for name in DIRECTORIES:
+        (root / name).mkdir(parents=True)
+    for name, target in LINKS.items():
+        (root / name).symlink_to(target)
+    _add(root / "usr/bin/wget", WGET)  # Debian's package replaces it, if requested
+    image.run("bash", "-eo", "pipefail", "-c", EXTRACT, debs, root)
+    for name, text in ETC.items():
+        _add(root / "etc" / name, text.encode(), 0o644)
+    pair = issue(create_authority("porter-ca"), "localhost", names=["localhost", "127.0.0.1"])
+    _add(root / "localhost.crt", pair.certificate)  # for `agnhost porter`
+    _add(root / "localhost.key", pair.key)
 
 
-def _link(name: str, target: str) -> tuple[tarfile.TarInfo, None]:
-    info = tarfile.TarInfo(name)
-    info.type, info.linkname = tarfile.SYMTYPE, target
-    return info, None
+def _add(path: Path, content: bytes, mode: int = 0o755) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.unlink(missing_ok=True)  # a package's absolute link would lead out of the image
+    path.write_bytes(content)
+    path.chmod(mode)
+
+
+def _digest(*inputs: object) -> str:
+    return hashlib.sha256(repr(inputs).encode()).hexdigest()[:12]

@@ -6,7 +6,6 @@ python -m tests.cluster.mcsapi [FOCUS]        all cases, or those whose names ma
 from __future__ import annotations
 
 import argparse
-import hashlib
 import json
 import signal
 import sys
@@ -18,7 +17,6 @@ from tests.cluster import images, prepare, programs, suite
 from tests.cluster.cluster import Cluster
 from tests.cluster.clusterset import ClusterSet, join, linked
 from tests.cluster.machine import MachineError
-from tests.deploy import image
 from tests.kubernetes import binaries
 
 # One image, made from Debian's packages, contains CoreDNS and the tools of both images that the suite names.
@@ -29,19 +27,7 @@ TIMEOUT = 3600
 
 def tools_image() -> Path:
     """Return the archive of IMAGE, and build it if it is missing."""
-    target = programs.directory() / "mcsapi"
-    contents = hashlib.sha256(repr((images.TOOLS, programs.MCS_COREDNS)).encode()).hexdigest()[:8]
-    archive = target / f"tools-{contents}.tar"
-    if not archive.exists():
-        target.mkdir(parents=True, exist_ok=True)
-        files = images.tool_files(target / "debs", "socat")
-        files["coredns"] = images.executable("coredns", programs.require(programs.MCS_COREDNS).read_bytes())
-        oci = image.script("build").oci
-        layer = oci.Layer.of([files[key] for key in sorted(files)], IMAGE, images.EPOCH)
-        scratch = archive.with_suffix(".new")
-        oci.Image(IMAGE, "amd64", images.EPOCH, [layer], {"Env": [images.PATH]}).write(str(scratch))
-        scratch.rename(archive)
-    return archive
+    return images.build({IMAGE: {}}, {"coredns": programs.MCS_COREDNS}, [*images.TOOLS, "socat"])
 
 
 def load_images(cluster: Cluster) -> None:

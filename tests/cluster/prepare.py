@@ -19,6 +19,8 @@ from tests.kubernetes import binaries
 NEEDED = {
     "containerd": "containerd",
     "runc": "runc",
+    "buildah": "buildah",
+    "mmdebstrap": "mmdebstrap",
     "ip": "iproute2",
     "ethtool": "ethtool",
 }  # and Debian's package

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
-import importlib.util
 import json
 import os
 import shutil
@@ -17,7 +16,6 @@ import sys
 import tarfile
 import tempfile
 from pathlib import Path
-from types import ModuleType
 
 ROOT = Path(__file__).parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "antrea-py", "container-image")
@@ -25,16 +23,6 @@ UNPACKED = CACHE / "root"
 NAME = "registry.example/antrea-py:0.2.0"
 BASE = "localhost/debian:12"
 MAX_CACHED_IMAGES = 100  # every build adds a few intermediate images
-
-
-def script(name: str) -> ModuleType:
-    """A script of deploy/image as a module."""
-    spec = importlib.util.spec_from_file_location(name, ROOT / "deploy" / "image" / f"{name}.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
 
 
 def why_not() -> str | None:
@@ -60,7 +48,7 @@ def archive() -> Path:
     return target
 
 
-def _run(*words: str | Path) -> str:
+def run(*words: str | Path) -> str:
     """Run a build tool and return its output. Its mounts and child processes end with it."""
     isolated = ["unshare", "--mount", "--pid", "--mount-proc", "--kill-child"]
     done = subprocess.run([*isolated, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True)
@@ -71,7 +59,7 @@ def _run(*words: str | Path) -> str:
 
 
 def _buildah(*words: str | Path) -> str:
-    return _run(
+    return run(
         "buildah", f"--root={CACHE}/storage", f"--runroot={CACHE}/run", "--storage-driver=overlay", *words
     )
 
@@ -101,7 +89,7 @@ def _build_base() -> None:
         excluded = [
             f"--dpkgopt=path-exclude=/usr/share/{name}/*" for name in ("doc", "info", "locale", "man")
         ]
-        _run(
+        run(
             "mmdebstrap", "--variant=apt", '--aptopt=Acquire::Retries "3"',
             '--aptopt=Acquire::Languages "none"',
             "--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr", "--dpkgopt=force-unsafe-io", *excluded,

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import filecmp
 import re
-import shutil
 import subprocess
 import sys
 import tomllib
@@ -14,12 +12,11 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from tests.deploy.image import ROOT, script
+from tests.deploy.image import ROOT
 
 pytestmark = pytest.mark.timeout(1800)
-FETCH = script("fetch")
-LOCK = FETCH.LOCK.read_text()
-ENTRIES = FETCH.wheels()
+LOCK = (ROOT / "deploy/image/requirements.txt").read_text()
+ENTRIES = [line for line in LOCK.replace("\\\n", "").splitlines() if not line.startswith("#")]
 
 
 def versions(text: str) -> dict[str, str]:
@@ -43,26 +40,14 @@ def test_it_has_every_dependency_at_the_tested_version() -> None:
     assert locked == {name: tested.get(name, version) for name, version in locked.items()}, "run `make lock`"
 
 
-@pytest.fixture(scope="module")
-def arm64_wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    directory = tmp_path_factory.mktemp("wheels")
-    FETCH.fetch_wheels(directory, "aarch64")
-    return directory
-
-
 @pytest.mark.image
-def test_it_has_the_hashes_of_wheels_for_arm64(arm64_wheels: Path) -> None:
-    usable = [*arm64_wheels.glob("*aarch64.whl"), *arm64_wheels.glob("*-none-any.whl")]
-    assert {canonicalize_name(wheel.name.partition("-")[0]) for wheel in usable} == set(versions(LOCK))
-
-
-@pytest.mark.image
-def test_the_offline_builder_is_reproducible(arm64_wheels: Path, tmp_path: Path) -> None:
-    FETCH.fetch_packages(tmp_path, ["netbase"])
-    for name in ("setuptools", "click"):
-        shutil.copy(next(arm64_wheels.glob(f"{name}-*")), tmp_path)
-    archives = [tmp_path / "first.tar", tmp_path / "second.tar"]
-    for archive in archives:
-        build = [sys.executable, ROOT / "deploy/image/build.py", tmp_path, archive]
-        subprocess.run(["unshare", "--net", *build], check=True)
-    assert filecmp.cmp(*archives, shallow=False)
+def test_it_has_the_hashes_of_wheels_for_arm64(tmp_path: Path) -> None:
+    glibc = ("2014", *(f"_2_{minor}" for minor in range(17, 37)))  # Debian 12 has glibc 2.36
+    pip = [
+        sys.executable, "-m", "pip", "download", "-q", "--no-deps", "--require-hashes", f"--dest={tmp_path}",
+        "--only-binary=:all:", "--no-binary=ovs",  # ovs is released only as source
+        "--python-version=3.11", *(f"--platform=manylinux{tag}_aarch64" for tag in glibc), "-r", "/dev/stdin",
+    ]  # fmt: skip
+    subprocess.run(pip, input=LOCK, text=True, check=True)
+    downloaded = {canonicalize_name(file.name.partition("-")[0]) for file in tmp_path.iterdir()}
+    assert downloaded == set(versions(LOCK))
