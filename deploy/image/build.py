@@ -5,7 +5,8 @@
 
 DIR is the output of deploy/image/fetch.py. The layers are Debian packages, Python dependencies and the
 project. Debian maintainer scripts are not run; this script performs the steps that the image needs.
-Prefer the Dockerfile. The tests use this module to assemble the images of their Pods.
+
+Deprecated: use `docker build` or `buildah build` with the Dockerfile.
 """
 
 from __future__ import annotations
@@ -21,12 +22,19 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import warnings
 import zipfile
 from collections.abc import Callable, Iterator
 from pathlib import Path, PurePosixPath
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 import oci
+
+warnings.warn(
+    "deploy/image/build.py is deprecated: use `docker build` or `buildah build` with the Dockerfile",
+    DeprecationWarning,
+    stacklevel=1 if __name__ == "__main__" else 2,  # by default, Python shows it only for __main__
+)
 
 PROJECT = Path(__file__).resolve().parents[2]
 EPOCH = int(os.environ.get("SOURCE_DATE_EPOCH", "1767225600"))  # 2026-01-01, for reproducibility

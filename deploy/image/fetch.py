@@ -5,6 +5,8 @@
 
 Only this step of the build needs a network. apt uses this machine's sources, release and architecture, and
 resolves dependencies as on an empty system. pip downloads wheels for Debian's Python.
+
+Deprecated: use `docker build` or `buildah build` with the Dockerfile.
 """
 
 from __future__ import annotations
@@ -14,7 +16,14 @@ import platform
 import subprocess
 import sys
 import tempfile
+import warnings
 from pathlib import Path
+
+warnings.warn(
+    "deploy/image/fetch.py is deprecated: use `docker build` or `buildah build` with the Dockerfile",
+    DeprecationWarning,
+    stacklevel=1 if __name__ == "__main__" else 2,  # by default, Python shows it only for __main__
+)
 
 HERE = Path(__file__).resolve().parent
 PROJECT = HERE.parents[1]

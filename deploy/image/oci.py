@@ -1,5 +1,8 @@
 """Archives in the Open Container Initiative's image layout (image-spec v1.1), which `ctr images import`,
-`podman load`, `skopeo` and `docker load` read. Equal input gives equal bytes."""
+`podman load`, `skopeo` and `docker load` read. Equal input gives equal bytes.
+
+Deprecated: use `docker build` or `buildah build` with the Dockerfile.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +11,17 @@ import hashlib
 import io
 import json
 import tarfile
+import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
+
+warnings.warn(
+    "deploy/image/oci.py is deprecated: use `docker build` or `buildah build` with the Dockerfile",
+    DeprecationWarning,
+    stacklevel=1 if __name__ == "__main__" else 2,  # by default, Python shows it only for __main__
+)
 
 CONFIG = "application/vnd.oci.image.config.v1+json"
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
