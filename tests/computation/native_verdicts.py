@@ -41,7 +41,10 @@ def verdict(
             if rule["direction"] == direction and _fits(
                 oracle, compiled, rule, subject, other, protocol, port, family
             ):
-                found.append((*order, rule.get("priority", 0), document["metadata"]["uid"], rule["action"]))
+                action = rule["action"]
+                if action == "Allow" and rule.get("l7Protocols") and protocol != "TCP":
+                    action = "Reject"  # only TCP carries HTTP or TLS
+                found.append((*order, rule.get("priority", 0), document["metadata"]["uid"], action))
     return min(found)[-1] if found else None
 
 

@@ -127,6 +127,19 @@ def test_policies_add_up() -> None:
     assert [oracle.allowed(f"{each}/b", "x/a", "TCP", 80) for each in "xyz"] == [False, True, True]
 
 
+def test_layer7_rule_without_ports_rejects_udp() -> None:
+    rule = {"action": "Allow", "l7Protocols": [{"http": {}}]}
+    layer7 = {
+        "apiVersion": "crd.antrea.io/v1beta1",
+        "kind": "ClusterNetworkPolicy",
+        "metadata": {"name": "http", "uid": "http", "generation": 1},
+        "spec": {"priority": 1, "appliedTo": [{"namespaceSelector": {}}], "ingress": [rule]},
+    }
+    oracle = Oracle([*cluster(), layer7])
+    assert oracle.allowed("x/a", "y/a", "TCP", 80)
+    assert not oracle.allowed("x/a", "y/a", "UDP", 53)
+
+
 def test_both_sides_have_to_allow() -> None:
     oracle = Oracle(
         [*cluster(), deny("Egress"), policy("in", namespace="y", types=["Ingress"], ingress=[{}])]
