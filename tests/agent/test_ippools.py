@@ -310,5 +310,6 @@ async def test_bridging_mode_names_what_it_needs(tmp_path: Path, change: dict[st
 async def test_only_the_feature_classes_are_imported_without_the_gate() -> None:
     program = "import sys, agent.registry, controller.registry; print(*sys.modules)"
     modules = (await asyncio.to_thread(subprocess.check_output, [sys.executable, "-c", program])).split()
-    assert {name.rpartition(b".")[2] for name in modules if b".antreaipam." in name} == {b"feature"}
+    loaded = {name.rpartition(b".")[2] for name in modules if b".antreaipam." in name}
+    assert loaded == {b"feature", b"conversion"}  # conversion webhooks are always served
     assert b"agent.core.ippools" not in modules

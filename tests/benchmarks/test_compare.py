@@ -46,6 +46,7 @@ def test_a_verdict_needs_all_rounds(after: list[float], ratio: float, spread: st
 
 
 @pytest.mark.parametrize("entry", compare.BENCHMARKS, ids=lambda entry: entry.module)
+@pytest.mark.filterwarnings("ignore::DeprecationWarning:benchmarks.policies")  # it also runs on old releases
 def test_every_compared_row_exists_in_its_benchmark(entry: Benchmark) -> None:
     module = import_module(f"benchmarks.{entry.module}")
     rows = getattr(module, "ROWS", None) or [module.ROW]

@@ -94,6 +94,7 @@ TOLD = {
     "controller/core/replicas/replication.py": "which replica has an agent's latest report",
     "controller/features/supportbundles/collections.py": "expiry counts from creationTimestamp",
     "controller/features/traceflow/assignment.py": "the timeout counts from the object's start time",
+    "runtime/files.py": "the age of a temporary file that an earlier process left",
     "runtime/log.py": "the time of a line",
 }
 

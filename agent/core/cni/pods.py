@@ -77,7 +77,7 @@ async def list_local_pods(client: RestClient, node: str) -> list[LocalPod] | Non
                 pod = _decode_pod(raw)
                 if not pod.spec.host_network:
                     pods.append(_local(pod))
-            token = page.metadata.continue_ or ""
+            token = page.metadata.continue_
             if not token:
                 return pods
     except (ApiError, ConnectionFailed, msgspec.DecodeError, ValueError) as error:
