@@ -6,7 +6,7 @@ import inspect
 import warnings
 
 # These packages look up a name on behalf of their caller, who should get the warning.
-_INTERMEDIARIES = ("compat", "importlib", "abc")
+_INTERMEDIARIES = ("compat", "importlib", "abc", "pkgutil", "unittest")
 
 
 def warn_renamed(old: str, new: str) -> None:

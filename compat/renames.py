@@ -199,6 +199,15 @@ MODULES: dict[str, str] = {
     "controller.whatif": "controller.features.whatif",
 }
 
+# The module controller.features also gave access to the classes in its list.
+_CONTROLLER_REGISTRY = (
+    "FEATURES", "AdminNetworkPolicy", "AntreaIPAM", "AntreaNodeConfig", "AntreaPolicy",
+    "ClusterNetworkPolicy", "Egress", "ExternalIPs", "ExternalNodes", "Feature", "IPsecCertAuth",
+    "Infos", "Installation", "Multicluster", "NetworkPolicy", "NetworkPolicyStats", "NodeIPAM",
+    "NodeIdentity", "PacketCapture", "Reachability", "StoredOnly", "SupportBundleCollection",
+    "Traceflow", "WhatIf",
+)  # fmt: skip
+
 # By current module, "old": "new", "old": "other.module:new", or "Class.old": "new" for a member of a class.
 # "Class.old": "other.module:new" is a method that became a function, with the instance as its first argument.
 NAMES: dict[str, dict[str, str]] = {
@@ -435,7 +444,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Exchange": "ReportReplicator",
         "ReportReplicator.tell": "replicate",
     },
-    "controller.features": {"FEATURES": "controller.registry:FEATURES"},
+    "controller.features": {name: f"controller.registry:{name}" for name in _CONTROLLER_REGISTRY},
     "controller.features.egress.admission": {
         "SELECTS_NOBODY": "SELECTS_NO_PODS",
         "EgressSpec.selects_nobody": "selects_no_pods",

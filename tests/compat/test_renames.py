@@ -82,11 +82,13 @@ def test_every_old_name_is_the_current_object_and_warns_with_the_new_name() -> N
         ("import apiserver.pace", "runtime.pace"),
         ("from apiserver import pace", "runtime.pace"),
         ("from controller.replicas import election", "client.leaderelection.election"),
+        ("from controller.features import Traceflow", "controller.registry.Traceflow"),
+        ("from unittest import mock; mock.patch('apiserver.pace.Pace').start()", "runtime.pace"),
         ("from runtime.sigterm import heed", "runtime.sigterm.install_exit_handler"),
         ("from runtime.sigterm import *; heed", "runtime.sigterm.install_exit_handler"),
     ],
 )
-def test_warning_points_to_the_import_statement(statement: str, new: str) -> None:
+def test_warning_points_to_the_line_with_the_old_name(statement: str, new: str) -> None:
     printed = python("-c", f"import sys; sys.stderr = sys.stdout\n{statement}")
     assert re.search(rf"<string>:2: DeprecationWarning: \S+ is deprecated; use {new} instead", printed)
 

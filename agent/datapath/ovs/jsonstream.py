@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import json
 import re
+import warnings
 from typing import Any
 
-from compat.deprecation import warn_renamed
-
-warn_renamed(__name__, "ovs.json")
+warnings.warn(f"{__name__} is deprecated; use ovs.json instead", DeprecationWarning, stacklevel=2)
 
 _UP_TO_A_BRACE = re.compile(r'[^"{}]*(?:"[^"\\]*(?:\\.[^"\\]*)*"[^"{}]*)*([{}]?)', re.DOTALL)
 
