@@ -198,7 +198,7 @@ class WorkQueue(Generic[Key]):
         """Log a failure, and return the seconds until the retry."""
         backoff, last_error = self._failing.get(key) or (self._new_backoff(), "")
         text, delay = str(error) or type(error).__name__, backoff.next()
-        message = f"Failed to reconcile {self._subject(key)}, retrying in {delay:.1f} s"
+        message = f"Failed to reconcile {self._subject(key)}, retrying in {max(delay, self.cooldown):.1f} s"
         if isinstance(error, Retry):
             text, delay = last_error, delay if error.after is None else error.after
         elif not isinstance(error, self._expected):

@@ -40,7 +40,8 @@ class Reactor:
             work = self._waiting.pop(key)
             try:
                 work()
-                self._failed.pop(key, None)
+                if self._failed.pop(key, None):
+                    self._retries.discard(key)
             except Exception as error:
                 if key not in self._failed and not isinstance(error, JournalWriteError):
                     _log.warning("Failed to reconcile %s, retrying", key, exc_info=True)

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.usefixtures("virtual_time")
         pytest.param(range(9, 12), {10: 504}, [0, 10, 15, 75], id="change undone during a failed write"),
     ],
 )
-async def test_times_of_writes(changed, errors, expected):
+async def test_times_of_writes(changed, errors, expected, caplog):
     started, writes = loop_time(), []
 
     def now():
@@ -36,3 +36,4 @@ async def test_times_of_writes(changed, errors, expected):
         async with asyncio.timeout(99):
             await keep_updated("info", write, lambda: str(now() in changed), poll=2, heartbeat=59.9, retry=5)
     assert writes == expected
+    assert ("retrying in 59.9 s" in caplog.text) == (404 in errors.values())

@@ -27,3 +27,21 @@ async def test_failed_work_is_retried_until_it_succeeds(error):
         async with asyncio.timeout(600):
             await reactor.run()
     assert calls == ["failing", "other", "failing", "failing", "failing"]
+
+
+async def test_success_resets_the_backoff():
+    reactor, calls = Reactor(), []
+
+    def fail():
+        calls.append("failing")
+        raise ValueError
+
+    running = asyncio.create_task(reactor.run())
+    reactor.soon("key", fail)
+    await asyncio.sleep(600)
+    reactor.soon("key", calls.clear)
+    reactor.drain()
+    reactor.soon("key", fail)
+    await asyncio.sleep(1)
+    running.cancel()
+    assert len(calls) >= 3
