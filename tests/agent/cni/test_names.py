@@ -153,7 +153,7 @@ async def test_failed_removal_of_a_stale_port_is_retried(node: Node, monkeypatch
 
     with monkeypatch.context() as patch:
         patch.setattr(node.bridge, "delete_port", away)
-        await pods.removed()
+        await pods.after_prune()
     await eventually(lambda: not node.ipam.reservations)
     assert node.has(name) == (False,) * 3
     await supervisor.close()
