@@ -1,4 +1,4 @@
-"""The deprecated OVSDB parser still works, and no longer replaces the library's."""
+"""The deprecated OVSDB parser still works, and leaves the library's parser in place."""
 
 import json
 
