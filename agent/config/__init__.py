@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import ssl
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_network
 from pathlib import Path
 
@@ -227,9 +227,32 @@ def load(path: str, heeded: Collection[str] = GATES, *, strict: bool = True) -> 
     ``heeded``: the feature gates that have an effect; setting any other produces a warning. ``strict``:
     unknown keys and feature gates are errors instead of warnings.
     """
-    if not path:
-        return _checked(config.Loaded(AgentConfig(), []), "the defaults", heeded, strict)
-    return _checked(config.load(path, AgentConfig, strict=strict), path, heeded, strict)
+    loaded = config.load(path, AgentConfig, strict=strict) if path else config.Loaded(AgentConfig(), [])
+    return _with_environment(_checked(loaded, path or "the defaults", heeded, strict))
+
+
+def parse(text: str, source: str) -> Settings:
+    """Validate the text of a file as the agent does, on any machine. Raises ConfigurationError.
+
+    Unknown keys and feature gates are reported in ``notes``. The environment is not read, so ``node_name`` is
+    empty unless the file sets it.
+    """
+    return _checked(config.parse(text, AgentConfig, source, strict=False), source, GATES, strict=False)
+
+
+def _with_environment(settings: Settings) -> Settings:
+    """Add the agent's identity from its environment, and check the requirements that are set there."""
+    value = settings.config
+    required = os.environ.get("ANTREA_REQUIRE_ENCRYPTION")  # a user's file replaces the overlay's
+    remedy = f"ANTREA_REQUIRE_ENCRYPTION is set; write {required}, or use an overlay without encryption"
+    satisfied = not required or value.encryption != "none"
+    check(satisfied, "trafficEncryptionMode", settings.source, value.traffic_encryption_mode, remedy)
+    return replace(
+        settings,
+        node_name=value.node_name or os.environ.get("NODE_NAME", "") or os.uname().nodename.lower(),
+        pod_name=os.environ.get("POD_NAME", ""),
+        namespace=value.antrea_namespace or os.environ.get("POD_NAMESPACE", "") or settings.namespace,
+    )
 
 
 def _checked(
@@ -333,9 +356,9 @@ def _checked(
         gates=gates,
         notes=remarks,
         source=source,
-        node_name=value.node_name or os.environ.get("NODE_NAME", "") or os.uname().nodename.lower(),
-        pod_name=os.environ.get("POD_NAME", ""),
-        namespace=value.antrea_namespace or os.environ.get("POD_NAMESPACE", "") or "kube-system",
+        node_name=value.node_name,
+        pod_name="",
+        namespace=value.antrea_namespace or "kube-system",
         minimum_tls=tls.minimum_version(value.tls_min_version, source),
         cipher_suites=tuple(tls.cipher_suites(value.tls_cipher_suites, source)),
     )
@@ -380,9 +403,6 @@ def _check_encryption(value: AgentConfig, source: str, gates: FeatureGates) -> N
     key, mode = "trafficEncryptionMode", value.traffic_encryption_mode
     check(mode.lower() in ("none", "ipsec", "wireguard"), key, source, mode, "write ipsec, wireGuard or none")
     if value.encryption == "none":
-        required = os.environ.get("ANTREA_REQUIRE_ENCRYPTION")  # a user's file replaces the overlay's
-        remedy = f"ANTREA_REQUIRE_ENCRYPTION is set; write {required}, or use an overlay without encryption"
-        check(not required, key, source, mode, remedy)
         return
     given, off = (key, source, mode), "none"
     if value.enable_ipsec_tunnel:
