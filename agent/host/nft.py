@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+import signal
 from collections.abc import Callable
 from contextlib import suppress
 from typing import ClassVar, Protocol
@@ -22,6 +23,10 @@ class NftError(Exception):
 
 class NftMissing(NftError):
     """The nft command is not installed."""
+
+
+class NftCrashed(NftError):
+    """A signal ended nft, which says nothing about the rules or the kernel."""
 
 
 class ProtectionLost(Exception):
@@ -175,6 +180,8 @@ async def _run(text: str, *arguments: str, writers: list[int] | None = None) -> 
         raise TimeoutError(f"nft has not finished within {TIMEOUT:g} s") from None
     if process.returncode == 0:
         return process.stdout
+    if process.returncode < 0:
+        raise NftCrashed(f"nft crashed ({signal.strsignal(-process.returncode)})")
     if "list" in arguments and _NO_TABLE.search(process.stderr):
         return b""
     message = process.stderr.decode(errors="replace").strip().replace("\n", " ")[:500]

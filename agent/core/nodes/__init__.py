@@ -2,7 +2,8 @@
 
 objects       decodes Node objects
 knownnode     caches this Node's object on disk
-requirements  checks the kernel, OVS and nft versions
+abilities     the parts of the kernel that each setting needs
+requirements  tests those, and the versions of OVS and nft
 bootstrap     retries the setup until its prerequisites are met
 prepare       creates the bridge, gateway and tunnel, and returns the NodeConfig
 annotation    publishes this Node's transport addresses

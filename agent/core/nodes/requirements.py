@@ -1,19 +1,22 @@
-"""Check the minimum versions of the kernel, OVS and nft.
+"""Check that the kernel, OVS and nft can do what the settings need.
 
-Older ones are rejected, because a missing nftables rule would give Pod traffic the wrong addresses. Kernel
-versions are unreliable (Red Hat's 4.18 has much of 5.x), so sample rules are tested in a dry run.
+Kernel versions are unreliable (Red Hat's 4.18 has much of 5.x), so each ability is tested in a dry run.
 """
 
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import re
-from contextlib import suppress
+import socket
+from collections.abc import Collection
 
+from agent.config import Settings
+from agent.core.nodes.abilities import EGRESS, FIB, INET, POD_NETWORK, Ability, Need, needs
+from agent.host import netlink_framing as framing
 from agent.host import nft
-from agent.host.mac_mark import MASK, carrier
-from agent.host.nft import NftError, NftMissing, Table
+from agent.host.nft import NftCrashed, NftError, NftMissing, Table
 from runtime import log
 from runtime.errors import ConfigurationError
 
@@ -21,51 +24,117 @@ logger = log.get(__name__)
 
 LINUX, OPEN_VSWITCH, NFT = (5, 2), (2, 17), (1, 0)
 
-# One sample rule for each nftables feature that some kernel or nft versions lack.
-_ALWAYS = """\
-  chain outgoing {
-    type nat hook postrouting priority srcnat - 1; policy accept;
-    fib saddr type local accept
-    meta mark and 0xff == 0x1 snat ip to 192.0.2.1 fully-random
-    ip saddr 192.0.2.0/24 oifname != "lo" ip daddr != { 192.0.2.0/24 } masquerade
-  }
-  chain incoming {
-    type nat hook prerouting priority dstnat - 1; policy accept;
-    dnat ip to tcp dport map { 61000 : 192.0.2.1 . 80 }
-  }
-  chain forward {
-    type filter hook forward priority filter; policy accept;
-    rt ip nexthop != 192.0.2.0/24 drop
-  }
-"""
-_EGRESS = f"""\
-  chain ingress {{
-    type filter hook ingress device "lo" priority filter; policy accept;
-    meta mark set ether daddr map {{ {carrier(MASK)} : {MASK:#x} }} meta pkttype set host
-  }}
-"""
+_UNSUPPORTED = re.compile(r"Error: .*(No such file or directory|not supported)|Protocol not supported")
+_NEW_LINK, _LINK_NAME, _LINK_INFO, _LINK_KIND = 16, 3, 18, 1  # RTM_NEWLINK, IFLA_*
+
+
+async def missing(settings: Settings) -> list[str]:
+    """Return a message for each ability that the settings need and that is missing or cannot be tested.
+
+    It needs NET_ADMIN and changes nothing, although the kernel may load modules.
+    """
+    try:
+        return await _problems(list(needs(settings)))
+    except (NftError, OSError) as error:
+        return [_untested(error)]
+
+
+async def check_kernel(settings: Settings) -> None:
+    """Raise ConfigurationError if the agent cannot start, and log what its other features lack."""
+    await _require([need for need in needs(settings) if need.essential])
+    try:
+        await _require([need for need in needs(settings) if not need.essential])
+    except ConfigurationError as error:
+        logger.error("%s", error)
 
 
 async def check_packet_filter(*, egress: bool) -> None:
-    """Dry-run the required nftables features, and raise ConfigurationError if they are rejected. A missing
-    nft is left for the components that need it to report.
-    """
-    trials = [Table("inet antrea-trial").check(_ALWAYS)]
-    if egress:
-        trials.append(Table("netdev antrea-trial").check(_EGRESS))
+    """Like ``check_kernel``, for only the Pod network and optionally Egress."""
+    await _require([POD_NETWORK, EGRESS] if egress else [POD_NETWORK])
+
+
+async def has_fib() -> bool:
+    """Return whether rules can use nftables' fib. If that is unknown, the rules without it are safe."""
     try:
-        for problem in await asyncio.gather(*trials, return_exceptions=True):  # nft mostly waits
-            if problem is not None:
-                raise problem
+        reason = await _try(FIB)
+    except (NftError, OSError) as error:
+        reason = str(error)
+    if reason:
+        logger.info(
+            "Without nftables fib (%s), only the gateway's and the Node's IPs bypass ingress policies: %s",
+            FIB.options,
+            reason,
+        )
+    return not reason
+
+
+async def _require(wanted: Collection[Need]) -> None:
+    try:
+        if problems := await _problems(wanted):
+            raise ConfigurationError(" ".join(problems))
     except NftMissing:
-        return
+        return  # the components that need nft report this
     except NftError as error:
-        version = ""
-        with suppress(NftError):
-            version = await nft.version()
-        raise ConfigurationError(refusal(os.uname().release, version, str(error))) from error
-    except (OSError, TimeoutError) as error:
-        logger.warning("Failed to check this Node's nftables support: %s", error)
+        raise ConfigurationError(_untested(error)) from error
+    except OSError as error:
+        logger.warning("%s", _untested(error))
+
+
+def _untested(error: Exception) -> str:
+    remedy = "Install a newer nft" if isinstance(error, NftCrashed) else "Check that nft runs with NET_ADMIN"
+    return f"The kernel's abilities could not be tested: {error}. {remedy}."
+
+
+async def _problems(wanted: Collection[Need]) -> list[str]:
+    """Raises NftError or OSError if a trial has no result."""
+    abilities = list(dict.fromkeys(ability for need in wanted for ability in need.abilities))
+    results = await asyncio.gather(*map(_try, abilities), return_exceptions=True)  # nft mostly waits
+    refused = {}
+    for ability, result in zip(abilities, results, strict=True):
+        if isinstance(result, BaseException):
+            raise result
+        if result:
+            refused[ability] = result
+    if not refused:
+        return []
+    kernel, version = os.uname().release, await nft.version()
+    if is_older(version, NFT) or (is_older(kernel, LINUX) and refused.keys() & POD_NETWORK.abilities):
+        return [refusal(kernel, version, next(iter(refused.values())))]
+    for reason in refused.values():
+        if not _UNSUPPORTED.search(reason):
+            raise NftError(reason)
+    return [
+        f"Linux {kernel} lacks {ability.name} ({ability.options}), which {need.feature} needs: "
+        f"use a kernel that has this{need.alternative and ', or '}{need.alternative}."
+        for ability in ([INET] if INET in refused else refused)  # the other samples depend on it
+        for need in wanted
+        if ability in need.abilities
+    ]
+
+
+async def _try(ability: Ability) -> str:
+    """Return why the sample was rejected, or an empty string. Raises NftCrashed, NftMissing, OSError."""
+    if not ability.family:
+        return "" if await asyncio.to_thread(_has_link_type, ability.sample) else "Error: not supported"
+    try:
+        await Table(f"{ability.family} antrea-trial").check(ability.sample)
+    except (NftCrashed, NftMissing):
+        raise
+    except NftError as error:
+        return str(error)
+    return ""
+
+
+def _has_link_type(kind: str) -> bool:
+    """Request a link with an invalid name. The kernel looks for the type before it rejects the name."""
+    request = bytes(16) + framing.attribute(_LINK_NAME, b"/\0")  # after an empty struct ifinfomsg
+    request += framing.attribute(_LINK_INFO, framing.attribute(_LINK_KIND, f"{kind}\0".encode()))
+    with framing.open_socket(socket.NETLINK_ROUTE) as sock:
+        sock.send(framing.message(_NEW_LINK, framing.REQUEST | framing.ACK | framing.CREATE, 1, request))
+        code = framing.error_code(sock.recv(4096))
+    if code not in (errno.EINVAL, errno.EOPNOTSUPP):
+        raise OSError(code, os.strerror(code))
+    return code == errno.EINVAL
 
 
 def check_switch(version: str) -> None:
