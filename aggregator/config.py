@@ -183,6 +183,11 @@ def load(path: str) -> AggregatorConfig:
     return validate(config.load(path, AggregatorConfig, strict=False), path) if path else AggregatorConfig()
 
 
+def parse(text: str, source: str) -> AggregatorConfig:
+    """Validate the text of a file as the aggregator does, on any machine. Raises ConfigurationError."""
+    return validate(config.parse(text, AggregatorConfig, source, strict=False), source)
+
+
 def validate(loaded: config.Loaded[AggregatorConfig], path: str) -> AggregatorConfig:
     """Log the file's warnings and return its checked configuration. Raises ConfigurationError."""
     for warning in loaded.warnings:

@@ -6,7 +6,6 @@ from pathlib import Path
 
 from aggregator import config
 from runtime import log, userfiles
-from runtime.config import parse
 from runtime.errors import ConfigurationError
 
 logger = log.get("aggregator")
@@ -38,7 +37,7 @@ class ConfigFile:
         return self._running
 
     def _adopt(self, text: str) -> None:
-        new = config.validate(parse(text, config.AggregatorConfig, self._path, strict=False), self._path)
+        new = config.parse(text, self._path)
         if fixed := ", ".join(config.needing_restart(self._running, new)):
             raise ConfigurationError(f"{fixed} cannot change while it runs: restart flow-aggregator.")
         if new != self._running:

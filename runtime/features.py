@@ -91,7 +91,7 @@ REQUIRES: Mapping[str, tuple[str, ...]] = {
 }
 
 _KNOWN = {**GATES, **REMOVED}
-_GROUPS = {"AllAlpha": Stage.ALPHA, "AllBeta": Stage.BETA}
+GROUPS = {"AllAlpha": Stage.ALPHA, "AllBeta": Stage.BETA}
 
 
 class FeatureGates:
@@ -116,7 +116,7 @@ class FeatureGates:
         where = f" in {source}" if source else ""
         self.component = component
         self._enabled = {name: gate.default for name, gate in _KNOWN.items()}
-        for group, stage in _GROUPS.items():
+        for group, stage in GROUPS.items():
             if group in overrides:
                 for name, gate in GATES.items():
                     if gate.stage is stage:
@@ -126,7 +126,7 @@ class FeatureGates:
                 raise ConfigurationError(
                     f"The value of featureGates.{name}{where} is {value!r}: write true or false."
                 )
-            if name in _GROUPS:
+            if name in GROUPS:
                 continue
             known = _KNOWN.get(name)
             if known is None:

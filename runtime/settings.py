@@ -17,7 +17,7 @@ class DaemonConfig(Section):
     """Keys of Antrea that controller and agent share."""
 
     feature_gates: dict[str, bool] = {}
-    enable_prometheus_metrics: bool | None = None
+    enable_prometheus_metrics: bool | None = True
     kube_api_server_override: str = msgspec.field(name="kubeAPIServerOverride", default="")
 
     @property

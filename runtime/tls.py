@@ -28,6 +28,11 @@ _NAME = re.compile(
     r"TLS_(?:(?P<exchange>ECDHE_(?:RSA|ECDSA))|RSA)_WITH_"
     r"(?P<cipher>AES_(?:128|256)_(?:GCM|CBC)|CHACHA20_POLY1305)(?:_(?P<digest>SHA|SHA256|SHA384))?"
 )
+# OpenSSL's names. The local library is not asked, because antctl validates for daemons on other machines.
+_SERVED = re.compile(
+    r"(ECDHE-(RSA|ECDSA)-)?AES(128-(GCM-SHA256|SHA256|SHA)|256-(GCM-SHA384|SHA))"
+    r"|ECDHE-(RSA|ECDSA)-(AES256-SHA384|CHACHA20-POLY1305)|AES256-SHA256|AES128|AES256"
+)
 # Go accepts these broken suites, and hardening guides still list some of them. They are never served.
 _OBSOLETE = re.compile(r"TLS_(ECDHE_RSA|ECDHE_ECDSA|RSA)_WITH_(RC4_128|3DES_EDE_CBC)_SHA")
 
@@ -46,7 +51,7 @@ def minimum_version(name: str, source: str) -> ssl.TLSVersion | None:
 def cipher_suites(names: str, source: str) -> list[str]:
     """Translate a comma-separated tlsCipherSuites to OpenSSL names; empty means the default.
 
-    Raises ConfigurationError for an unknown or unavailable suite. RC4 and 3DES suites are skipped with a
+    Raises ConfigurationError for an unknown suite. RC4 and 3DES suites are skipped with a
     warning, provided that another TLS 1.2 suite remains.
     """
     found, obsolete = [], []
@@ -57,7 +62,7 @@ def cipher_suites(names: str, source: str) -> list[str]:
             obsolete.append(name)
             continue
         translated = _translate(name)
-        if translated is None or not _known(translated):
+        if translated is None or not _SERVED.fullmatch(translated):
             raise ConfigurationError(
                 f"tlsCipherSuites in {source} names {name!r}, which is no cipher suite that can be served: "
                 "remove it or correct its spelling."
@@ -83,7 +88,12 @@ def apply(context: ssl.SSLContext, minimum: ssl.TLSVersion | None, suites: Seque
     if minimum is not None:
         context.minimum_version = minimum
     if suites:
-        context.set_ciphers(":".join(suites))
+        try:
+            context.set_ciphers(":".join(suites))
+        except ssl.SSLError as error:
+            raise ConfigurationError(
+                f"{ssl.OPENSSL_VERSION} offers none of the suites in tlsCipherSuites: add others."
+            ) from error
 
 
 def _translate(name: str) -> str | None:
@@ -96,11 +106,3 @@ def _translate(name: str) -> str | None:
     if match["digest"] and "CHACHA20" not in cipher:
         parts.append(match["digest"])
     return "-".join(parts)
-
-
-def _known(name: str) -> bool:
-    try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).set_ciphers(name)
-    except ssl.SSLError:
-        return False
-    return True

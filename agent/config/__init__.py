@@ -12,6 +12,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 from ipaddress import ip_network
 from pathlib import Path
+from typing import Annotated
 
 from msgspec import field
 
@@ -33,6 +34,7 @@ from agent.net.model import IPNetwork, TrafficMode
 from agent.net.wellknown import TUNNEL_PORTS
 from runtime import config, log, periods, tls
 from runtime.config import Inert, Section, check
+from runtime.configkeys import spellings
 from runtime.features import GATES, FeatureGates
 from runtime.settings import DaemonConfig, check_address, notes
 
@@ -42,6 +44,8 @@ LOG_DIRECTORY = "/var/log/antrea"
 TUNNEL_TYPES = ("geneve", "vxlan", "gre", "stt")
 NODE_TYPES = ("k8sNode", "externalNode")
 DATAPATHS = ("system", "netdev")
+ENCRYPTION_MODES = ("none", "ipsec", "wireGuard")
+NEW_POD_ACTIONS = ("Wait", "Start")
 
 
 class ClientConnection(Section):
@@ -53,7 +57,7 @@ class ClientConnection(Section):
 
 
 class HostNetworkAcceleration(Section):
-    enable: bool | None = None
+    enable: bool | None = True
 
 
 class AgentConfig(DaemonConfig):
@@ -63,12 +67,12 @@ class AgentConfig(DaemonConfig):
     antrea_client_connection: ClientConnection = field(default_factory=ClientConnection)
     cni_socket: str = ""
     ovs_bridge: str = "br-int"
-    ovs_datapath_type: str = "system"
+    ovs_datapath_type: Annotated[str, spellings(*DATAPATHS)] = "system"
     ovs_run_dir: str = "/var/run/openvswitch"
     host_gateway: str = "antrea-gw0"
-    traffic_encap_mode: str = "encap"
+    traffic_encap_mode: Annotated[str, spellings(*(mode.value for mode in TrafficMode))] = "encap"
     no_snat: bool = field(name="noSNAT", default=False)
-    tunnel_type: str = "geneve"
+    tunnel_type: Annotated[str, spellings(*TUNNEL_TYPES)] = "geneve"
     tunnel_port: int = 0
     tunnel_csum: bool = False
     default_mtu: int = field(name="defaultMTU", default=0)
@@ -84,7 +88,7 @@ class AgentConfig(DaemonConfig):
 
     pod_cidrs: str = field(name="podCIDRs", default="")
     snat_fully_random_ports: bool = False
-    traffic_encryption_mode: str = "none"
+    traffic_encryption_mode: Annotated[str, spellings(*ENCRYPTION_MODES)] = "none"
     enable_ipsec_tunnel: bool = field(name="enableIPSecTunnel", default=False)  # of Antrea 1.x
     wire_guard: WireGuard = field(default_factory=WireGuard)
     enable_bridging_mode: bool = False
@@ -131,7 +135,7 @@ class AgentConfig(DaemonConfig):
     protect_nftables: bool = field(name="protectNFTables", default=False)
     tunnel_name: str = "antrea-tun0"
     policy_wait_timeout: float = 5.0  # seconds that CNI ADD waits for a pod's policies
-    new_pods_without_controller: str = "Wait"  # or Start: without the policies that select them
+    new_pods_without_controller: Annotated[str, spellings(*NEW_POD_ACTIONS)] = "Wait"
     packet_capture: PacketCapture = field(default_factory=PacketCapture)
     allow_tunnel_packets_from_pods: bool = False
     controller_heartbeat_timeout: str = periods.HEARTBEAT.default
@@ -305,7 +309,7 @@ def _checked(
     )
     check(value.node_type in NODE_TYPES, "nodeType", source, value.node_type, "write k8sNode or externalNode")
     new_pods = value.new_pods_without_controller
-    check(new_pods in ("Wait", "Start"), "newPodsWithoutController", source, new_pods, "write Wait or Start")
+    check(new_pods in NEW_POD_ACTIONS, "newPodsWithoutController", source, new_pods, "write Wait or Start")
     check(
         value.policy_wait_timeout > 0,
         "policyWaitTimeout",
@@ -401,7 +405,9 @@ def _check_multicluster(value: AgentConfig, source: str, gates: FeatureGates) ->
 
 def _check_encryption(value: AgentConfig, source: str, gates: FeatureGates) -> None:
     key, mode = "trafficEncryptionMode", value.traffic_encryption_mode
-    check(mode.lower() in ("none", "ipsec", "wireguard"), key, source, mode, "write ipsec, wireGuard or none")
+    check(
+        mode.lower() in map(str.lower, ENCRYPTION_MODES), key, source, mode, "write ipsec, wireGuard or none"
+    )
     if value.encryption == "none":
         return
     given, off = (key, source, mode), "none"

@@ -19,7 +19,7 @@ class Egress(FeatureSection):
     except_cidrs: list[str] = field(name="exceptCIDRs", default_factory=list)
     max_egress_ips_per_node: int = field(name="maxEgressIPsPerNode", default=MOST_IPS)
     snat_fully_random_ports: bool | None = None
-    unique_mac_for_sub_interfaces: bool | None = field(name="uniqueMACForSubInterfaces", default=None)
+    unique_mac_for_sub_interfaces: bool | None = field(name="uniqueMACForSubInterfaces", default=True)
 
     @property
     def exceptions(self) -> list[IPNetwork]:
@@ -42,8 +42,8 @@ class Egress(FeatureSection):
 
 
 class Memberlist(FeatureSection):
-    gossip_verify_outgoing: bool | None = None
-    gossip_verify_incoming: bool | None = None
+    gossip_verify_outgoing: bool | None = True
+    gossip_verify_incoming: bool | None = True
     gossip_failure_timeout: str = periods.GOSSIP.default
 
     @property

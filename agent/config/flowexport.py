@@ -5,10 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from typing import Annotated
 
 from agent.config.section import FeatureSection
 from agent.net.model import TrafficMode
 from runtime.config import check
+from runtime.configkeys import when_unset
 from runtime.durations import duration
 from runtime.features import FeatureGates
 
@@ -21,6 +23,9 @@ OLD_KEYS = (
 )
 PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
 AGGREGATOR = "flow-aggregator/flow-aggregator"
+POLL_INTERVAL = "5s"
+ACTIVE_TIMEOUT = "5s"
+IDLE_TIMEOUT = "15s"
 
 _ADDRESS = r"(?:\[([0-9a-fA-F:.]+)\]|([\w.-]+/[\w.-]+|[\w.-]*))(?::(\d{0,5}))?(?::(tcp|udp|tls|grpc|))?"
 
@@ -41,12 +46,12 @@ def split_address(text: str) -> tuple[str, int, str]:
 
 
 class FlowExporter(FeatureSection):
-    enable: bool | None = None
-    flow_collector_addr: str = ""
-    flow_poll_interval: str = ""
-    active_flow_export_timeout: str = ""
-    idle_flow_export_timeout: str = ""
-    protocol_filter: list[str] | None = None
+    enable: Annotated[bool | None, when_unset(False)] = None
+    flow_collector_addr: Annotated[str, when_unset(f"{AGGREGATOR}:4739:tls")] = ""
+    flow_poll_interval: Annotated[str, when_unset(POLL_INTERVAL)] = ""
+    active_flow_export_timeout: Annotated[str, when_unset(ACTIVE_TIMEOUT)] = ""
+    idle_flow_export_timeout: Annotated[str, when_unset(IDLE_TIMEOUT)] = ""
+    protocol_filter: Annotated[list[str] | None, when_unset([])] = None
     max_counted_connections: int = 10_000  # antrea-py only; for the userspace datapath
 
     def inherit(self, old: Mapping[str, str]) -> None:
@@ -58,15 +63,15 @@ class FlowExporter(FeatureSection):
 
     @property
     def poll(self) -> float:
-        return _seconds(self.flow_poll_interval or "5s")
+        return _seconds(self.flow_poll_interval or POLL_INTERVAL)
 
     @property
     def active(self) -> float:
-        return _seconds(self.active_flow_export_timeout or "5s")
+        return _seconds(self.active_flow_export_timeout or ACTIVE_TIMEOUT)
 
     @property
     def idle(self) -> float:
-        return _seconds(self.idle_flow_export_timeout or "15s")
+        return _seconds(self.idle_flow_export_timeout or IDLE_TIMEOUT)
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         most, key = self.max_counted_connections, "flowExporter.maxCountedConnections"

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from msgspec import field
+
 from agent.config.section import FeatureSection
 from agent.net.model import TrafficMode
 from runtime.config import check, check_duration
@@ -11,14 +13,15 @@ from runtime.durations import duration
 from runtime.features import FeatureGates
 
 MAX_INTERFACES = 31
+QUERY_INTERVAL = "125s"
 INTERFACE_NAME = re.compile(r"[\w.@+-]{1,15}", re.ASCII)
 
 
 class Multicast(FeatureSection):
     enable: bool = False
     multicast_interfaces: list[str] = []
-    igmp_query_versions: list[int] = []
-    igmp_query_interval: str = ""
+    igmp_query_versions: list[int] = field(default_factory=lambda: [1, 2, 3])
+    igmp_query_interval: str = QUERY_INTERVAL
 
     def is_enabled(self, gates: FeatureGates) -> bool:
         return self.enable and gates.enabled("Multicast")
@@ -30,7 +33,7 @@ class Multicast(FeatureSection):
 
     @property
     def query_interval(self) -> float:
-        return duration(self.igmp_query_interval or "125s")
+        return duration(self.igmp_query_interval or QUERY_INTERVAL)
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         if not self.is_enabled(gates):

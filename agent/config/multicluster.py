@@ -25,7 +25,7 @@ class Multicluster(FeatureSection):
     namespace: str = ""  # of the member's antrea-mc-controller; default: the agent's
     enable_stretched_network_policy: bool = False
     enable_pod_to_pod_connectivity: bool = False
-    traffic_encryption_mode: str = ""
+    traffic_encryption_mode: str = "none"
     wire_guard: GatewayWireGuard = field(default_factory=GatewayWireGuard)
     gateway_failure_timeout: str = periods.GATEWAY.default
 

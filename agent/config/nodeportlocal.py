@@ -12,7 +12,7 @@ PORTS = "61000-62000"  # the default range
 
 class NodePortLocal(FeatureSection):
     enable: bool = False
-    port_range: str = ""
+    port_range: str = PORTS
 
     def ports(self, gates: FeatureGates) -> range:
         """Return the Node ports that may be mapped to Pod ports; empty if the feature is disabled."""

@@ -15,11 +15,11 @@ LOAD_BALANCER_MODES = ("nat", "dsr")
 
 
 class AntreaProxy(FeatureSection):
-    enable: bool | None = None
+    enable: bool | None = True
     proxy_all: bool = False
     node_port_addresses: list[str] = []
     skip_services: list[str] = []
-    proxy_load_balancer_ips: bool | None = field(name="proxyLoadBalancerIPs", default=None)
+    proxy_load_balancer_ips: bool | None = field(name="proxyLoadBalancerIPs", default=True)
     service_proxy_name: str = ""
     default_load_balancer_mode: str = "nat"
     disable_service_health_check_server: bool = False

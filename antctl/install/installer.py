@@ -34,7 +34,7 @@ class Options:
 def install(session: Session, options: Options, progress: Progress) -> str:
     """Install or upgrade. Return the health report, or the manifest of a dry run. Raises CommandError."""
     if options.dry_run and not has_cluster(session):
-        objects = plan.build(_image(options, {}), _settings(options, {}), {}, flows=options.flows)
+        objects = plan.build(_image(options, {}), _settings(options, {}, progress), {}, flows=options.flows)
         progress("No cluster is configured: this manifest is for a new installation.")
         return manifests.to_yaml(objects.values())
 
@@ -46,7 +46,7 @@ def install(session: Session, options: Options, progress: Progress) -> str:
     current = existing.read(kube)
     if not options.take_ownership:
         existing.require_managed(current)
-    image, settings = _image(options, current), _settings(options, current)
+    image, settings = _image(options, current), _settings(options, current, progress)
     _check_and_choose(kube, image, settings, current, options, progress)
     objects = plan.build(
         image, settings, current, flows=options.flows, admission_policies=version >= ADMISSION_POLICIES_SINCE
@@ -93,13 +93,15 @@ def _stored_settings(current: existing.Existing) -> Settings:
     return Settings(current.get(CONFIG, {}).get("data", {}))
 
 
-def _settings(options: Options, current: existing.Existing) -> Settings:
+def _settings(options: Options, current: existing.Existing, progress: Progress) -> Settings:
     settings = _stored_settings(current)
     for assignment in options.assignments:
         settings.assign(assignment)
     if options.flows:
         settings.enable_flows()
     settings.validate()
+    for warning in settings.warnings():
+        progress(f"Warning: {warning}")
     return settings
 
 

@@ -29,6 +29,7 @@ AGGREGATOR = "/apis/apps/v1/namespaces/flow-aggregator/deployments/flow-aggregat
 WORKLOADS = (CONTROLLER, AGENT, OVS, BGP, NFT_OWNER, SURICATA, AGGREGATOR)
 CONFIG = f"{CORE}/configmaps/antrea-config"
 AGGREGATOR_CONFIG = "/api/v1/namespaces/flow-aggregator/configmaps/flow-aggregator-configmap"
+CHECKSUM = "antrea.io/config-checksum"  # on a Pod template, so that a changed file restarts the Pods
 
 REQUEST_TIMEOUT = 60.0  # seconds
 POLL_INTERVAL = 2.0

@@ -12,6 +12,7 @@ from antctl.install.kube import (
     AGENT,
     AGGREGATOR,
     AGGREGATOR_CONFIG,
+    CHECKSUM,
     CONFIG,
     CONTROLLER,
     WORKLOADS,
@@ -24,8 +25,6 @@ from antctl.install.kube import (
 )
 from antctl.install.merge import merge
 from antctl.install.settings import FILES, Settings
-
-CHECKSUM = "antrea.io/config-checksum"  # on a Pod template, so that a changed file restarts the Pods
 
 
 def build(

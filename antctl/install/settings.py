@@ -3,34 +3,41 @@
 from __future__ import annotations
 
 import copy
-import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from difflib import get_close_matches
 from typing import Any
 
-import yaml
-
+from agent import config as agent_config
 from antctl.errors import CommandError
 from antctl.install import manifests
 from antctl.install.kube import CONFIG, Object
-from runtime import userfiles
+from controller import config as controller_config
+from runtime import configkeys, userfiles, yamlwriting
+from runtime.config import Section
+from runtime.configkeys import Key
 from runtime.errors import ConfigurationError
-from runtime.periods import PERIODS, Period
+from runtime.features import GATES, GROUPS, REMOVED
 
 FILES = {"agent": "antrea-agent.conf", "controller": "antrea-controller.conf"}
-_CHOICES = {
-    "hostNetworkMode": ("iptables", "nftables"),
-    "ipsec.authenticationMode": ("psk", "cert"),
-    "multicluster.trafficEncryptionMode": ("none", "wireGuard"),
-    "newPodsWithoutController": ("Wait", "Start"),
-    "ovsDatapathType": ("system", "netdev"),
-    "trafficEncapMode": ("encap", "noEncap", "hybrid", "networkPolicyOnly"),
-    "trafficEncryptionMode": ("none", "ipsec", "wireGuard"),
-    "tunnelType": ("geneve", "vxlan", "gre", "stt"),
+# These identify one process, or must match the manifests' mounts and probes. --set does not change them.
+FIXED_KEYS = frozenset({
+    "antreaClientConnection", "antreaNamespace", "apiAddress", "clientConnection", "cniDataDir", "cniSocket",
+    "externalNode", "hostProcPathPrefix", "nodeName", "nodeType", "ovsRunDir", "runDir",
+})  # fmt: skip
+
+
+def _keys(shape: type[Section], letter: str) -> dict[str, Key]:
+    """Return a daemon's keys, with one for each of its feature gates."""
+    keys = configkeys.keys(shape)
+    del keys["featureGates"]
+    gates = {name: gate.default for name, gate in {**GATES, **REMOVED}.items() if letter in gate.components}
+    return keys | {f"featureGates.{name}": Key(bool, gates.get(name)) for name in (*gates, *GROUPS)}
+
+
+KEYS = {
+    "agent": _keys(agent_config.AgentConfig, "A"),
+    "controller": _keys(controller_config.ControllerConfig, "C"),
 }
-_LOWEST_PORTS = {"apiPort": 1, "clusterPort": 0, "tunnelPort": 0}
-_TYPES = {bool: "true or false", int: "a whole number", list: "a list, such as [a, b]"}
-_COMMENTED_KEY = re.compile(r"^#(?=\w|  )", re.MULTILINE)
 
 
 class Settings:
@@ -39,20 +46,19 @@ class Settings:
     def __init__(self, stored: Mapping[str, str]) -> None:
         packaged: dict[str, str] = manifests.own_objects([manifests.BASE])[CONFIG]["data"]
         self._texts = packaged | dict(stored)
-        self._defaults = {
-            component: dict(_flatten(_parse(_COMMENTED_KEY.sub("", packaged[name]), name)))
-            for component, name in FILES.items()
-        }
         self._values = {component: _parse(self._texts[name], name) for component, name in FILES.items()}
         self._original = copy.deepcopy(self._values)
 
     def get(self, key: str, component: str = "agent") -> Any:
         """Return the value that a file sets, or None."""
-        return dict(_flatten(self._values[component])).get(key)
+        value: Any = self._values[component]
+        for name in key.split("."):
+            value = value.get(name) if isinstance(value, dict) else None
+        return value
 
     def effective(self, key: str, component: str = "agent") -> Any:
         value = self.get(key, component)
-        return self._defaults[component][key] if value in (None, "") else value
+        return KEYS[component][key].default if value in (None, "") else value
 
     def set(self, key: str, value: Any) -> None:
         """Set a key in every file that has it, or only in one with the prefix agent. or controller."""
@@ -69,40 +75,24 @@ class Settings:
                 section[leaf] = value
 
     def assign(self, assignment: str) -> None:
-        """Handle ``--set KEY=VALUE``. The value null restores the default."""
+        """Handle ``--set KEY=VALUE``. The value null restores the default. Call ``validate`` afterwards."""
         key, equals, text = assignment.partition("=")
         if not equals:
             raise CommandError(f"--set {assignment}: write KEY=VALUE, such as trafficEncapMode=noEncap")
         component, path = self._resolve(key)[0]
-        expected = type(self._defaults[component][path])
-        value: Any = text
-        if text == "null":
-            value = None
-        elif path in _CHOICES:
-            value = next((each for each in _CHOICES[path] if each.lower() == text.lower()), None)
-            if value is None:
-                raise CommandError(f"--set {assignment}: use one of {', '.join(_CHOICES[path])}")
-        elif path in PERIODS:
-            value = parse_period(PERIODS[path], text)
-        elif expected is not str:
-            try:
-                value = userfiles.document(text, f"--set {key}")
-            except userfiles.UserFileError as error:
-                raise CommandError(str(error)) from error
-            if expected in _TYPES and type(value) is not expected:
-                raise CommandError(f"--set {assignment}: the value must be {_TYPES[expected]}")
-            if path in _LOWEST_PORTS and not _LOWEST_PORTS[path] <= value <= 65535:
-                raise CommandError(f"--set {assignment}: use a port from {_LOWEST_PORTS[path]} to 65535")
-        self.set(key, value)
+        if path.partition(".")[0] in FIXED_KEYS and text != "null":
+            raise CommandError(f"--set {key}: the manifests depend on this key's default; leave it out")
+        try:
+            self.set(key, KEYS[component][path].parse(text, f"--set {key}"))
+        except ConfigurationError as error:
+            raise CommandError(str(error)) from error
 
     def _resolve(self, key: str) -> list[tuple[str, str]]:
         """Return each component that has the key, with the key's path in its file."""
         candidates = ((component, key.removeprefix(f"{component}.")) for component in FILES)
-        if found := [
-            (component, path) for component, path in candidates if path in self._defaults[component]
-        ]:
+        if found := [(component, path) for component, path in candidates if path in KEYS[component]]:
             return found
-        known = [path for defaults in self._defaults.values() for path in defaults]
+        known = [path for keys in KEYS.values() for path in keys]
         hint = "".join(f" Did you mean {each}?" for each in get_close_matches(key, known, 1))
         raise CommandError(f"--set: unknown key {key!r}.{hint} deploy/base/config lists all keys.")
 
@@ -147,61 +137,39 @@ class Settings:
         return bool(self.get("featureGates.AllAlpha", component) if gate is None else gate)
 
     def validate(self) -> None:
-        """Reject combinations for which there are no working manifests."""
-        if self.allocates_pod_cidrs and not self.get("nodeIPAM.clusterCIDRs", "controller"):
-            raise CommandError("nodeIPAM.enableNodeIPAM needs --set 'nodeIPAM.clusterCIDRs=[CIDR]'")
-        tunnels = str(self.effective("trafficEncapMode")).lower() == "encap"
-        if self.encryption != "none" and (self.userspace or not tunnels):
-            raise CommandError(
-                "trafficEncryptionMode needs trafficEncapMode=encap, and ovsDatapathType=system with the "
-                "module openvswitch on every Node"
-            )
-        certificates = str(self.get("ipsec.authenticationMode")).lower() == "cert"
-        if self.encryption == "ipsec" and certificates and not self.signs_certificates:
+        """Reject files with which a daemon would not start, or which contradict each other."""
+        agent, controller = self._parsed()
+        if agent.encryption == "ipsec" and agent.config.ipsec.certificates and not self.signs_certificates:
             raise CommandError("ipsec.authenticationMode=cert needs --set featureGates.IPsecCertAuth=true")
-        if self.get("enableBridgingMode"):
-            required = {
-                "featureGates.AntreaIPAM=true": self.alpha_gate("AntreaIPAM"),
-                "trafficEncapMode=noEncap": str(self.get("trafficEncapMode")).lower() == "noencap",
-                "noSNAT=true": self.get("noSNAT"),
-            }
-            if missing := [f"--set {setting}" for setting, present in required.items() if not present]:
-                raise CommandError(f"enableBridgingMode needs {' '.join(missing)}")
-        nftables = str(self.get("hostNetworkMode")).lower() == "nftables"
-        if nftables and not self.alpha_gate("NFTablesHostNetworkMode"):
+        port = controller.config.api_port
+        changed = any(self._original[each].get("apiPort") != self.get("apiPort", each) for each in FILES)
+        if changed and port == agent.config.api_port:
             raise CommandError(
-                "hostNetworkMode=nftables needs --set featureGates.NFTablesHostNetworkMode=true"
+                f"the agent and the controller share a Node's ports, so both cannot have apiPort {port}: "
+                "set agent.apiPort or controller.apiPort"
             )
-        if self.alpha_gate("Multicluster"):
-            self._validate_multicluster()
 
-    def _validate_multicluster(self) -> None:
-        if not (self.get("multicluster.enableGateway") or self.get("multicluster.enable")):
-            if self.get("multicluster.enableStretchedNetworkPolicy"):
-                raise CommandError(
-                    "multicluster.enableStretchedNetworkPolicy needs --set multicluster.enableGateway=true"
-                )
-        elif self.encryption != "none":
-            raise CommandError("multicluster.enableGateway needs trafficEncryptionMode=none")
-        elif self.userspace and str(self.get("multicluster.trafficEncryptionMode")).lower() == "wireguard":
-            raise CommandError("multicluster.trafficEncryptionMode=wireGuard needs ovsDatapathType=system")
+    def warnings(self) -> list[str]:
+        """Return the daemons' warnings about keys and values that they ignore."""
+        agent, controller = self._parsed()
+        return [*agent.notes, *controller.notes]
+
+    def _parsed(self) -> tuple[agent_config.Settings, controller_config.Settings]:
+        files, agent, controller = self.data(), FILES["agent"], FILES["controller"]
+        try:
+            return agent_config.parse(files[agent], agent), controller_config.parse(
+                files[controller], controller
+            )
+        except ConfigurationError as error:
+            raise CommandError(f"{error} Use --set KEY=VALUE, or --set KEY=null for the default.") from error
 
     def data(self) -> dict[str, str]:
         """Return the ConfigMap's data. A file without changes keeps its text, including comments."""
         return self._texts | {
-            name: yaml.safe_dump({k: v for k, v in values.items() if v not in (None, {})}, sort_keys=False)
+            name: yamlwriting.dump({k: v for k, v in values.items() if v not in (None, {})})
             for component, name in FILES.items()
             if (values := self._values[component]) != self._original[component]
         }
-
-
-def parse_period(period: Period, text: str) -> str:
-    """Return the value of ``--set`` if the daemon accepts it. Raises CommandError."""
-    try:
-        period.check(text, "--set")
-    except ConfigurationError as error:
-        raise CommandError(str(error)) from None
-    return text
 
 
 def _parse(text: str, name: str) -> Object:
@@ -213,11 +181,3 @@ def _parse(text: str, name: str) -> Object:
     if not isinstance(values, dict):
         raise CommandError(f"{name} is not a mapping of keys to values. {remedy}")
     return values
-
-
-def _flatten(section: Object, prefix: str = "") -> Iterator[tuple[str, Any]]:
-    for key, value in section.items():
-        if isinstance(value, dict) and value:
-            yield from _flatten(value, f"{prefix}{key}.")
-        else:
-            yield f"{prefix}{key}", value

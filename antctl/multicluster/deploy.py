@@ -11,9 +11,8 @@ import yaml
 from antctl.errors import CommandError
 from antctl.install import existing, health
 from antctl.install.installer import check_image, has_cluster
-from antctl.install.kube import AGENT, Kube, Object, Progress, containers, name_of, path_of, poll
+from antctl.install.kube import AGENT, CHECKSUM, Kube, Object, Progress, containers, name_of, path_of, poll
 from antctl.install.manifests import to_yaml
-from antctl.install.plan import CHECKSUM
 from antctl.multicluster import files, manifests, settings
 from apis.multicluster import names
 from client.resources import SERVICE_EXPORTS

@@ -8,7 +8,6 @@ from ipaddress import IPv4Network, ip_network
 
 from antctl.errors import CommandError
 from antctl.install.kube import CONFIG, REQUEST_TIMEOUT, Kube, Object
-from antctl.install.settings import Settings
 from antctl.session import status_message
 from apis.multicluster.details import ClusterDetails
 from client.resources import AGENT_INFOS, NODES, SERVICE_CIDRS, SERVICES
@@ -59,6 +58,8 @@ def _service_ranges(kube: Kube, namespace: str) -> Networks:
 
 
 def _tunnel(kube: Kube) -> ClusterDetails:
+    from antctl.install.settings import Settings  # imported lazily: it loads the daemons' schemas
+
     mtus = (each.get("networkInfo", {}).get("podMTU") for each in kube.items(AGENT_INFOS.path()))
     mtu = min(filter(None, mtus), default=0)
     if not (config_map := kube.get(CONFIG)):

@@ -10,10 +10,10 @@ import msgspec
 
 from antctl.errors import CommandError
 from antctl.install.kube import Kube, Object
-from antctl.install.settings import parse_period
 from antctl.multicluster import manifests
 from client.resources import CONFIG_MAPS
 from runtime import periods, userfiles
+from runtime.errors import ConfigurationError
 
 
 def _port(text: str) -> int:
@@ -27,6 +27,14 @@ def _address(text: str) -> str:
     return f"{host}:{_port(port)}"
 
 
+def _lease_duration(text: str) -> str:
+    try:
+        periods.LEASE.check(text, "--set")
+    except ConfigurationError as error:
+        raise CommandError(str(error)) from None
+    return text
+
+
 _PARSERS: dict[str, Callable[[str], object]] = {
     "serviceCIDR": lambda text: text and str(IPv4Network(text)),
     "podCIDRs": lambda text: [str(IPv4Network(each)) for each in text.strip("[]").replace(",", " ").split()],
@@ -38,7 +46,7 @@ _PARSERS: dict[str, Callable[[str], object]] = {
     "health.healthProbeBindAddress": _address,
     "metrics.bindAddress": lambda text: text if text == "0" else _address(text),
     "webhook.port": _port,
-    periods.LEASE.key: lambda text: parse_period(periods.LEASE, text),
+    periods.LEASE.key: _lease_duration,
 }
 
 

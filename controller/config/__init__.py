@@ -10,7 +10,6 @@ from typing import ClassVar, Protocol
 
 import msgspec
 
-from apiserver.listener import Limits
 from client.leaderelection.config import LeaderElection
 from controller.config.egress import EgressAWS
 from controller.config.ipsec import IPsecCSRSigner
@@ -43,7 +42,7 @@ class ControllerConfig(DaemonConfig):
 
     client_connection: ClientConnection = msgspec.field(default_factory=ClientConnection)
     api_port: int = 10349
-    self_signed_cert: bool | None = None
+    self_signed_cert: bool | None = True
     tls_cipher_suites: str = ""
     tls_min_version: str = ""
     client_ca_file: str = msgspec.field(name="clientCAFile", default="")
@@ -56,8 +55,8 @@ class ControllerConfig(DaemonConfig):
     api_address: str = ""  # the address to listen on; empty: every IPv4 and IPv6 address
     run_dir: str = "/var/run/antrea"  # certificates and the loopback token are written below it
     namespace_limits: NamespaceLimits = msgspec.field(default_factory=NamespaceLimits)
-    max_connections: int = Limits().connections
-    max_connections_per_address: int = Limits().connections_per_peer  # kubectl shares kube-apiserver's IP
+    max_connections: int = 20_000
+    max_connections_per_address: int = 5_000  # kubectl shares kube-apiserver's IP
     egress_aws: EgressAWS = msgspec.field(name="egressAWS", default_factory=EgressAWS)
     leader_election: LeaderElection = msgspec.field(default_factory=LeaderElection)
 
@@ -128,11 +127,27 @@ def load(path: str, features: Iterable[type[GatedFeature]], *, strict: bool = Fa
     """
     if not path:
         return Settings(ControllerConfig(), FeatureGates("C"), (), "the defaults")
-    return _checked(config.load(path, ControllerConfig, strict=strict), path, features, strict)
+    loaded = config.load(path, ControllerConfig, strict=strict)
+    settings = _checked(loaded, path, *effective(features), strict=strict)
+    settings.config.egress_aws.check_installed(path)
+    return settings
+
+
+def parse(text: str, source: str) -> Settings:
+    """Validate the text of a file as the controller does, on any machine. Raises ConfigurationError.
+
+    Unknown keys and feature gates are reported in ``notes``.
+    """
+    loaded = config.parse(text, ControllerConfig, source, strict=False)
+    return _checked(loaded, source, set(GATES), set(), strict=False)
 
 
 def _checked(
-    loaded: config.Loaded[ControllerConfig], source: str, features: Iterable[type[GatedFeature]], strict: bool
+    loaded: config.Loaded[ControllerConfig],
+    source: str,
+    implemented: set[str],
+    admitting: set[str],
+    strict: bool,
 ) -> Settings:
     value = loaded.value
     config.check(1 <= value.api_port <= 65535, "apiPort", source, value.api_port, "a port is 1 to 65535")
@@ -149,7 +164,6 @@ def _checked(
         value.node_ipam.check(source)
     value.egress_aws.check(gates, source)
     value.leader_election.check(source)
-    implemented, admitting = effective(features)
     return Settings(
         value,
         gates,

@@ -18,7 +18,10 @@ class EgressAWS(Section):
         if not self.enable:
             return
         check(gates.enabled("Egress"), "egressAWS.enable", source, True, "enable the Egress feature gate")
-        installed = find_spec("botocore") is not None
-        check(installed, "egressAWS.enable", source, True, "it needs botocore; install antrea-py[aws]")
         valid = re.fullmatch(r"(([a-z]+-)+[0-9]+)?", self.region) is not None
         check(valid, "egressAWS.region", source, self.region, "write a region such as eu-west-1")
+
+    def check_installed(self, source: str) -> None:
+        """Raise ConfigurationError if the section is enabled and the AWS SDK is missing."""
+        usable = not self.enable or find_spec("botocore") is not None
+        check(usable, "egressAWS.enable", source, True, "it needs botocore; install antrea-py[aws]")

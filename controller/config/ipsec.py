@@ -1,4 +1,4 @@
-"""Section ``ipsecCSRSigner`` of antrea-controller.conf. Omitted keys default to true."""
+"""Section ``ipsecCSRSigner`` of antrea-controller.conf."""
 
 from __future__ import annotations
 
@@ -8,5 +8,5 @@ from runtime.config import Section
 
 
 class IPsecCSRSigner(Section):
-    auto_approve: bool | None = None
-    self_signed_ca: bool | None = msgspec.field(name="selfSignedCA", default=None)
+    auto_approve: bool | None = True
+    self_signed_ca: bool | None = msgspec.field(name="selfSignedCA", default=True)

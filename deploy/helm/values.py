@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import typing
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-import msgspec
 import yaml
 
 from deploy.helm.parts import Document
-from runtime import config
+from runtime import config, configkeys
 
 _TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
 _OPEN = ("resources", "nodeSelector", "updateStrategy")  # Kubernetes validates their keys
@@ -55,15 +53,7 @@ def schema(value: Any, name: str = "") -> Document:
 
 def keys_of(shape: type[config.Section], prefix: str = "", inert: bool = False) -> dict[str, bool]:
     """The dotted keys of a configuration file, and whether each has an effect."""
-    found: dict[str, bool] = {}
-    for field in msgspec.structs.fields(shape):
-        kind, marked = config.unwrap(field.type)
-        key = prefix + field.encode_name
-        if typing.get_origin(kind) is None and issubclass(kind, config.Section):
-            found |= keys_of(kind, f"{key}.", inert or marked)
-        else:
-            found[key] = not (inert or marked)
-    return found
+    return {path: not key.inert for path, key in configkeys.keys(shape, prefix, inert).items()}
 
 
 def settings(
