@@ -13,7 +13,7 @@ from typing import Any
 
 import click
 
-from antctl.commands import COMMANDS, GROUPS, Spec, available, is_group, later, subgroups
+from antctl.commands import COMMANDS, GROUPS, Spec, available, is_group, subgroups
 from antctl.errors import CommandError
 from antctl.mode import Mode
 from antctl.session import Session
@@ -148,8 +148,8 @@ class Group(click.Group):
 
     @property
     def empty(self) -> bool:
-        """Whether the group has no commands in this mode, not even unimplemented ones."""
-        return not self._specs() and not later.names(self._inside, self._mode.letter)
+        """Whether the group has no commands in this mode."""
+        return not self._specs()
 
     def _specs(self) -> list[Spec]:
         return [spec for spec in available(self._mode.letter) if spec.group == self._inside]
@@ -183,20 +183,15 @@ class Group(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         rows = [*((spec.name, spec.help) for spec in self._specs()), *self._subgroups.items()]
-        missing = later.names(self._inside, self._mode.letter)
         if not self._inside:
             groups = [Group(name, self._mode, text) for name, text in GROUPS.items()]
             rows += [(str(group.name), str(group.help)) for group in groups if group._specs()]
-            missing += [str(group.name) for group in groups if not group._specs() and not group.empty]
         if rows:
             with formatter.section("Available Commands"):
                 formatter.write_dl(sorted(rows))
         if elsewhere := self._in_pods():
             with formatter.section("Only in Antrea's Pods (kubectl exec)"):
                 formatter.write_text(", ".join(elsewhere))
-        if missing:
-            with formatter.section("Not in this version yet"):
-                formatter.write_text(", ".join(missing))
 
 
 def arrange(words: Sequence[str], mode: Mode) -> list[str]:
@@ -254,7 +249,7 @@ def go_duration(text: str, flag: str = "-t, --timeout") -> str:
 def suggestions(word: str, mode: Mode, group: str = "") -> list[str]:
     """Return the commands of a group that the user may have meant."""
     specs = [spec for spec in available(mode.letter) if spec.group == group]
-    names = [*(spec.name for spec in specs), *later.names(group, mode.letter), *(() if group else GROUPS)]
+    names = [*(spec.name for spec in specs), *(() if group else GROUPS)]
     names += subgroups(group, mode.letter)
     names += [alias for spec in specs for alias in spec.aliases if group and len(alias) > 4]
     return [

@@ -14,7 +14,7 @@ import click
 from antctl import completion
 from antctl import mode as modes
 from antctl.cli import Group, arrange, suggestions
-from antctl.commands import is_group, later, only_in_pods
+from antctl.commands import is_group, only_in_pods
 from antctl.errors import CommandError
 from runtime import garbage
 
@@ -45,8 +45,6 @@ def run(argv: Sequence[str]) -> int:
         if words[:1] == ["completion"]:
             click.echo(completion.script(root, program, words[1:]))
             return 0
-        if missing := later.sentence(words, mode.letter):
-            raise CommandError(missing)
         _refuse_unknown(root, words, mode)
         words = _or_help(words)
         status = root.main(args=words, prog_name=program, standalone_mode=False)

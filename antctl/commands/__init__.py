@@ -22,6 +22,7 @@ GROUPS = {
     "get": "Get the status or resource of a topic",
     "mc": "Sub-commands of multi-cluster feature",
     "query": "Execute a user-provided query",
+    "set": "Change the configuration of a component",
     "upgrade": "Sub-commands for upgrade operations",
 }
 # Groups inside a group, by their full path. Each exists only in the modes in which it has commands.
@@ -82,6 +83,7 @@ COMMANDS = (
     Spec("get", "bgproutes", ("bgproute",), "A", "bgp", "Print the routes that the Node advertises"),
     Spec("get", "flowrecords", (), "F", "flowrecords", "Print the flows that the aggregator is tracking"),
     Spec("get", "recordmetrics", (), "F", "flowrecords", "Print how many records came, left and were lost"),
+    Spec("set", "flow-aggregator", (), "RF", "setaggregator", "Change settings of the flow aggregator"),
     Spec("", "trace-packet", (), "A", "tracepacket", "Trace a packet through the flows of Open vSwitch"),
     Spec("get", "featuregates", (), "ACR", "featuregates", "Get feature gates list"),
     Spec(

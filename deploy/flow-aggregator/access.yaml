@@ -25,13 +25,13 @@ metadata: {name: flow-aggregator-role-binding, labels: {app: flow-aggregator}}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: flow-aggregator-role}
 subjects: [{kind: ServiceAccount, name: flow-aggregator, namespace: flow-aggregator}]
 ---
-# Lets the aggregator manage its certificates.
+# Lets the aggregator manage its certificates, and `antctl set flow-aggregator` in its Pod change its configuration.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: flow-aggregator-role, namespace: flow-aggregator, labels: {app: flow-aggregator}}
 rules:
   - {apiGroups: [""], resources: [configmaps, secrets], verbs: [create]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [flow-aggregator-ca], verbs: [get, update]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [flow-aggregator-ca, flow-aggregator-configmap], verbs: [get, update]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [flow-aggregator-ca-tls, flow-aggregator-client-tls], verbs: [get, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -28,6 +28,7 @@ spec:
             - {name: HOME, value: /tmp}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: FA_CONFIG_MAP_NAME, value: flow-aggregator-configmap}
             - {name: CH_USERNAME, valueFrom: {secretKeyRef: {name: clickhouse-secret, key: username, optional: true}}}
             - {name: CH_PASSWORD, valueFrom: {secretKeyRef: {name: clickhouse-secret, key: password, optional: true}}}
             - name: AWS_ACCESS_KEY_ID
