@@ -14,7 +14,6 @@ import importlib
 import importlib.machinery
 import importlib.util
 import logging
-import os
 import ssl
 import sys
 import time
@@ -28,7 +27,7 @@ from typing import Any
 from client import kubeconfigfile
 from client.endpoint import Endpoint, tls_context
 from client.kubeconfig import acting_as, load_with_plugin, token_file
-from runtime import log
+from runtime import log, syscalls
 from runtime.errors import ConfigurationError
 
 logger = log.get("client")
@@ -41,7 +40,7 @@ RELOAD_SECONDS = 240.0  # auth provider tokens last an hour; refresh well before
 def modules() -> types.SimpleNamespace:
     """Import and return the library's modules ``configuration``, ``rest`` and ``config``."""
     library = _import()
-    if hasattr(os, "memfd_create"):
+    if sys.platform == "linux":
         with suppress(AttributeError):  # with another layout, the library uses its own temporary files
             library.config.kube_config.FileOrData._create_temp_file_with_content = staticmethod(_in_memory)
     return library
@@ -53,7 +52,7 @@ def _in_memory(content: bytes | str) -> str:
 
     The library's own files would remain in /tmp if the process were killed.
     """
-    with open(os.memfd_create("kubeconfig"), "wb", closefd=False) as file:
+    with open(syscalls.memfd_create("kubeconfig"), "wb", closefd=False) as file:
         file.write(content.encode() if isinstance(content, str) else content)
         return f"/proc/self/fd/{file.fileno()}"
 

@@ -14,6 +14,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from runtime import syscalls
+
 TOKEN_VARIABLE = "ANTREA_LAB_TOKEN"
 
 
@@ -97,12 +99,12 @@ def end_all(token: str, grace: float = 0.0) -> list[ProcessInfo]:
         for process in of_lab(token):
             seen[process.pid] = process
             try:
-                descriptor = os.pidfd_open(process.pid)
+                descriptor = syscalls.pidfd_open(process.pid)
             except OSError:
                 continue
             if carries(process.pid, token):  # checked after opening: the pidfd cannot mean another process
                 try:
-                    signal.pidfd_send_signal(descriptor, signum)
+                    syscalls.pidfd_send_signal(descriptor, signum)
                 except ProcessLookupError:
                     pass
                 descriptors.append(descriptor)

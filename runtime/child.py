@@ -18,6 +18,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from runtime import syscalls
 from runtime.timeouts import wait_for
 
 # A process that ran for this many seconds is not crash-looping, and is restarted immediately.
@@ -103,7 +104,7 @@ class Child:
         """Send a signal to the process. If the process exits as a result, it is restarted."""
         if self._pidfd >= 0:
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(self._pidfd, signum)
+                syscalls.pidfd_send_signal(self._pidfd, signum)
 
     def _spawn(self) -> None:
         self._retry = None
@@ -130,7 +131,7 @@ class Child:
         self._started_at = time.monotonic()
         self.starts += 1
         self._gone.clear()
-        self._pidfd = os.pidfd_open(self._process.pid)
+        self._pidfd = syscalls.pidfd_open(self._process.pid)
         asyncio.get_running_loop().add_reader(self._pidfd, self._died)
 
     def _died(self) -> None:

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 from collections.abc import Iterator
+
+from runtime import syscalls
 
 
 @contextlib.contextmanager
 def temporary_path(data: bytes) -> Iterator[str]:
     """Yield the path of an in-memory file containing ``data``; fall back to a private temporary file."""
-    if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
-        with open(os.memfd_create("key"), "wb", buffering=0) as file:
+    if sys.platform == "linux" and os.path.isdir("/proc/self/fd"):
+        with open(syscalls.memfd_create("key"), "wb", buffering=0) as file:
             file.write(data)
             yield f"/proc/self/fd/{file.fileno()}"
         return

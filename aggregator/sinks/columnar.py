@@ -9,6 +9,7 @@ from contextlib import contextmanager
 import duckdb
 
 from apis.flow.query import KEPT
+from runtime import syscalls
 
 MEMORY = "384MiB"
 COLUMNS = {field.encode_name: "VARCHAR" if field.type is str else "UBIGINT" for field in KEPT}
@@ -33,7 +34,7 @@ def connect(path: str = ":memory:") -> duckdb.DuckDBPyConnection:
 @contextmanager
 def memory_file() -> Iterator[str]:
     """Yield the path of an empty, temporary in-memory file."""
-    descriptor = os.memfd_create("flows")
+    descriptor = syscalls.memfd_create("flows")
     try:
         yield f"/proc/self/fd/{descriptor}"
     finally:

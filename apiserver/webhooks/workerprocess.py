@@ -15,7 +15,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import IO, Final
 
-from runtime import garbage, interpreter, worker
+from runtime import garbage, interpreter, syscalls, worker
 
 MEMORY: Final = 512 * 1024 * 1024
 CPU_SECONDS: Final = 5
@@ -59,7 +59,7 @@ async def run_in_subprocess(
 
 
 def _file(name: str) -> IO[bytes]:
-    return open(os.memfd_create(name), "w+b")
+    return open(syscalls.memfd_create(name), "w+b")
 
 
 def _write(file: IO[bytes], *parts: bytes) -> None:

@@ -34,7 +34,7 @@ import time
 from typing import IO, Any
 
 from lab.nodes.responder import Responder
-from runtime import garbage
+from runtime import garbage, syscalls
 
 _CLONE_NEWNET = 0x40000000
 _PR_SET_PDEATHSIG, _PR_SET_NAME, _PR_SET_NO_NEW_PRIVS = 1, 15, 38
@@ -151,7 +151,7 @@ class Runtime:
         if old and old.exit is None:
             return {"id": identifier, "pid": old.pid}
         ready, report = os.pipe()
-        said = open(os.memfd_create("said"), "w+b", buffering=0)  # noqa: SIM115 - as long as the container
+        said = open(syscalls.memfd_create("said"), "w+b", buffering=0)  # noqa: SIM115 - as long as the container
         pid = os.fork()
         if pid == 0:
             os.close(ready)

@@ -33,6 +33,7 @@ from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.probing import Prober
+from runtime import syscalls
 from tests.e2e.examples import DOCS, LAYER_7, claims_of
 from tests.e2e.layer7apps import GRPC, WEB, curl, grpc_calls, grpc_server, web_client, web_server
 from tests.e2e.layer7lab import (
@@ -595,7 +596,7 @@ def stopped(lab: Lab, process: str, grace: float = PATIENCE) -> Iterator[None]:
 
 @contextmanager
 def expect_exit(pid: int) -> Iterator[None]:
-    with open(os.pidfd_open(pid), "rb", buffering=0) as process:
+    with open(syscalls.pidfd_open(pid), "rb", buffering=0) as process:
         yield
         assert select.select([process], [], [], PATIENCE)[0]
 

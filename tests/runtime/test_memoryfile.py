@@ -31,7 +31,7 @@ def test_a_kubeconfigs_key_needs_no_temporary_directory(tmp_path, monkeypatch):
 
 
 def test_elsewhere_the_file_is_private_and_goes_at_once(monkeypatch):
-    monkeypatch.delattr(os, "memfd_create", raising=False)
+    monkeypatch.setattr("sys.platform", "darwin")
     with memoryfile.temporary_path(b"key") as name:
         assert Path(name).read_bytes() == b"key"
         assert stat.S_IMODE(os.stat(name).st_mode) == 0o600

@@ -21,7 +21,7 @@ from pathlib import Path
 import click
 
 from agent.config.ipsec import DIRECTORY, VICI_SOCKET
-from runtime import log, process
+from runtime import log, process, syscalls
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
 from runtime.files import replace_file
@@ -174,7 +174,7 @@ async def _first_to_exit(pids: dict[str, int]) -> str:
     loop, ended = asyncio.get_running_loop(), asyncio.Queue[str]()
     with contextlib.ExitStack() as stack:
         for name, pid in pids.items():
-            descriptor = os.pidfd_open(pid)
+            descriptor = syscalls.pidfd_open(pid)
             stack.callback(os.close, descriptor)
             loop.add_reader(descriptor, ended.put_nowait, name)
             stack.callback(loop.remove_reader, descriptor)
