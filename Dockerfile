@@ -2,8 +2,8 @@
 #
 #   docker build -t antrea-py .
 #
-# BASE may be any Debian 12 image, such as one with your own mirrors and CA certificates.
-ARG BASE=docker.io/library/debian:12-slim
+# BASE may be any Debian 13 image, such as one with your own mirrors and CA certificates.
+ARG BASE=docker.io/library/debian:13-slim
 
 FROM ${BASE} AS system
 COPY deploy/image/install-packages deploy/image/packages.txt tools/backports /usr/local/share/antrea/
@@ -11,13 +11,13 @@ RUN sh /usr/local/share/antrea/install-packages
 
 # pip stays in this stage. Without build isolation, it downloads nothing that the lock file does not list.
 FROM system AS dependencies
-RUN apt-get update -q && apt-get install -q -y --no-install-recommends python3-pip
+RUN apt-get update -q && apt-get install -q -y --no-install-recommends python3-pip python3-setuptools
 COPY deploy/image/install-python deploy/image/requirements.txt /build/
 RUN sh /build/install-python /dependencies --require-hashes --only-binary=:all: --no-binary=ovs -r /build/requirements.txt
 
 FROM dependencies AS project
 COPY . /source
-RUN PYTHONPATH=/dependencies/usr/local/lib/python3.11/dist-packages sh /build/install-python /project --no-index /source
+RUN PYTHONPATH=/dependencies/usr/local/lib/python3.13/dist-packages sh /build/install-python /project --no-index /source
 
 FROM system
 LABEL org.opencontainers.image.title=antrea-py org.opencontainers.image.licenses=Apache-2.0

@@ -19,7 +19,10 @@ OTHER_TIERS = kernel scenarios kubernetes cluster daemons runners failover
 	coverage lab conformance policy-conformance multicluster-conformance watch-check fuzz soak kernel-soak chaos \
 	generate lock bench clean
 
-demo: setup
+demo:
+	@[ "$$(uname -s) $$(id -u)" = "Linux 0" ] || { \
+		echo "The demo creates network namespaces, which needs root on Linux. Run: sudo make demo" >&2; exit 1; }
+	@tools/setup
 	$(PY) -m lab.demo
 
 # A kind cluster with this checkout installed: make kind INSTALL_ARGS=--flows
@@ -136,7 +139,7 @@ generate: setup
 # Locks the image's Python packages at the versions of tools/constraints.txt, with the hashes for all architectures.
 lock: setup
 	.venv/bin/uv pip compile -q pyproject.toml --extra lab --extra sinks --extra store -c tools/constraints.txt \
-		--python-version 3.11 --python-platform linux --generate-hashes --no-annotate \
+		--python-version 3.13 --python-platform linux --generate-hashes --no-annotate \
 		--custom-compile-command 'make lock' -o deploy/image/requirements.txt
 
 bench: setup

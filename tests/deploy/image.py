@@ -21,7 +21,12 @@ ROOT = Path(__file__).parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "antrea-py", "container-image")
 UNPACKED = CACHE / "root"
 NAME = "registry.example/antrea-py:0.2.0"
-BASE = "localhost/debian:12"
+BASE = "localhost/debian:13"
+# Older versions of mmdebstrap do not know that this release has security updates.
+SOURCES = (
+    "deb http://deb.debian.org/debian trixie main",
+    "deb http://deb.debian.org/debian-security trixie-security main",
+)
 MAX_CACHED_IMAGES = 100  # every build adds a few intermediate images
 
 
@@ -82,7 +87,7 @@ def _build(target: Path) -> None:
 
 
 def _build_base() -> None:
-    """Create a minimal Debian 12 image whose pip trusts the same CAs as this machine."""
+    """Create a minimal Debian 13 image whose pip trusts the same CAs as this machine."""
     with tempfile.TemporaryDirectory() as scratch:
         Path(scratch).chmod(0o755)  # apt downloads as an unprivileged user
         root = Path(scratch, "root")
@@ -92,8 +97,7 @@ def _build_base() -> None:
         run(
             "mmdebstrap", "--variant=apt", '--aptopt=Acquire::Retries "3"',
             '--aptopt=Acquire::Languages "none"',
-            "--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr", "--dpkgopt=force-unsafe-io", *excluded,
-            "bookworm", root,
+            "--dpkgopt=force-unsafe-io", *excluded, "trixie", root, *SOURCES,
         )  # fmt: skip
         if certificates := os.environ.get("PIP_CERT") or ssl.get_default_verify_paths().cafile:
             shutil.copy(certificates, root / "etc/pip-ca.crt")
