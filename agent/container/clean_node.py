@@ -18,11 +18,14 @@ import click
 
 from agent.container.install_cni import BUNDLE, CHAINED, OLDER, PLUGIN
 from agent.features.egress.hostips.routes import TABLES as EGRESS_TABLES
+from agent.features.egress.replies import ROUTING_TABLE as EGRESS_REPLY_TABLE
 from agent.features.encryption.ipsec import xfrm
 from agent.features.encryption.wireguard.device import DEVICE as WIREGUARD_LINK
 from agent.features.encryption.wireguard.routing import ROUTING_TABLE as WIREGUARD_TABLE
 from agent.features.proxy.hostroutes import PROTOCOL as SERVICE_ROUTES
-from agent.host.files import CONFIGURATIONS, CONFLIST
+from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories
+from agent.host.firewall.reconciler import Firewall
+from agent.host.nft_netlink import delete_table, list_tables
 from agent.host.routes import PROTOCOL as POD_ROUTES
 from agent.net.wellknown import EGRESS_LINK, SECONDARY_BRIDGE_ALIAS
 
@@ -34,8 +37,8 @@ def remove_files(host: Path) -> None:
     """Delete the CNI configuration, the plugin and the agent's state. Raises OSError."""
     paths = [
         *(host / CONFIGURATIONS / name for name in (CONFLIST, CHAINED, *OLDER)),
-        host / "opt/cni/bin" / PLUGIN,
-        *(host / "opt/cni/bin").glob(f"{BUNDLE}*"),
+        *(directory / PLUGIN for directory in bin_directories(host)),
+        *(path for directory in bin_directories(host) for path in directory.glob(f"{BUNDLE}*")),
         *(host / "var/run/antrea").glob("*"),
     ]
     for path in paths:
@@ -70,17 +73,16 @@ def remove_network_state(devices: Collection[str]) -> None:
         if name in _links():  # a veth disappears with its peer
             _run("ip", "link", "delete", "dev", name)
     # Last, so that no packet is forwarded without policies or encryption.
-    for line in _run("nft", "list", "tables").splitlines():
-        _, family, name = line.split()[:3]
+    for family, name in list_tables():
         if name == "antrea-encryption" and WIREGUARD_LINK not in links:
             xfrm.remove()
         if name.partition("-")[0] == "antrea":
-            _run("nft", "delete", "table", family, name)
+            delete_table(family, name)
 
 
 def _remove_routes(links: Collection[str]) -> None:
     # A feature's routing tables are Antrea's only if its link exists.
-    tables = {str(table) for table in EGRESS_TABLES if EGRESS_LINK in links}
+    tables = {str(table) for table in (*EGRESS_TABLES, EGRESS_REPLY_TABLE) if EGRESS_LINK in links}
     if WIREGUARD_LINK in links:
         tables.add(str(WIREGUARD_TABLE))
     for family in ("-4", "-6") if Path("/proc/net/if_inet6").exists() else ("-4",):
@@ -115,6 +117,8 @@ def main(host: str, devices: tuple[str, ...]) -> None:
     try:
         remove_files(Path(host))
         remove_network_state(devices)
+        if errors := Firewall(Path(host)).reconcile(None):
+            raise click.ClickException(" ".join(errors))
     except subprocess.CalledProcessError as error:
         raise click.ClickException(f"`{shlex.join(error.cmd)}` failed: {error.stderr.strip()}") from error
     except (OSError, subprocess.SubprocessError) as error:

@@ -1,7 +1,7 @@
 """Install the standard CNI plugins that the configuration uses, unless the host has its own.
 
-A working plugin from another source is kept: it may be newer, and other configurations may depend on it. Only
-broken plugins and those installed by an earlier image (recorded in the bundle's directory) are replaced.
+A plugin from another source is kept: it may belong to a package, and other configurations may depend on it.
+Only those that an earlier image installed (recorded in the bundle's directory) are replaced.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class MissingPlugin(Exception):
 def install(
     names: Collection[str], source: Path, directory: Path, ours: Mapping[str, str], version: str
 ) -> tuple[dict[str, str], list[str]]:
-    """Copy plugins from ``source`` to ``directory``, keeping the host's own working plugins.
+    """Copy plugins from ``source`` to ``directory``, keeping the host's own plugins.
 
     ``ours`` holds the digests of plugins that an earlier image installed. ``version`` is the required CNI
     version, or empty. Returns the new digests and a message for each of the host's own plugins. Raises
@@ -35,8 +35,10 @@ def install(
     remarks = []
     for name in names:
         path = directory / name
+        if path.is_symlink():  # its target may exist only on the host
+            remarks.append(f"{path} is the host's own and stays")
+            continue
         present = path.read_bytes() if path.exists() else None
-        theirs = present is not None and _digest(present) != ours.get(name)
         if not (source / name).exists():
             if present is not None:
                 continue
@@ -45,11 +47,13 @@ def install(
                 "SKIP_CNI_BINARIES where the host has it"
             )
         content = (source / name).read_bytes()
-        if theirs and present != content and (problem := diagnose_plugin(path, version)) is None:
-            remarks.append(f"{path} is the host's own and stays")
+        # A power failure can leave only the beginning of our own file.
+        truncated = present is not None and present != content and content.startswith(present)
+        if present is not None and not truncated and _digest(present) != ours.get(name):
+            problem = diagnose_plugin(path, version)
+            warning = f", but it {problem}: upgrade or delete it" if problem else ""
+            remarks.append(f"{path} is the host's own and stays{warning}")
             continue
-        if theirs and present != content:
-            remarks.append(f"{path} {problem} and is replaced")
         replace_file(path, content, 0o755)
         installed[name] = _digest(content)
     return installed, remarks

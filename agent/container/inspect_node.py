@@ -1,44 +1,46 @@
 """inspect_node: report the facts from which ``antctl install`` chooses settings.
 
-It runs in a Pod on the host's network. The report is the container's termination message, in JSON.
+It runs in a Pod on the host's network, with the host's root directory at /host. The report is the container's
+termination message, in JSON.
 """
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import socket
-import subprocess
+from itertools import islice
 from pathlib import Path
+from typing import Any
 
 import click
 
+from agent import config
+from agent.container import prerequisites
 from agent.container.install_cni import PLUGIN, has_datapath
+from agent.core.cni.runtimecheck import configurations
+from agent.core.nodes import requirements
+from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS
-from runtime import userfiles
+from runtime.errors import ConfigurationError
+from runtime.version import VERSION
 
-MAX_FILES = 8  # a termination message holds 4 KB
+HOST = Path("/host")
+MAX_FILES = 8
+MAX_REPORT = 4096  # bytes in a termination message
+# By the prefix of their names. These plugins may run outside of Pods, as in k3s, and keep their routes.
+_DEVICES = {"flannel": "Flannel", "kube-bridge": "kube-router", "vxlan.calico": "Calico", "cilium_": "Cilium"}
 
 
-def other_plugins(directory: Path) -> dict[str, str]:
+def other_plugins(directory: Path, root: Path = Path("/")) -> dict[str, str]:
     """Return the main plugin of each CNI configuration that is not Antrea's, by file name."""
-    found: dict[str, str] = {}
-    for path in sorted(directory.glob("*")):
-        if path.suffix not in (".conf", ".conflist", ".json") or not path.is_file():
-            continue
-        try:
-            document = json.loads(userfiles.read(path))
-            plugin = str(document.get("plugins", [document])[0]["type"] or "an unnamed plugin")[:60]
-        except (userfiles.UserFileError, ValueError, LookupError, TypeError, AttributeError, RecursionError):
-            plugin = "an unreadable configuration"
-        if plugin not in (PLUGIN, "loopback") and len(found) < MAX_FILES:
-            found[path.name] = plugin
-    return found
+    found = ((name, plugins[0]) for name, plugins in configurations(root, str(directory.absolute())))
+    return dict(islice((each for each in found if each[1] not in (PLUGIN, "loopback")), MAX_FILES))
 
 
 def supports_kernel_datapath() -> bool:
-    command = ["modprobe", "--dry-run", "openvswitch"]
-    return subprocess.run(command, capture_output=True, check=False).returncode == 0 or has_datapath()
+    return prerequisites.has_module("openvswitch", HOST) or has_datapath()
 
 
 def services_work() -> bool:
@@ -51,12 +53,77 @@ def services_work() -> bool:
     return True
 
 
+def _inspect_cni(host: Path, conf_dir: str, report: dict[str, Any]) -> None:
+    try:
+        if runtime := containerruntime.find(host / "proc", host):
+            directories = runtime.cni_directories()
+            conf_dir = directories.conf_dir
+            report |= {"binDirs": directories.bin_dirs, "confDir": conf_dir}
+        else:
+            report["unchecked"].append("the CNI directories, because the runtime is not containerd or CRI-O")
+    except containerruntime.RuntimeQueryError as error:
+        report["unchecked"].append(f"the CNI directories, because {error}")
+    report["otherPlugins"] = other_plugins(Path(conf_dir), host)
+    report["otherDevices"] = {
+        plugin: link for link in _links() for prefix, plugin in _DEVICES.items() if link.startswith(prefix)
+    }
+
+
+def _inspect_kernel(host: Path, settings: config.Settings, report: dict[str, Any]) -> None:
+    for name, user in prerequisites.modules(settings).items():
+        found = prerequisites.has_module(name, host)
+        if found is None:
+            report["unchecked"].append(f"the kernel module {name}, because /lib/modules has no index")
+        elif not found:
+            report["missing"].append(f"{user} needs the kernel module {name}: install or enable it")
+    report["missing"] += asyncio.run(requirements.missing(settings))
+
+
+def _inspect_ports(settings: config.Settings, installed: str, report: dict[str, Any]) -> None:
+    try:
+        own = prerequisites.ports(config.parse(installed, "antrea-agent.conf")) if installed else {}
+    except ConfigurationError:
+        report["unchecked"].append("free ports, because the installed settings are invalid")
+        return
+    for (protocol, port), key in prerequisites.ports(settings, _links()).items():
+        if (protocol, port) not in own and prerequisites.is_in_use(protocol, port):
+            report["missing"].append(f"{protocol} port {port} is in use: free it, or change {key}")
+
+
+def _links() -> list[str]:
+    return [name for _, name in socket.if_nameindex()]
+
+
+def encode(report: dict[str, Any]) -> str:
+    """Return the report as JSON, with its messages shortened until it fits in a termination message."""
+    for length in (MAX_REPORT, 400, 200, 100, 50):
+        messages = {key: [each[:length] for each in report[key]] for key in ("missing", "unchecked")}
+        if len(text := json.dumps(report | messages)) <= MAX_REPORT:
+            break
+    return text
+
+
+# antctl uses the environment, which an earlier image ignores.
 @click.command("inspect_node", context_settings={"help_option_names": ["-h", "--help"]})
-def main() -> None:
-    """Report this Node's CNI plugins, and whether it has the openvswitch module and a Service proxy."""
-    report = {
-        "otherPlugins": other_plugins(Path("/host", CONFIGURATIONS)),
+@click.option("--settings", envvar="ANTREA_SETTINGS", default="", help="the text of antrea-agent.conf")
+@click.option("--installed", envvar="ANTREA_INSTALLED_SETTINGS", default="", help="that of a running agent")
+@click.option("--conf-dir", envvar="CNI_CONF_DIR", default=f"/{CONFIGURATIONS}", help="if it is not detected")
+@click.option("--host", default=str(HOST), show_default=True, help="where the host's root is mounted")
+@click.option("--output", default="/dev/termination-log", show_default=True)
+def main(settings: str, installed: str, conf_dir: str, host: str, output: str) -> None:
+    """Report this Node's CNI directories and plugins, and what an agent with these settings would lack."""
+    report: dict[str, Any] = {
+        "version": VERSION,
         "kernelDatapath": supports_kernel_datapath(),
         "servicesWork": services_work(),
+        "missing": [],
+        "unchecked": [],
     }
-    Path("/dev/termination-log").write_text(json.dumps(report))
+    try:
+        parsed = config.parse(settings, "antrea-agent.conf")
+        _inspect_cni(Path(host), conf_dir, report)
+        _inspect_kernel(Path(host), parsed, report)
+        _inspect_ports(parsed, installed, report)
+        Path(output).write_text(encode(report))
+    except (ConfigurationError, OSError) as error:
+        raise click.ClickException(str(error)) from error

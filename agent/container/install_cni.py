@@ -17,7 +17,7 @@ import click
 
 from agent.container import bundle, hostplugins, launcher
 from agent.core.cni import plugin
-from agent.host.files import CONFIGURATIONS, CONFLIST
+from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories
 from runtime.files import replace_file
 
 PLUGIN = "antrea"
@@ -93,7 +93,7 @@ def has_datapath() -> bool:
 def command(host: str, conflist: str, plugins: str, chained: bool, when_ready: bool, run_dir: str) -> int:
     """Install the CNI plugin of Antrea and its configuration on this node.
 
-    Plugins that the host has from elsewhere (loopback, portmap, bandwidth) stay if they work.
+    Plugins that the host has from elsewhere (loopback, portmap, bandwidth) are kept.
 
     Environment: SKIP_CNI_BINARIES names those that are never to be installed;
     CONFIG_FILE_MODE is the mode of the configuration (644); SKIP_LOADING_KERNEL_MODULES=1 leaves the kernel
@@ -127,10 +127,11 @@ def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path, wh
             f"the kernel module openvswitch cannot be loaded: {problem}. On a kernel without it set "
             "ovsDatapathType: netdev and SKIP_LOADING_KERNEL_MODULES=1"
         )
-    binaries, configurations = host / "opt/cni/bin", host / CONFIGURATIONS
-    binaries.mkdir(parents=True, exist_ok=True)
+    configurations = host / CONFIGURATIONS
     configurations.mkdir(parents=True, exist_ok=True)
-    install_plugins(plugins, binaries, skip, cni_version(conflist) if conflist else "")
+    for binaries in bin_directories(host):
+        binaries.mkdir(parents=True, exist_ok=True)
+        install_plugins(plugins, binaries, skip, cni_version(conflist) if conflist else "")
     run_dir.mkdir(parents=True, exist_ok=True)
     run_dir.chmod(RUN_MODE)
     (run_dir / CONFLIST).unlink(missing_ok=True)
@@ -142,7 +143,8 @@ def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path, wh
     # Runtimes use the first file by name, so remove those of other traffic modes.
     for name in (*OLDER, CONFLIST if conflist is None else CHAINED):
         (configurations / name).unlink(missing_ok=True)
-    click.echo(f"installed {binaries / PLUGIN}" + (f" and {target}" if conflist else ""))
+    installed = ", ".join(str(directory / PLUGIN) for directory in bin_directories(host))
+    click.echo(f"installed {installed}" + (f" and {target}" if conflist else ""))
 
 
 def main() -> None:

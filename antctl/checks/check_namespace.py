@@ -25,6 +25,14 @@ PERIOD = 0.3
 HURRY = 5.0  # seconds for deleting the Namespace after an interrupt
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 _LABELS = {"app": "antrea", "component": "installation-checker"}
+_RESTRICTED = {
+    "runAsNonRoot": True,
+    "runAsUser": 65532,
+    "allowPrivilegeEscalation": False,
+    "readOnlyRootFilesystem": True,
+    "capabilities": {"drop": ["ALL"]},
+    "seccompProfile": {"type": "RuntimeDefault"},
+}
 
 Object = dict[str, Any]
 
@@ -49,11 +57,14 @@ class CheckNamespace:
             "antrea-test-" + "".join(secrets.choice(string.ascii_lowercase) for _ in range(5))
         )
     )
+    timeout: float = PATIENCE  # seconds for a Pod to become ready or to end
+    restricted: bool = False  # whether the Pods meet the Pod Security Standard of that name
 
     def __enter__(self) -> CheckNamespace:
         self.say(f"Creating Namespace {self.name}")
         # The checks of Nodes use their network and files, which Pod security would refuse by default.
-        labels = {**_LABELS, "pod-security.kubernetes.io/enforce": "privileged"}
+        level = "restricted" if self.restricted else "privileged"
+        labels = {**_LABELS, "pod-security.kubernetes.io/enforce": level}
         made = False
         try:
             self._ask("POST", "/api/v1/namespaces", {"metadata": {"name": self.name, "labels": labels}})
@@ -122,6 +133,8 @@ class CheckNamespace:
         """
         volumes = [{"name": f"v{i}", "hostPath": {"path": path}} for i, path in enumerate(mounts)]
         places = [{"name": f"v{i}", "mountPath": path, "readOnly": True} for i, path in enumerate(mounts)]
+        if mounts:
+            spec["securityContext"] = {"seLinuxOptions": {"type": "spc_t"}}
         unique = f"{name}-{secrets.token_hex(3)}"
         self._start(unique, name, command, {"volumeMounts": places}, {"volumes": volumes, **spec})
         pod = self._until_pod(
@@ -141,6 +154,8 @@ class CheckNamespace:
             "terminationMessagePolicy": "FallbackToLogsOnError",
             **container,
         }
+        if self.restricted:
+            main["securityContext"] = _RESTRICTED
         tolerations = [{"key": key, "operator": "Exists", "effect": "NoSchedule"} for key in CONTROL_PLANE]
         document = {
             "metadata": {"name": name, "labels": {**_LABELS, "name": label}},
@@ -157,14 +172,24 @@ class CheckNamespace:
         self.create("pods", document)
 
     def _until_pod(self, name: str, done: Callable[[Object], bool], complaint: str) -> Object:
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + self.timeout
         while True:
             pod = self._ask("GET", f"/api/v1/namespaces/{self.name}/pods/{name}")
             if done(pod):
                 return pod
+            if pod["status"].get("phase") == "Failed":
+                raise CommandError(f"the Pod {name} has failed: {pod['status'].get('message') or _why(pod)}")
             if time.monotonic() > deadline:
-                raise CommandError(f"the Pod {name} {complaint} after {PATIENCE:g} s: {_why(pod)}")
+                reason = _why(pod) + self._last_warning(name)
+                raise CommandError(f"the Pod {name} {complaint} after {self.timeout:g} s: {reason}")
             pause(PERIOD)
+
+    def _last_warning(self, pod: str) -> str:
+        """Only Events have the errors of CNI plugins, and they are deleted with the Namespace."""
+        query = {"fieldSelector": f"involvedObject.name={pod},type=Warning"}
+        answer = self.session.request(f"/api/v1/namespaces/{self.name}/events", query)
+        events = decode(answer.body).get("items") if answer.status < 400 else None
+        return f" ({events[-1].get('message', '')})" if events else ""
 
     def _until(self, done: Callable[[], bool], what: str) -> None:
         deadline = time.monotonic() + PATIENCE

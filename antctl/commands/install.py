@@ -17,6 +17,7 @@ from antctl.mode import Mode
 from antctl.session import Session
 
 _progress = functools.partial(click.echo, err=True)
+_PLATFORMS = click.Choice(["auto", "aks", "eks", "generic", "gke", "microk8s", "talos"])
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
@@ -41,19 +42,31 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 @click.option("--image", default="", metavar="IMAGE", help="antrea-py's image; default: the installed one")
 @click.option("--flows", is_flag=True, help="turn on flow records and install the flow aggregator")
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help="change a setting; repeatable")
+@click.option(
+    "--cni-bin-dir",
+    "cni_bin_dirs",
+    multiple=True,
+    metavar="DIR",
+    help="the Nodes' directory of CNI plugins, or auto; repeatable",
+)
+@click.option("--cni-conf-dir", default="", metavar="DIR", help="that of CNI configurations, or auto")
+@click.option("--platform", type=_PLATFORMS, help="use this platform's settings; default: detected")
 @click.option("--dry-run", is_flag=True, help="print one manifest for kubectl apply, and change nothing")
 @click.option("--skip-node-checks", is_flag=True, help="do not run a checking Pod on each Node")
+@click.option("--skip-connectivity-check", is_flag=True, help="do not test the network with ordinary Pods")
+@click.option("--allow-version-mismatch", is_flag=True, help="allow a downgrade, or another version's image")
 @click.option("--take-ownership", is_flag=True, help="upgrade an installation that kustomize made")
 @click.option("--no-wait", is_flag=True, help="exit after applying the manifests")
 @click.option("--wait", default="10m", show_default=True, metavar="DURATION", help="time limit of each step")
-def _install(session: Session, **options: Any) -> None:
-    """Check the cluster, install antrea-py, and wait until it is healthy.
+def _install(session: Session, platform: str | None, **options: Any) -> None:
+    """Check the cluster, install antrea-py, wait until it is healthy, and test the Pod network.
 
     Run it again to upgrade or to change a setting. Your other settings are kept.
     """
     from antctl.install import installer
 
-    click.echo(installer.install(session, installer.Options(**options), _progress), nl=False)
+    chosen = installer.Options(platform=platform or "", **options)
+    click.echo(installer.install(session, chosen, _progress), nl=False)
 
 
 @click.command()
@@ -83,13 +96,17 @@ def _status(session: Session, wait: float, form: str) -> None:
 @click.option(
     "--image", default="", metavar="IMAGE", help="image that cleans up Nodes; default: the installed one"
 )
+@click.option("--cni-bin-dir", "cni_bin_dirs", multiple=True, metavar="DIR", help="default: as installed")
+@click.option("--cni-conf-dir", default="", metavar="DIR", help="default: as installed")
 @click.option("--wait", default="5m", show_default=True, metavar="DURATION", help="time limit of each step")
-def _uninstall(session: Session, yes: bool, delete_policies: bool, image: str, wait: float) -> None:
+def _uninstall(
+    session: Session, yes: bool, delete_policies: bool, image: str, wait: float, **directories: Any
+) -> None:
     """Remove antrea-py from the cluster and its Nodes. Your policies are kept by default."""
     from antctl.install.kube import Kube
     from antctl.install.uninstaller import Uninstaller
 
-    uninstaller = Uninstaller(Kube(session), image, delete_policies, wait, _progress)
+    uninstaller = Uninstaller(Kube(session), image, delete_policies, wait, _progress, **directories)
     _progress(uninstaller.consequences())
     if not yes:
         _progress("Continue? [y/N] ", nl=False)

@@ -18,6 +18,7 @@ from antctl.install.kube import (
     REQUEST_TIMEOUT,
     Kube,
     Object,
+    abbreviate,
     condition,
     containers,
     name_of,
@@ -108,12 +109,15 @@ def agents(kube: Kube) -> Component:
     component = _required_workload(kube, AGENT)
     problems = {problem.subject: problem for problem in component.problems}
     infos = {name_of(info): info for info in kube.items(INFOS)}
+    unchecked = []
     for node in kube.linux_nodes():
         subject, info = f"antrea-agent on {name_of(node)}", infos.get(name_of(node), {})
         describe = f"kubectl describe node {name_of(node)}"
         conditions = info.get("agentConditions") or []
         unencrypted = [each for each in conditions if each["type"] == ENCRYPTED and each["status"] != "True"]
         ready = condition(node, "Ready")
+        if not any(c["type"] == "CNIPluginReady" and c.get("reason") != "NotChecked" for c in conditions):
+            unchecked.append(name_of(node))
         if is_unreachable(node):
             problems[subject] = Problem(subject, "the Node is unreachable", describe)
         elif reason := ailment(conditions) or " ".join(each.get("message", "") for each in unencrypted):
@@ -123,7 +127,10 @@ def agents(kube: Kube) -> Component:
         elif ready.get("status") == "False":
             reason = f"the Node is not ready: {ready.get('message', '')}"
             problems.setdefault(subject, Problem(subject, reason, describe))
-    return Component(component.summary, list(problems.values()))
+    summary = component.summary
+    if unchecked and not problems and not in_lab(kube.session):
+        summary += f"; CNI directories not checked on {abbreviate(unchecked, 3)}"
+    return Component(summary, list(problems.values()))
 
 
 def api_services(kube: Kube) -> Component:

@@ -8,7 +8,18 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from antctl.errors import CommandError
-from antctl.install import existing, manifests, plan, preflight, status
+from antctl.install import (
+    connectivity,
+    existing,
+    handover,
+    manifests,
+    plan,
+    platforms,
+    preflight,
+    status,
+    versions,
+)
+from antctl.install.hosts import Hosts
 from antctl.install.kube import AGENT, CONFIG, Kube, Progress
 from antctl.install.settings import Settings
 from antctl.session import Session
@@ -29,12 +40,19 @@ class Options:
     take_ownership: bool
     no_wait: bool
     wait: float  # seconds, for each step that waits
+    cni_bin_dirs: Sequence[str] = ()
+    cni_conf_dir: str = ""
+    platform: str = ""
+    allow_version_mismatch: bool = False
+    skip_connectivity_check: bool = False
 
 
 def install(session: Session, options: Options, progress: Progress) -> str:
     """Install or upgrade. Return the health report, or the manifest of a dry run. Raises CommandError."""
     if options.dry_run and not has_cluster(session):
-        objects = plan.build(_image(options, {}), _settings(options, {}, progress), {}, flows=options.flows)
+        image, hosts = _image(options, {}), _hosts(options, {})
+        settings = _settings(options, {}, progress, hosts.platform)
+        objects = plan.build(image, settings, {}, flows=options.flows, hosts=hosts)
         progress("No cluster is configured: this manifest is for a new installation.")
         return manifests.to_yaml(objects.values())
 
@@ -46,10 +64,21 @@ def install(session: Session, options: Options, progress: Progress) -> str:
     current = existing.read(kube)
     if not options.take_ownership:
         existing.require_managed(current)
-    image, settings = _image(options, current), _settings(options, current, progress)
-    _check_and_choose(kube, image, settings, current, options, progress)
+    if not options.allow_version_mismatch:
+        versions.check_installed(versions.installed(kube, current), names_image=bool(options.image))
+    image, hosts = _image(options, current), _hosts(options, current)
+    if not hosts.platform_is_set:
+        hosts.platform = platforms.detect(kube.get("/version")["gitVersion"], kube.linux_nodes())
+    joins_cloud = AGENT not in current and platforms.has_cloud_network(kube, hosts.platform)
+    settings = _settings(options, current, progress, hosts.platform if joins_cloud else "")
+    _check_and_choose(kube, image, settings, hosts, current, options, progress)
     objects = plan.build(
-        image, settings, current, flows=options.flows, admission_policies=version >= ADMISSION_POLICIES_SINCE
+        image,
+        settings,
+        current,
+        flows=options.flows,
+        admission_policies=version >= ADMISSION_POLICIES_SINCE,
+        hosts=hosts,
     )
     if options.dry_run:
         return manifests.to_yaml(objects.values())
@@ -59,14 +88,30 @@ def install(session: Session, options: Options, progress: Progress) -> str:
     )
     plan.apply(kube, objects, current)
     if options.no_wait:
-        return "Applied. To follow the rollout, run: antctl status --wait 10m\n"
+        return "Applied, but not checked. To follow the rollout, run: antctl status --wait 10m\n"
+    if not settings.userspace:
+        handover.finish(kube, options.wait, progress)
+    return _verify(kube, image, settings, options, progress)
+
+
+def _verify(kube: Kube, image: str, settings: Settings, options: Options, progress: Progress) -> str:
     report = status.wait(kube, options.wait, progress, policies=False)
     if not status.is_healthy(report):
         message = f"antrea-py is installed, but not healthy after {options.wait:g} s"
         raise CommandError(message, status.to_text(report))
+    checked = ["Not checked: whether Pods start and can connect."]
+    if not options.skip_connectivity_check:
+        try:
+            checked = connectivity.verify(kube, image, settings.chained, options.wait, progress)
+        except CommandError as error:
+            raise CommandError(
+                f"antrea-py is installed, but the test of the Pod network failed: {error}. "
+                "Run antctl install again to repeat the test; --skip-connectivity-check omits it."
+            ) from error
     # A team's faulty policy is reported, but does not fail the installation.
     report = status.wait(kube, POLICY_TIMEOUT, progress)
-    return f"\n{status.to_text(report)}\nInstalled. To test connections, run: antctl check installation\n"
+    done = "Installed. To test Services, DNS and policies, run: antctl check installation"
+    return "\n".join(["", status.to_text(report), *checked, done, ""])
 
 
 def has_cluster(session: Session) -> bool:
@@ -93,12 +138,19 @@ def _stored_settings(current: existing.Existing) -> Settings:
     return Settings(current.get(CONFIG, {}).get("data", {}))
 
 
-def _settings(options: Options, current: existing.Existing, progress: Progress) -> Settings:
+def _hosts(options: Options, current: existing.Existing) -> Hosts:
+    hosts = Hosts.read(current)
+    hosts.override(options.cni_bin_dirs, options.cni_conf_dir, options.platform)
+    return hosts
+
+
+def _settings(options: Options, current: existing.Existing, progress: Progress, cloud: str) -> Settings:
     settings = _stored_settings(current)
     for assignment in options.assignments:
         settings.assign(assignment)
     if options.flows:
         settings.enable_flows()
+    platforms.choose_traffic_mode(cloud, settings, progress)
     settings.validate()
     for warning in settings.warnings():
         progress(f"Warning: {warning}")
@@ -109,6 +161,7 @@ def _check_and_choose(
     kube: Kube,
     image: str,
     settings: Settings,
+    hosts: Hosts,
     current: existing.Existing,
     options: Options,
     progress: Progress,
@@ -121,13 +174,32 @@ def _check_and_choose(
             preflight.check_pod_cidrs(kube)
     if not options.dry_run:
         preflight.check_ipsec_key(kube, settings)
+    if (options.dry_run or options.no_wait) and not settings.userspace and handover.remaining(kube):
+        raise CommandError(
+            "to leave the userspace datapath, antctl must stop each Node's antrea-ovs Pod when its agent is "
+            "replaced. Omit --no-wait and --dry-run, or follow docs/upgrade.md#leave-the-userspace-datapath."
+        )
     if options.dry_run or options.skip_node_checks:
-        progress("Not checking the Nodes for CNI files, the kernel module openvswitch or kube-proxy.")
+        progress("Not checking the image, or the Nodes' CNI directories, kernels, ports and kube-proxy.")
         return
-    reports = preflight.inspect_nodes(kube, image, current, options.wait, progress)
+
+    def inspect() -> preflight.Reports:
+        conf_dir = hosts.effective_conf_dir
+        return preflight.inspect_nodes(kube, image, current, options.wait, progress, settings, conf_dir)
+
+    reports, inspected = inspect(), settings.data()
+    if not options.allow_version_mismatch:
+        versions.check_image(image, reports)
     if becomes_primary:
-        preflight.check_cni_files(reports)
-    if is_new or settings.get("ovsDatapathType"):  # an upgrade never switches the datapath by itself
-        preflight.choose_datapath(settings, reports, progress)
+        preflight.check_cni_files(reports, hosts.platform, hosts.effective_conf_dir)
+    hosts.detect(reports)
+    progress(
+        f"Using the CNI directories {', '.join(hosts.effective_bin_dirs)} and {hosts.effective_conf_dir}"
+    )
+    preflight.choose_datapath(settings, reports, progress, is_new)
     if is_new:
         preflight.choose_service_proxy(kube, settings, reports, progress)
+    if settings.data() != inspected:  # the chosen settings have other requirements
+        settings.validate()
+        reports = inspect()
+    preflight.check_requirements(reports, progress)

@@ -6,8 +6,9 @@ import hashlib
 import json
 
 from antctl.errors import CommandError
-from antctl.install import manifests
+from antctl.install import handover, manifests, platforms, versions
 from antctl.install.existing import INSTALLED_SPEC, Existing, is_managed
+from antctl.install.hosts import HOSTS, Hosts
 from antctl.install.kube import (
     AGENT,
     AGGREGATOR,
@@ -15,6 +16,7 @@ from antctl.install.kube import (
     CHECKSUM,
     CONFIG,
     CONTROLLER,
+    OVS,
     WORKLOADS,
     Kube,
     Object,
@@ -25,13 +27,21 @@ from antctl.install.kube import (
 )
 from antctl.install.merge import merge
 from antctl.install.settings import FILES, Settings
+from runtime.version import VERSION
 
 
 def build(
-    image: str, settings: Settings, existing: Existing, *, flows: bool, admission_policies: bool = True
+    image: str,
+    settings: Settings,
+    existing: Existing,
+    *,
+    flows: bool,
+    admission_policies: bool = True,
+    hosts: Hosts | None = None,
 ) -> dict[str, Object]:
     """Return the objects by API path, in the order in which to apply them. Raises CommandError."""
     settings.validate()
+    hosts = hosts or Hosts.read(existing)
     replicas = {
         path: existing[path]["spec"]["replicas"] for path in (CONTROLLER, AGGREGATOR) if path in existing
     }
@@ -53,6 +63,8 @@ def build(
     }
     objects = manifests.load([manifests.CRDS, manifests.BASE, *(p for p in manifests.OPTIONAL if enabled[p])])
     files = objects[CONFIG]["data"] = settings.data()
+    objects[CONFIG]["metadata"]["annotations"] = {versions.ANNOTATION: VERSION, HOSTS: hosts.to_json()}
+    platforms.configure_agent(hosts.platform, settings, objects[AGENT]["spec"]["template"]["spec"])
     if AGGREGATOR_CONFIG in objects:
         objects[AGGREGATOR_CONFIG]["data"] |= existing.get(AGGREGATOR_CONFIG, {}).get("data", {})
     configuration = {
@@ -71,6 +83,8 @@ def build(
         if path in configuration:
             annotations = workload["spec"]["template"]["metadata"].setdefault("annotations", {})
             annotations[CHECKSUM] = hashlib.sha256(configuration[path].encode()).hexdigest()
+    # After the merge, so that an earlier antctl keeps the directories as edits when it rolls back.
+    hosts.mount_into(objects[AGENT]["spec"]["template"]["spec"])
     return {
         path: objects[path]
         for path in sorted(objects, key=lambda path: path in WORKLOADS)
@@ -106,7 +120,10 @@ def _keep_edits(workload: Object, live: Object | None) -> None:
 
 
 def apply(kube: Kube, objects: dict[str, Object], existing: Existing) -> None:
-    """Write the objects, and delete those of parts that are no longer enabled. Raises CommandError."""
+    """Write the objects, and delete those of parts that are disabled. Raises CommandError.
+
+    The Pods of antrea-ovs are left for ``handover.finish``.
+    """
     merged = [objects[path] for path in WORKLOADS if path in objects and path in existing]
     for workload in merged:  # if edits make a workload invalid, fail before the first change
         kube.replace(workload, dryRun="All")
@@ -115,6 +132,8 @@ def apply(kube: Kube, objects: dict[str, Object], existing: Existing) -> None:
             kube.replace(obj)
         else:
             kube.apply(obj)
+    if OVS not in objects:
+        handover.begin(kube)
     for obj in manifests.own_objects(set(manifests.OPTIONAL) - {manifests.FLOWS}).values():
-        if path_of(obj) not in objects:
+        if path_of(obj) not in (*objects, OVS):
             kube.delete(path_of(obj))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -10,6 +11,8 @@ from antctl.install.kube import CORE, Kube, Object, condition, name_of, poll
 from runtime.interrupts import ending_in_order
 
 IMAGE_ERRORS = ("ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
+# Our programs print "NAME: error", which log records of their shutdown may follow.
+_FATAL_ERROR = re.compile(r"(?ms)^(?:antrea-[\w-]+|install_cni|start_\w+): (.*?)(?=^[IWEF]\d{4} |\Z)")
 
 
 def container_statuses(pod: Object) -> list[Object]:
@@ -30,13 +33,28 @@ def diagnose(pod: Object) -> tuple[str, str]:
         if reason in (*IMAGE_ERRORS, "ErrImagePull"):
             remedy = "Check the image's name, and push it to a registry that the Nodes can read."
             return f"the image {container['image']} cannot be pulled", remedy
+        error = _last_error(container)
         if reason == "CrashLoopBackOff" or "terminated" in state:
-            return f"the container {name} has stopped", logs
+            return f"the container {name} has stopped{error and ': '}{error}", logs
+        if error:
+            return f"the container {name} is not ready, and last stopped with: {error}", f"{logs} --previous"
         if reason:
             return f"the container {name} is waiting ({reason})", describe
         return f"the container {name} is not ready", logs
     message = pod.get("status", {}).get("message") or condition(pod, "PodScheduled").get("message")
     return message or "the Pod is not running", describe
+
+
+def _last_error(container: Object) -> str:
+    """Return the error in the end of a failed container's log, which kubelet puts in its status."""
+    ended = container.get("state", {}).get("terminated") or container.get("lastState", {}).get("terminated")
+    if not ended or not ended.get("exitCode"):
+        return ""
+    if ended.get("reason") == "OOMKilled":
+        return "it ran out of memory"
+    text = ended.get("message", "").strip()
+    found = _FATAL_ERROR.search(text)
+    return " ".join((found[1] if found else text.rpartition("\n")[2]).split())
 
 
 def is_unreachable(node: Object) -> bool:
@@ -59,6 +77,8 @@ class NodeCommand:
     mounts: Mapping[str, str]  # path in the container -> path on the host
     modifies_host: bool = False
     pull_secrets: Sequence[Object] = ()
+    environment: Mapping[str, str] = field(default_factory=dict)
+    privileged: bool = False
 
     def run(self, kube: Kube, nodes: Sequence[str], timeout: float) -> NodeResults:
         """Run the command on all Nodes concurrently, then delete its Pods. Raises CommandError."""
@@ -91,26 +111,30 @@ class NodeCommand:
         return results
 
     def _spec(self, node: str) -> Object:
-        added = ["NET_ADMIN", "DAC_OVERRIDE"] if self.modifies_host else ["DAC_OVERRIDE"]
         container = {
             "name": "main",
             "image": self.image,
             "imagePullPolicy": "IfNotPresent",
             "command": list(self.command),
+            # Kubernetes would expand $(NAME).
+            "env": [{"name": k, "value": v.replace("$", "$$")} for k, v in self.environment.items()],
             "terminationMessagePolicy": "FallbackToLogsOnError",
             "securityContext": {
                 "allowPrivilegeEscalation": False,
                 "readOnlyRootFilesystem": True,
-                "capabilities": {"drop": ["ALL"], "add": added},
+                "capabilities": {"drop": ["ALL"], "add": ["NET_ADMIN", "DAC_OVERRIDE"]},
             },
             "volumeMounts": [
                 {"name": f"host-{i}", "mountPath": path, "readOnly": not self.modifies_host}
                 for i, path in enumerate(self.mounts)
             ],
         }
+        if self.privileged:
+            container["securityContext"] = {"privileged": True, "readOnlyRootFilesystem": True}
         return {
             "nodeName": node,
             "hostNetwork": True,
+            "securityContext": {"seLinuxOptions": {"type": "spc_t"}},
             "restartPolicy": "Never",
             "terminationGracePeriodSeconds": 0,
             "automountServiceAccountToken": False,

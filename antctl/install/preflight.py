@@ -12,13 +12,15 @@ import yaml
 from antctl.checks.cluster import OLDEST
 from antctl.errors import CommandError
 from antctl.install.existing import Existing, agent_pod_spec
-from antctl.install.kube import CORE, Kube, Object, Progress, abbreviate, name_of
+from antctl.install.hosts import CONF_DIR
+from antctl.install.kube import AGENT, CONFIG, CORE, Kube, Object, Progress, abbreviate, annotation, name_of
 from antctl.install.pods import NodeCommand, is_unreachable
-from antctl.install.settings import Settings
+from antctl.install.settings import FILES, Settings
 from antctl.lookup import url_of
 
 # Plugins that are not listed here are found by their files on the Nodes.
 _CNI_DAEMON_SETS = {
+    "anetd": "GKE Dataplane V2",
     "aws-node": "Amazon VPC CNI",
     "calico-node": "Calico",
     "canal": "Canal",
@@ -27,8 +29,12 @@ _CNI_DAEMON_SETS = {
     "kube-flannel-ds": "Flannel",
     "kube-ovn-cni": "Kube-OVN",
     "ovnkube-node": "OVN-Kubernetes",
+    "rke2-canal": "Canal",
     "weave-net": "Weave Net",
 }
+
+# GKE's own network, which Antrea's configuration precedes and replaces.
+_GKE_FILES = ("10-containerd-net.conflist", "10-gke-ptp.conflist")
 
 Reports = dict[str, Object]
 """The output of agent/container/inspect_node.py, by Node."""
@@ -64,6 +70,20 @@ def check_network(kube: Kube) -> None:
             if (plugin := _CNI_DAEMON_SETS.get(name_of(each)))
         ]
     )
+    _check_k3s_flannel(kube.linux_nodes())
+
+
+def _check_k3s_flannel(nodes: list[Object]) -> None:
+    """k3s runs Flannel in its own process. Flannel's annotations stay after it has been turned off."""
+    arguments = {name_of(node): annotation(node, "k3s.io/node-args") for node in nodes}
+    if any(re.search(r"flannel-backend\W+none", each) for each in arguments.values()):
+        return
+    annotated = (name_of(node) for node in nodes if annotation(node, "flannel.alpha.coreos.com/backend-type"))
+    if names := [name for name in annotated if arguments[name]]:
+        raise CommandError(
+            f"found another CNI plugin: the Flannel inside k3s, on {abbreviate(names)}. Start its servers "
+            "with --flannel-backend=none --disable-network-policy, and reboot the Nodes."
+        )
 
 
 def check_pod_cidrs(kube: Kube) -> None:
@@ -74,17 +94,37 @@ def check_pod_cidrs(kube: Kube) -> None:
         )
 
 
-def check_cni_files(reports: Reports) -> None:
-    nodes = defaultdict(list)
+def check_cni_files(reports: Reports, platform: str = "", conf_dir: str = CONF_DIR) -> None:
+    """Check that no Node has another plugin's configuration or network devices."""
+    files, devices = defaultdict(list), defaultdict(list)
     for node, report in reports.items():
         for file, plugin in report["otherPlugins"].items():
-            nodes[file, plugin].append(node)
+            if platform != "gke" or file not in _GKE_FILES:
+                files[plugin, f"{report.get('confDir', conf_dir)}/{file}"].append(node)
+        for plugin, device in report.get("otherDevices", {}).items():
+            devices[plugin, f"the device {device}"].append(node)
     _reject_plugins(
-        [
-            f"{plugin} (/etc/cni/net.d/{file} on {abbreviate(names)})"
-            for (file, plugin), names in nodes.items()
-        ]
+        [f"{plugin} ({sign} on {abbreviate(nodes)})" for (plugin, sign), nodes in (files | devices).items()]
     )
+
+
+def check_requirements(reports: Reports, progress: Progress) -> None:
+    """Name everything that the agent would lack, and what the Nodes could not check."""
+    for message, nodes in _by_message(reports, "unchecked").items():
+        progress(f"Not checked on {abbreviate(nodes)}: {message}")
+    if missing := _by_message(reports, "missing"):
+        raise CommandError(
+            "Nodes lack what the agent needs. Nothing was changed; --skip-node-checks installs anyway."
+            + "".join(f"\n  {abbreviate(nodes)}: {message}" for message, nodes in missing.items())
+        )
+
+
+def _by_message(reports: Reports, key: str) -> dict[str, list[str]]:
+    nodes = defaultdict(list)
+    for node, report in reports.items():
+        for message in report.get(key, ()):
+            nodes[message].append(node)
+    return nodes
 
 
 def _reject_plugins(plugins: list[str]) -> None:
@@ -104,23 +144,36 @@ def check_ipsec_key(kube: Kube, settings: Settings) -> None:
         )
 
 
-def inspect_nodes(kube: Kube, image: str, existing: Existing, timeout: float, progress: Progress) -> Reports:
+def inspect_nodes(
+    kube: Kube,
+    image: str,
+    existing: Existing,
+    timeout: float,
+    progress: Progress,
+    settings: Settings | None = None,
+    conf_dir: str = CONF_DIR,
+) -> Reports:
     """Run inspect_node on every reachable Node. This also pulls the image before any Pod is replaced."""
     nodes = kube.linux_nodes()
     if skipped := [name_of(node) for node in nodes if is_unreachable(node)]:
         progress(f"Skipping unreachable Nodes: {abbreviate(skipped)}")
     names = [name_of(node) for node in nodes if not is_unreachable(node)]
     progress(f"Checking {len(names)} Node(s) with the image {image}")
-    mounts = {"/host/etc/cni/net.d": "/etc/cni/net.d", "/lib/modules": "/lib/modules"}
-    pull_secrets = agent_pod_spec(existing).get("imagePullSecrets", ())
-    results = NodeCommand(image, ["inspect_node"], mounts, pull_secrets=pull_secrets).run(
-        kube, names, timeout
+    stored = Settings(existing.get(CONFIG, {}).get("data", {}))
+    environment = {"ANTREA_SETTINGS": (settings or stored).data()[FILES["agent"]], "CNI_CONF_DIR": conf_dir}
+    if AGENT in existing:
+        environment["ANTREA_INSTALLED_SETTINGS"] = stored.data()[FILES["agent"]] or "{}"
+    secrets = agent_pod_spec(existing).get("imagePullSecrets", ())
+    command = NodeCommand(
+        image, ["inspect_node"], {"/host": "/"}, pull_secrets=secrets, environment=environment
     )
+    results = command.run(kube, names, timeout)
     reports = {}
     for node, output in results.outputs.items():
         try:
-            reports[node] = json.loads(output)
-        except ValueError:
+            # An earlier image does not report these.
+            reports[node] = {"unchecked": ["CNI directories, kernel and ports"]} | json.loads(output)
+        except (ValueError, TypeError):
             results.errors[node] = f"unexpected output {output[:100]!r}"
     if results.errors:
         raise CommandError(
@@ -131,12 +184,13 @@ def inspect_nodes(kube: Kube, image: str, existing: Existing, timeout: float, pr
     return reports
 
 
-def choose_datapath(settings: Settings, reports: Reports, progress: Progress) -> None:
+def choose_datapath(settings: Settings, reports: Reports, progress: Progress, is_new: bool = True) -> None:
+    """Check the effective datapath. Only a new installation that names none falls back to userspace."""
     missing = [node for node, report in reports.items() if not report["kernelDatapath"]]
     if not missing or settings.userspace:
         return
     reason = f"the kernel module openvswitch is missing on {abbreviate(missing)}"
-    if settings.get("ovsDatapathType"):
+    if settings.get("ovsDatapathType") or not is_new:
         raise CommandError(f"{reason}: install it, or use --set ovsDatapathType=netdev")
     progress(f"Using the userspace datapath, because {reason}")
     settings.set("ovsDatapathType", "netdev")

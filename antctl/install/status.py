@@ -96,7 +96,7 @@ def to_text(report: Report, command: str = "antctl status") -> str:
         if component.problems:
             lines.append("")
         for problem in component.problems[:SHOWN]:
-            reason = "".join(c if c.isprintable() else " " for c in problem.reason[:400])
+            reason = "".join(c if c.isprintable() else " " for c in problem.reason[:1000])
             lines += [wrapped(f"{problem.subject}: {reason}"), f"  Next: {problem.remedy}"]
         if (more := len(component.problems) - SHOWN) > 0:
             lines.append(f"... and {more} more: {command} -o yaml")

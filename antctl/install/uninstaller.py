@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from antctl.errors import CommandError
-from antctl.install import existing, manifests, preflight
+from antctl.install import existing, handover, manifests, preflight
+from antctl.install.hosts import HOSTS, Hosts, host_paths
 from antctl.install.kube import (
     AGENT,
     AGGREGATOR,
@@ -39,11 +42,7 @@ _CREATED_BY_CONTROLLER = (
 )
 # The controller generates these Secrets if the key is true. Otherwise they are the user's.
 _GENERATED_IF = {"antrea-controller-tls": "selfSignedCert", "antrea-ipsec-ca": "ipsecCSRSigner.selfSignedCA"}
-_HOST_PATHS = {
-    "host-cni-conf": "/etc/cni/net.d",
-    "host-cni-bin": "/opt/cni/bin",
-    "host-var-run-antrea": "/var/run/antrea",
-}
+_RUN_DIR = "/var/run/antrea"
 _AGGREGATOR_NAMESPACE = "/api/v1/namespaces/flow-aggregator"
 _AGGREGATOR_TIMEOUT = 60.0  # seconds
 
@@ -52,7 +51,14 @@ class Uninstaller:
     """The constructor only reads the cluster. ``timeout`` is in seconds per step. Raises CommandError."""
 
     def __init__(
-        self, kube: Kube, image: str, delete_policies: bool, timeout: float, progress: Progress
+        self,
+        kube: Kube,
+        image: str,
+        delete_policies: bool,
+        timeout: float,
+        progress: Progress,
+        cni_bin_dirs: Sequence[str] = (),
+        cni_conf_dir: str = "",
     ) -> None:
         preflight.check_version(kube)
         preflight.check_access(kube)
@@ -61,6 +67,8 @@ class Uninstaller:
         self._existing = existing.read(kube)
         self._image = image or existing.image(self._existing)
         self._settings = Settings(self._existing.get(CONFIG, {}).get("data", {}))
+        self._hosts = Hosts.read(self._existing)
+        self._hosts.override(cni_bin_dirs, cni_conf_dir)
         parts = [manifests.CRDS, manifests.BASE, *manifests.OPTIONAL, "components/namespace-label"]
         self._objects = manifests.own_objects(parts)
         labels = kube.get(_AGGREGATOR_NAMESPACE).get("metadata", {}).get("labels", {})
@@ -85,6 +93,8 @@ class Uninstaller:
         kube = self._kube
         nodes = kube.linux_nodes()
         reachable = {name_of(node) for node in nodes if not is_unreachable(node)}
+        if CONFIG in self._existing:  # for a repeated run, which finds no agents
+            kube.patch(CONFIG, {"metadata": {"annotations": {HOSTS: self._hosts.to_json()}}})
         self._progress("Deleting webhooks and APIServices")
         for path, obj in self._objects.items():
             if obj["kind"] in _FIRST:
@@ -121,6 +131,8 @@ class Uninstaller:
         for path in paths:
             if self._kube.delete(path):
                 self._progress(f"Stopping {name_of(self._objects[path])}")
+        if OVS in paths:  # an interrupted change of datapath leaves Pods without a DaemonSet
+            self._kube.delete(f"{CORE}/pods", labelSelector=handover.OVS_PODS)
 
         def remaining() -> list[str]:
             components = ",".join(name_of(self._objects[path]) for path in paths)
@@ -137,16 +149,16 @@ class Uninstaller:
         """Run clean_node on the Nodes, and return their errors."""
         self._progress(f"Cleaning up {len(nodes)} Node(s)")
         pod = existing.agent_pod_spec(self._existing)
-        paths = {
-            each["name"]: each["hostPath"]["path"] for each in pod.get("volumes", ()) if "hostPath" in each
-        }
-        mounts = {f"/host{default}": paths.get(name, default) for name, default in _HOST_PATHS.items()}
+        run_dir = host_paths(pod).get("host-var-run-antrea", _RUN_DIR)
+        mounts = self._hosts.mounts() | {f"/host{_RUN_DIR}": run_dir}
         devices = [f"--device={self._settings.effective(key)}" for key in ("hostGateway", "ovsBridge")]
         command = NodeCommand(
             self._image,
             ["clean_node", *devices],
-            mounts,
+            mounts | {"/host/proc": "/proc"},
             modifies_host=True,
+            privileged=True,  # to reach the host's D-Bus and iptables lock through /proc/1/root
+            environment={"XTABLES_LOCKFILE": "/host/proc/1/root/run/xtables.lock"},
             pull_secrets=pod.get("imagePullSecrets", ()),
         )
         return command.run(self._kube, nodes, self._timeout).errors

@@ -14,6 +14,7 @@ spec:
     spec:
       serviceAccountName: antrea-agent
       hostNetwork: true
+      securityContext: {seLinuxOptions: {type: spc_t}} # SELinux denies host paths to other types
       priorityClassName: system-node-critical
       nodeSelector: {kubernetes.io/os: linux}
       tolerations:
@@ -25,6 +26,7 @@ spec:
         - name: install-cni
           image: antrea-py
           imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
           command: [install_cni]
           env:
             - {name: SKIP_CNI_BINARIES} # plugins not to install: loopback, portmap, bandwidth
@@ -42,6 +44,7 @@ spec:
         - name: antrea-agent
           image: antrea-py
           imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
           command: [antrea-agent]
           args:
             - --config=/etc/antrea/antrea-agent.conf
@@ -56,6 +59,11 @@ spec:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           ports: [{name: api, containerPort: 10350, protocol: TCP}]
           resources: {requests: {cpu: 200m, memory: 128Mi}}
+          startupProbe:
+            httpGet: {host: localhost, path: /livez, port: api, scheme: HTTPS}
+            timeoutSeconds: 10
+            periodSeconds: 2
+            failureThreshold: 300
           livenessProbe:
             httpGet: {host: localhost, path: /livez, port: api, scheme: HTTPS}
             initialDelaySeconds: 10
@@ -84,11 +92,17 @@ spec:
         - name: antrea-ovs
           image: antrea-py
           imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
           command: [start_ovs]
           args: [--log_file_max_size=100, --log_file_max_num=4]
           resources: {requests: {cpu: 200m, memory: 128Mi}}
           securityContext:
             capabilities: {drop: [ALL], add: [NET_ADMIN, NET_RAW, SYS_NICE, IPC_LOCK]}
+          startupProbe:
+            exec: {command: [timeout, "10", container_liveness_probe, ovs]}
+            timeoutSeconds: 10
+            periodSeconds: 5
+            failureThreshold: 120
           livenessProbe:
             exec: {command: [timeout, "10", container_liveness_probe, ovs]}
             initialDelaySeconds: 5

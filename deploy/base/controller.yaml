@@ -15,6 +15,7 @@ spec:
     spec:
       serviceAccountName: antrea-controller
       hostNetwork: true # it runs before there is a pod network
+      securityContext: {seLinuxOptions: {type: spc_t}} # SELinux denies host paths to other types
       priorityClassName: system-cluster-critical
       nodeSelector: {kubernetes.io/os: linux}
       tolerations:
@@ -27,6 +28,7 @@ spec:
         - name: antrea-controller
           image: antrea-py
           imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
           command: [antrea-controller]
           args:
             - --config=/etc/antrea/antrea-controller.conf
@@ -49,6 +51,11 @@ spec:
             timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 5
+          startupProbe:
+            httpGet: {host: localhost, path: /livez, port: api, scheme: HTTPS}
+            timeoutSeconds: 10
+            periodSeconds: 2
+            failureThreshold: 300
           livenessProbe:
             httpGet: {host: localhost, path: /livez, port: api, scheme: HTTPS}
             timeoutSeconds: 5

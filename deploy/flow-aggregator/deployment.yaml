@@ -49,6 +49,11 @@ spec:
             timeoutSeconds: 5
             periodSeconds: 5
             failureThreshold: 5
+          startupProbe:
+            httpGet: {path: /livez, port: api, scheme: HTTPS}
+            timeoutSeconds: 10
+            periodSeconds: 2
+            failureThreshold: 300
           livenessProbe:
             httpGet: {path: /livez, port: api, scheme: HTTPS}
             timeoutSeconds: 5

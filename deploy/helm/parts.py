@@ -12,7 +12,7 @@ import yaml
 Document = dict[str, Any]
 
 _IN_CONTAINERS = re.compile(
-    r"/spec/template/spec/(?P<list>containers|initContainers|volumes)/"
+    r"/spec/template/spec/(?P<list>containers|initContainers|volumes|tolerations)/"
     r"(-|(?P<index>\d+)(/(?P<field>args|env|volumeMounts)(/-)?)?)"
 )
 

@@ -136,6 +136,7 @@ spec:
                   - ControllerConnectionUp
                   - OVSDBConnectionUp
                   - OpenflowConnectionUp
+                  - CNIPluginReady
                   - TrafficEncrypted
                   - SecondaryBridgeReady
                 status:

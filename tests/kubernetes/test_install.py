@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 import yaml
 
-from antctl.install import plan
+from antctl.install import handover, plan, platforms, preflight, versions
+from antctl.install.hosts import Hosts
 from antctl.install.kube import (
     AGENT,
     AGGREGATOR,
@@ -31,10 +32,13 @@ from antctl.install.settings import Settings
 from antctl.main import run
 from antctl.mode import current
 from antctl.session import Session
+from runtime.version import VERSION
 from tests.deploy import helm
+from tests.deploy.test_helm import essence, rendered
 from tests.docs.pages import ROOT, code
 from tests.kubernetes import binaries
 from tests.kubernetes.cluster import Cluster
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
 
@@ -166,6 +170,12 @@ def test_install_stops_before_changing_an_unsuitable_cluster(
     assert "IPsec needs a key" in error("--set trafficEncryptionMode=ipsec")
     kube.create("/api/v1/nodes", {"metadata": {"name": "bare"}})
     assert "no Pod CIDR: bare" in error()
+    k3s = {"k3s.io/node-args": '["server"]', "flannel.alpha.coreos.com/backend-type": "vxlan"}
+    kube.patch("/api/v1/nodes/bare", {"metadata": {"annotations": k3s}})
+    assert "the Flannel inside k3s, on bare" in error("--dry-run")
+    k3s["k3s.io/node-args"] = '["server","--flannel-backend","none"]'
+    kube.patch("/api/v1/nodes/bare", {"metadata": {"annotations": k3s}})
+    assert "no Pod CIDR: bare" in error()
     labels = {"app": "other"}
     pod = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "a", "image": "a"}]}}
     spec = {"selector": {"matchLabels": labels}, "template": pod}
@@ -179,6 +189,62 @@ def test_install_stops_before_changing_an_unsuitable_cluster(
     assert "runs upstream Antrea" in error("--take-ownership")
     assert "runs upstream Antrea" in antctl("uninstall -y", fails=True)
     assert not kube.get(CONFIG)
+
+
+def test_upgrade_checks_versions_and_module_and_hands_over_ovs_by_node(
+    antctl: Antctl, kube: Kube, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """There is no kubelet, so the test provides the Nodes' reports and the Pods."""
+    report = {"version": VERSION, "kernelDatapath": False}
+    monkeypatch.setattr(preflight, "inspect_nodes", lambda *_: {"a": report})
+    antctl(f"{INSTALL} --image one:1 --set ovsDatapathType=netdev --cni-bin-dir /a --cni-bin-dir /b")
+    assert kube.get(CONFIG)["metadata"]["annotations"][versions.ANNOTATION] == VERSION
+    leave = "install --wait 0 --set ovsDatapathType=null"
+    assert "the kernel module openvswitch is missing on a" in antctl(leave, fails=True)
+
+    report |= {"version": "0.1.0", "kernelDatapath": True}
+    assert "the image one:1 on a has antrea-py 0.1.0" in antctl(leave, fails=True)
+    for version, flags, remedy in (("0.1.0", "", "upgrade"), ("10.0.0", "--image two:2", "downgrade")):
+        kube.patch(CONFIG, {"metadata": {"annotations": {versions.ANNOTATION: version}}})
+        assert f"{remedy} with --image" in antctl(f"{INSTALL} {flags}", fails=True)
+    leave += " --allow-version-mismatch"
+
+    def start_ovs(component: str, node: str) -> None:
+        container, name = {"name": "antrea-ovs", "image": "one:1"}, f"{component}-{node}"
+        metadata = {"name": name, "labels": {"app": "antrea", "component": component}}
+        if component == "antrea-ovs":
+            owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": component, "controller": True}
+            metadata["ownerReferences"] = [owner | {"uid": kube.get(OVS)["metadata"]["uid"]}]
+        spec = {"nodeName": node, "serviceAccountName": "antrea-agent", "containers": [container]}
+        kube.create(f"{CORE}/pods", {"metadata": metadata, "spec": spec})
+        status = {"containerStatuses": [container | {"state": {"running": {}}}]}
+        kube.patch(f"{CORE}/pods/{name}/status", {"status": status})
+
+    for component, node in (("antrea-ovs", "a"), ("antrea-ovs", "b"), ("antrea-agent", "a")):
+        start_ovs(component, node)
+    assert "Omit --no-wait" in antctl(f"{leave} --no-wait", fails=True)
+    assert "the agents on b have not been replaced" in antctl(leave, fails=True)
+    wait_until(lambda: not kube.get(OVS))
+    assert not any("ownerReferences" in pod["metadata"] for pod in handover.remaining(kube))
+    assert [pod["spec"]["nodeName"] for pod in handover.remaining(kube)] == ["b"]
+    start_ovs("antrea-agent", "b")
+    handover.finish(kube, 0, print)
+    assert handover.remaining(kube) == []
+    assert Hosts.read({AGENT: kube.get(AGENT)}).bin_dirs == ["/a", "/b"]
+
+
+@pytest.mark.parametrize("values", sorted(helm.CHARTS.glob("antrea/platforms/*")), ids=lambda path: path.stem)
+def test_platform_has_the_same_agent_with_antctl_and_helm(values: Path) -> None:
+    settings, hosts = Settings({}), Hosts(values.stem)
+    hosts.bin_dirs = [*hosts.effective_bin_dirs, "/usr/lib/cni"]
+    platforms.choose_traffic_mode(hosts.platform, settings, print)
+    objects = plan.build("antrea-py:latest", settings, {}, flows=False, hosts=hosts)
+    chart = rendered("cni.extraHostBinPaths={/usr/lib/cni}", yaml.safe_load(values.read_text()))
+    assert (
+        objects[AGENT]["spec"]["template"]["spec"]
+        == chart["DaemonSet/antrea-agent"]["spec"]["template"]["spec"]
+    )
+    assert essence(objects[CONFIG]["data"]) == essence(chart["ConfigMap/antrea-config"]["data"])
 
 
 def test_installations_of_other_tools(cluster: Cluster, antctl: Antctl, kube: Kube, tmp_path: Path) -> None:
@@ -210,6 +276,7 @@ def test_the_manifest_matches_kustomize(overlay: str) -> None:
     )
     settings = Settings(expected["ConfigMap/antrea-config"]["data"])
     objects = plan.build("antrea-py:latest", settings, {}, flows=False)
+    del objects[CONFIG]["metadata"]["annotations"]
     for path in objects.keys() & WORKLOADS:
         del objects[path]["metadata"]["annotations"]
         template = objects[path]["spec"]["template"]["metadata"]

@@ -25,7 +25,9 @@ JSON = "application/json"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 _NOT_BUILT = re.compile(r'(, )?299 - "(' + remark(r"\w+") + f'|{SWITCHED_OFF})"')
-_OWN_CONDITION = rb", \"TrafficEncrypted\", \"SecondaryBridgeReady\""  # of AntreaAgentInfo
+_OWN_CONDITION = (  # of AntreaAgentInfo
+    rb", \"CNIPluginReady\", \"TrafficEncrypted\", \"SecondaryBridgeReady\", \"HostNetworkReady\""
+)
 
 Case = dict[str, Any]
 Object = dict[str, Any]

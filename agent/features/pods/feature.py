@@ -11,17 +11,19 @@ from agent.core.cni.ipam import HostLocalIPAM
 from agent.core.cni.mirrorpods import MirrorPods
 from agent.core.cni.offline import OfflineGate
 from agent.core.cni.pods import LocalPod, list_local_pods
+from agent.core.cni.runtimecheck import RuntimeCheck
 from agent.core.cni.secondary import SecondaryInterfaces
 from agent.core.cni.server import CNIServer
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.policies.readiness import Readiness
 from agent.core.providers import BridgingProvider, IPAMPluginProvider
+from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, CONFLIST
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.pool_metrics import PoolCollector
-from runtime.tasks import Supervisor
+from runtime.tasks import OnCrash, Supervisor
 from runtime.timeouts import wait_for
 
 logger = log.get("agent")
@@ -103,6 +105,10 @@ class Pods(Feature):
         if (staged := settings.run_dir / CONFLIST).exists():
             published = Path("/", settings.config.host_proc_path_prefix, CONFIGURATIONS, CONFLIST)
             supervisor.start("conflist", lambda: publish_while_well(staged, published, self._problem))
+        if runtime := containerruntime.find(Path("/", settings.config.host_proc_path_prefix, "proc")):
+            check = RuntimeCheck(runtime)
+            self.agent.conditions.append(check.condition)
+            supervisor.start("container-runtime", check.run, OnCrash.RESTART)
 
     def _problem(self) -> str | None:
         if not self.agent.switch.programmer.has_flows:

@@ -15,6 +15,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       hostNetwork: true
+      securityContext: {seLinuxOptions: {type: spc_t}} # SELinux denies host paths to other types
       priorityClassName: system-node-critical
       nodeSelector: {kubernetes.io/os: linux}
       tolerations:
@@ -25,6 +26,7 @@ spec:
         - name: antrea-nftables
           image: antrea-py:latest
           imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
           command: [start_nft_owner]
           resources: {requests: {cpu: 5m, memory: 32Mi}}
           securityContext:

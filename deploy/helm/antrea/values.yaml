@@ -47,7 +47,12 @@ ovs:
   datapathType: system
   hwOffload: false # no effect
 cni:
+  # Where the container runtime looks for plugins. Debian's containerd uses /usr/lib/cni.
   hostBinPath: /opt/cni/bin
+  # (antrea-py) More such directories, if nodes differ. Every node gets the plugin in all of them.
+  extraHostBinPaths: []
+  # (antrea-py) Where the runtime looks for CNI configurations.
+  hostConfPath: /etc/cni/net.d
   # Chained after Antrea's plugin.
   plugins: {portmap: true, bandwidth: true}
   # Plugins not to install on nodes: loopback, portmap, bandwidth.

@@ -85,6 +85,7 @@ spec:
             - {name: health, containerPort: 8080, protocol: TCP}
           resources: {requests: {cpu: 100m, memory: 100Mi}}
           readinessProbe: {httpGet: {path: /readyz, port: health}, timeoutSeconds: 5, periodSeconds: 5}
+          startupProbe: {httpGet: {path: /healthz, port: health}, timeoutSeconds: 10, periodSeconds: 2, failureThreshold: 300}
           livenessProbe: {httpGet: {path: /healthz, port: health}, timeoutSeconds: 5, periodSeconds: 20, failureThreshold: 5}
           securityContext:
             allowPrivilegeEscalation: false

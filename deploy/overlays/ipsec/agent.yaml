@@ -8,10 +8,16 @@
     name: antrea-ipsec
     image: antrea-py:latest
     imagePullPolicy: IfNotPresent
+    terminationMessagePolicy: FallbackToLogsOnError
     command: [start_ovs_ipsec]
     resources: {requests: {cpu: 50m}}
     securityContext:
       capabilities: {drop: [ALL], add: [NET_ADMIN, NET_BIND_SERVICE, SETGID]}
+    startupProbe:
+      exec: {command: [timeout, "10", container_liveness_probe, ovs-ipsec]}
+      timeoutSeconds: 10
+      periodSeconds: 5
+      failureThreshold: 120
     livenessProbe:
       exec: {command: [timeout, "10", container_liveness_probe, ovs-ipsec]}
       initialDelaySeconds: 5

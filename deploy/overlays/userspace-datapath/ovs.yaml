@@ -16,6 +16,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       hostNetwork: true
+      securityContext: {seLinuxOptions: {type: spc_t}} # SELinux denies host paths to other types
       priorityClassName: system-node-critical
       nodeSelector: {kubernetes.io/os: linux}
       tolerations:
@@ -26,11 +27,18 @@ spec:
         - name: antrea-ovs
           image: antrea-py:latest
           imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
           command: [start_ovs]
           args: [--userspace, --log_file_max_size=100, --log_file_max_num=4]
           resources: {requests: {cpu: 200m, memory: 128Mi}}
           # OVS needs the host's /dev/net/tun, which some runtimes deny to unprivileged containers.
           securityContext: {privileged: true}
+          # The old Pod's file counts too: that Pod stops only after this one is ready.
+          startupProbe:
+            exec: {command: [test, -e, /var/run/openvswitch/ovs-vswitchd.pid]}
+            timeoutSeconds: 10
+            periodSeconds: 2
+            failureThreshold: 300
           livenessProbe:
             exec: {command: [timeout, "10", container_liveness_probe, ovs]}
             initialDelaySeconds: 5

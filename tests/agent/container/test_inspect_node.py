@@ -1,10 +1,18 @@
-"""Finding other CNI plugins by their configuration files."""
+"""What inspect_node finds on a host: other CNI plugins, missing modules and ports in use."""
 
 from __future__ import annotations
 
+import json
+import os
+import subprocess
+import sys
 from pathlib import Path
 
-from agent.container.inspect_node import other_plugins
+import pytest
+
+from agent import config
+from agent.container import prerequisites
+from agent.container.inspect_node import MAX_REPORT, encode, other_plugins
 
 
 def test_only_other_pod_networks_are_reported(tmp_path: Path) -> None:
@@ -24,3 +32,53 @@ def test_only_other_pod_networks_are_reported(tmp_path: Path) -> None:
         "20-empty.json": "an unreadable configuration",
     }
     assert other_plugins(tmp_path / "missing") == {}
+
+
+@pytest.mark.parametrize(
+    ("settings", "modules", "udp_ports"),
+    [
+        ("", {"veth", "geneve"}, {6081, 10351}),
+        ("{tunnelType: vxlan, tunnelPort: 8472}", {"veth", "vxlan"}, {8472, 10351}),
+        ("ovsDatapathType: netdev", {"veth", "tun"}, {10351}),
+        ("trafficEncryptionMode: wireGuard", {"veth", "geneve", "wireguard"}, {6081, 10351, 51820}),
+        ("trafficEncapMode: networkPolicyOnly", set(), set()),
+    ],
+)
+def test_requirements_follow_the_settings(settings: str, modules: set[str], udp_ports: set[int]) -> None:
+    parsed = config.parse(settings, "test")
+    assert set(prerequisites.modules(parsed)) == modules
+    assert {port for protocol, port in prerequisites.ports(parsed) if protocol == "UDP"} == udp_ports
+    assert ("UDP", 6081) not in prerequisites.ports(parsed, ["genev_sys_6081"])
+
+
+BUSY_NODE = """
+import socket, subprocess
+from agent.container.inspect_node import main
+subprocess.run("ip link add flannel.1 type veth".split(), check=True)
+api, tunnel = socket.create_server(("", 10350)), socket.socket(type=socket.SOCK_DGRAM)
+tunnel.bind(("", 6081))
+main()
+"""
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize(("installed", "ports"), [("", ["10350", "6081"]), ("tunnelType: vxlan", ["6081"])])
+def test_report_names_foreign_ports_devices_and_missing_modules(
+    tmp_path: Path, installed: str, ports: list[str]
+) -> None:
+    (modules := tmp_path / "lib/modules" / os.uname().release).mkdir(parents=True)
+    (modules / "modules.builtin").write_text("kernel/drivers/net/veth.ko\n")
+    subprocess.run(["depmod", "-b", tmp_path], check=True, capture_output=True)
+    flags = [f"--host={tmp_path}", f"--output={tmp_path}/report", f"--installed={installed}"]
+    subprocess.run(["unshare", "--net", sys.executable, "-c", BUSY_NODE, *flags], check=True)
+    report = json.loads((tmp_path / "report").read_text())
+    assert report["otherDevices"] == {"Flannel": "flannel.1"}
+    assert report["missing"][0].startswith("tunnelType=geneve needs the kernel module geneve")
+    assert [each.split()[2] for each in report["missing"] if "is in use" in each] == ports
+    assert "the CNI directories" in report["unchecked"][0]
+
+
+def test_long_report_fits_in_a_termination_message_with_all_findings() -> None:
+    text = encode({"missing": ["x" * 900] * 15, "unchecked": []})
+    assert len(text) <= MAX_REPORT
+    assert len(json.loads(text)["missing"]) == 15

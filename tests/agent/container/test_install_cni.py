@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from agent.container.clean_node import remove_files
 from agent.container.install_cni import install_plugin
 from agent.datapath.pipeline.cookies import ROUND_FILE
 from tests.support.patience import stretched
@@ -140,7 +141,7 @@ def plugin_that_knows(*versions: str) -> str:
 
 
 @pytest.mark.parametrize(
-    ("present", "stays"),
+    ("present", "works"),
     [
         (plugin_that_knows("0.3.0", "1.0.0", "1.1.0"), True),  # newer than ours
         (plugin_that_knows("0.3.0"), True),  # older, and good enough for the configuration
@@ -150,15 +151,30 @@ def plugin_that_knows(*versions: str) -> str:
         ("half a fi", False),
     ],
 )
-def test_plugins_that_the_host_has_and_that_work_stay(host: Path, present: str, stays: bool) -> None:
+def test_hosts_plugin_is_kept_and_reported_if_broken(host: Path, present: str, works: bool) -> None:
     path = host / "opt/cni/bin/portmap"
     path.parent.mkdir(parents=True)
     path.write_text(present)
     path.chmod(0o755)
     for _ in range(2):
         done = install(host)
-        assert (done.returncode, path.read_text()) == (0, present if stays else "portmap"), done.stderr
-        assert ("is the host's own and stays" in done.stdout) is stays
+        assert (done.returncode, path.read_text()) == (0, present), done.stderr
+        assert ("upgrade or delete it" not in done.stdout) is works
+
+
+def test_second_directory_gets_antrea_and_keeps_the_distributions_plugins(host: Path) -> None:
+    (directory := host / "opt/cni/bin-extra-1").mkdir(parents=True)
+    (directory / "portmap").write_text("portmap")  # from the same package as the image's
+    (directory / "loopback").symlink_to("/only/on/the/host")
+    (directory / "bandwidth").write_text("band")  # ours, after a power failure
+    assert install(host).returncode == 0
+    (host / "plugins/portmap").write_text("a newer image's")
+    assert install(host).returncode == 0
+    assert (directory / "antrea").exists()
+    remove_files(host)
+    assert {path.name for path in directory.iterdir()} == {"portmap", "loopback", "bandwidth"}
+    assert [(directory / name).read_text() for name in ("portmap", "bandwidth")] == ["portmap", "bandwidth"]
+    assert (directory / "loopback").is_symlink()
 
 
 def test_plugins_of_an_earlier_image_are_replaced(host: Path) -> None:

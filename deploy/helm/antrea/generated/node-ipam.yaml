@@ -1,3 +1,4 @@
 # Written by `make generate`; do not edit.
 - {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "antrea-controller-node-ipam", "labels": {"app": "antrea"}}, "rules": [{"apiGroups": [""], "resources": ["nodes"], "verbs": ["patch"]}]}
 - {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding", "metadata": {"name": "antrea-controller-node-ipam", "labels": {"app": "antrea"}}, "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "antrea-controller-node-ipam"}, "subjects": [{"kind": "ServiceAccount", "name": "antrea-controller", "namespace": "kube-system"}]}
+- {"target": "Deployment/kube-system/antrea-controller", "operations": [{"op": "add", "list": "tolerations", "index": null, "field": null, "items": [{"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoSchedule"}]}]}

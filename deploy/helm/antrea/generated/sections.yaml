@@ -3,7 +3,7 @@
 - {"path": ["controllerImage"], "defaults": {"repository": "antrea-py", "tag": "", "pullPolicy": "IfNotPresent"}}
 - {"path": ["crds"], "defaults": {"install": true}}
 - {"path": ["ovs"], "defaults": {"bridgeName": "br-int", "datapathType": "system", "hwOffload": false}}
-- {"path": ["cni"], "defaults": {"hostBinPath": "/opt/cni/bin", "skipBinaries": [], "configFileMode": "644"}}
+- {"path": ["cni"], "defaults": {"hostBinPath": "/opt/cni/bin", "extraHostBinPaths": [], "hostConfPath": "/etc/cni/net.d", "skipBinaries": [], "configFileMode": "644"}}
 - {"path": ["cni", "plugins"], "defaults": {"portmap": true, "bandwidth": true}}
 - {"path": ["wireGuard"], "defaults": {"port": 51820}}
 - {"path": ["ipsec"], "defaults": {"authenticationMode": "psk", "psk": "", "udpEncapsulation": false}}

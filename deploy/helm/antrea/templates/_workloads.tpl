@@ -95,9 +95,17 @@
   {{- range .pod.volumes }}
     {{- if eq .name "host-cni-bin" }}
       {{- $_ := set .hostPath "path" $values.cni.hostBinPath }}
+    {{- else if eq .name "host-cni-conf" }}
+      {{- $_ := set .hostPath "path" ($values.cni.hostConfPath | default .hostPath.path) }}
     {{- else if eq .name "host-pod-resources" }}
       {{- $_ := set .hostPath "path" (print $values.agent.kubeletRootDir "/pod-resources") }}
     {{- end }}
+  {{- end }}
+  {{- range $index, $path := $values.cni.extraHostBinPaths }}
+    {{- $suffix := printf "-extra-%d" (add1 $index) }}
+    {{- $name := print "host-cni-bin" $suffix }}
+    {{- $_ := set $.pod "volumes" (append $.pod.volumes (dict "name" $name "hostPath" (dict "path" $path))) }}
+    {{- $_ := set $installer "volumeMounts" (append $installer.volumeMounts (dict "name" $name "mountPath" (print "/host/opt/cni/bin" $suffix))) }}
   {{- end }}
   {{- $_ := set .pod "volumes" (concat .pod.volumes ($values.agent.extraVolumes | default list)) }}
   {{- with $values.cni.skipBinaries }}

@@ -37,7 +37,13 @@
 
 {{- $controller := get $objects "Deployment/kube-system/antrea-controller" }}
 {{- include "antrea.daemon" (dict "top" . "object" $controller "files" (list (get $state.files "antrea-controller.conf"))) }}
+{{- $controllerPod := $controller.spec.template.spec }}
+{{- $lastToleration := last $controllerPod.tolerations }}
 {{- include "antrea.workload" (dict "top" . "object" $controller "values" .Values.controller "image" .Values.controllerImage) }}
+{{- /* The values replace the tolerations, but NodeIPAM needs the one that it has added. */}}
+{{- if get $state.parts "node-ipam" }}
+  {{- $_ := set $controllerPod "tolerations" (append ($controllerPod.tolerations | default list) $lastToleration | uniq) }}
+{{- end }}
 {{- $_ := set $controller.spec "replicas" .Values.controller.replicas }}
 {{- with .Values.controller.apiNodePort }}
   {{- $service := (get $objects "Service/kube-system/antrea").spec }}

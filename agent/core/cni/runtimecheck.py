@@ -1,0 +1,92 @@
+"""Check that the container runtime will call Antrea's plugin for new Pods."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+from agent.host.containerruntime import CNIDirectories, ContainerRuntime, RuntimeQueryError
+from agent.host.files import resolve_in_root
+from runtime import log, userfiles
+
+logger = log.get(__name__)
+
+CONDITION = "CNIPluginReady"
+PERIOD = 5.0  # seconds
+
+
+def configurations(root: Path, directory: str) -> Iterator[tuple[str, list[str]]]:
+    """Yield the name and the plugins of each CNI configuration, in the order in which runtimes read them."""
+    for entry in sorted(resolve_in_root(root, directory).glob("*")):
+        path = resolve_in_root(root, f"{directory}/{entry.name}")
+        if entry.suffix not in (".conf", ".conflist", ".json") or not path.is_file():
+            continue
+        try:
+            document = json.loads(userfiles.read(path))
+            plugins = [each["type"] or "an unnamed plugin" for each in document.get("plugins", [document])]
+        except (userfiles.UserFileError, ValueError, LookupError, TypeError, AttributeError, RecursionError):
+            plugins = []
+        yield entry.name, [str(name)[:60] for name in plugins] or ["an unreadable configuration"]
+
+
+def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
+    """Return the cause and remedy if new Pods would not use Antrea, or an empty string. Raises OSError."""
+    root, conf_dir, bin_dirs = runtime.root, directories.conf_dir, directories.bin_dirs
+    if not any(resolve_in_root(root, f"{path}/antrea").is_file() for path in bin_dirs):
+        return (
+            f"{runtime.name} looks for CNI plugins in {', '.join(bin_dirs)}, where antrea is not installed. "
+            f"Run antctl install --cni-bin-dir auto, or set the Helm value cni.hostBinPath to {bin_dirs[0]}. "
+            "If that is set already, restart the agent's Pod."
+        )
+    found = list(configurations(root, conf_dir))
+    if not any("antrea" in plugins for _, plugins in found):
+        return (
+            f"{runtime.name} reads CNI configurations from {conf_dir}, which has none for Antrea. "
+            f"Run antctl install --cni-conf-dir auto, or set the Helm value cni.hostConfPath to {conf_dir}. "
+            "If that is set already, see the logs of the agent's Pod, and restart it."
+        )
+    name, plugins = found[0]
+    if "antrea" not in plugins and not plugins[0].startswith("multus"):  # Multus delegates to the next file
+        return (
+            f"{runtime.name} uses {conf_dir}/{name} ({plugins[0]}), which comes before Antrea's "
+            "configuration. Remove that plugin and its file, and recreate the Pods that it has started."
+        )
+    return ""
+
+
+class RuntimeCheck:
+    """Provides the AntreaAgentInfo condition CNIPluginReady."""
+
+    def __init__(self, runtime: ContainerRuntime) -> None:
+        self._runtime = runtime
+        self._cached: tuple[int, CNIDirectories] | None = None
+        self._state = {"status": "Unknown", "message": "The CNI directories have not been checked yet."}
+
+    def condition(self) -> dict[str, str]:
+        return {"type": CONDITION, **self._state}
+
+    async def run(self) -> None:
+        while True:
+            await asyncio.to_thread(self.check)
+            await asyncio.sleep(PERIOD)
+
+    def check(self) -> None:
+        """Update the condition. Blocks."""
+        state = {"status": "True"}
+        try:
+            if problem := diagnose(self._runtime, self._directories()):
+                state = {"status": "False", "reason": "PluginNotUsed", "message": problem}
+        except (RuntimeQueryError, OSError) as error:
+            state |= {"reason": "NotChecked", "message": f"Cannot check the CNI directories: {error}"}
+        if state != self._state:
+            logger.info("%s", state.get("message", f"{self._runtime.name} uses Antrea's CNI plugin"))
+        self._state = state
+
+    def _directories(self) -> CNIDirectories:
+        """Query the runtime once after each of its starts, when it creates its socket."""
+        started = resolve_in_root(self._runtime.root, self._runtime.socket_path).stat().st_ctime_ns
+        if self._cached is None or self._cached[0] != started:
+            self._cached = started, self._runtime.cni_directories()
+        return self._cached[1]

@@ -1,0 +1,147 @@
+"""The last step of ``antctl install``: test the network with ordinary Pods on a sample of the Nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import ip_address, ip_network
+
+from antctl.checks.check_namespace import CheckNamespace
+from antctl.errors import CommandError
+from antctl.install.kube import AGENT, CORE, Kube, Object, Progress, abbreviate, name_of
+
+MAX_NODES = 5
+_PORT = 8080
+_CONNECT_TIMEOUT = 30  # seconds
+_UNREACHED = 3  # the client's exit status
+_COMPUTED = "/apis/controlplane.antrea.io/v1beta2"
+_NODE_KIND = ("osImage", "kernelVersion", "containerRuntimeVersion", "architecture")
+
+_SERVER = f"""
+import socket
+dual = socket.has_dualstack_ipv6()
+family = socket.AF_INET6 if dual else socket.AF_INET
+server = socket.create_server(("", {_PORT}), family=family, dualstack_ipv6=dual)
+while True:
+    server.accept()[0].close()
+"""
+_CLIENT = f"""
+import os, socket, sys, time
+api = os.environ["KUBERNETES_SERVICE_HOST"], os.environ["KUBERNETES_SERVICE_PORT"]
+left = {{(ip, {_PORT}): sys.argv[1] for ip in sys.argv[2:]}} | {{api: "the Kubernetes API"}}
+deadline = time.monotonic() + {_CONNECT_TIMEOUT}
+while time.monotonic() < deadline:
+    errors = []
+    for address, name in list(left.items()):
+        try:
+            socket.create_connection(address, 5).close()
+            del left[address]
+        except OSError as error:
+            errors.append(f"{{name}} at {{address[0]}} ({{error}})")
+    if not left:
+        sys.exit()
+    time.sleep(0.5)
+print(" or ".join(errors))
+sys.exit({_UNREACHED})
+"""
+
+
+def sample(nodes: list[Object]) -> list[Object]:
+    """Return one Node of each kind, at least two and at most MAX_NODES. Untainted Nodes are preferred."""
+    ordered = sorted(nodes, key=lambda node: (bool(node["spec"].get("taints")), name_of(node)))
+    kinds: dict[tuple[str, ...], Object] = {}
+    for node in ordered:
+        info = node.get("status", {}).get("nodeInfo", {})
+        kinds.setdefault(tuple(info.get(key, "") for key in _NODE_KIND), node)
+    return list(kinds.values())[:MAX_NODES] if len(kinds) > 1 else ordered[:2]
+
+
+def verify(kube: Kube, image: str, chained: bool, timeout: float, progress: Progress) -> list[str]:
+    """Return sentences that say what was and was not checked. Raises CommandError if the test fails."""
+    all_nodes = kube.linux_nodes()
+    nodes = sample(all_nodes)
+    names = [name_of(node) for node in nodes]
+    progress(f"Testing the Pod network on {abbreviate(names)}")
+    with CheckNamespace(kube.session, image, progress, timeout=timeout, restricted=True) as namespace:
+        spec = {
+            "tolerations": [{"operator": "Exists"}],
+            "imagePullSecrets": list(_copy_pull_secrets(kube, namespace)),
+        }
+        servers = [
+            namespace.serve(f"server-{i}", ["python3", "-c", _SERVER], _PORT, nodeName=name, **spec)
+            for i, name in enumerate(names)
+        ]
+        if not chained:
+            for node, server in zip(nodes, servers, strict=True):
+                check_addresses(node, server)
+        result = _connect(kube, namespace, servers, spec)
+    source = "the primary CNI plugin" if chained else "their Nodes' Pod CIDRs"
+    lines = [f"Test Pods on {abbreviate(names)} started with addresses from {source}.", result]
+    if len(nodes) == 1:
+        lines.append("Not checked: traffic between Nodes, because the cluster has one Node.")
+    if others := len(all_nodes) - len(nodes):
+        lines.append(f"Not checked: Pods on the other {others} Node(s).")
+    return lines
+
+
+def check_addresses(node: Object, pod: Object) -> None:
+    cidrs = node["spec"].get("podCIDRs", ())
+    for address in _addresses(pod):
+        if not any(ip_address(address) in ip_network(cidr, strict=False) for cidr in cidrs):
+            raise CommandError(
+                f"a Pod on {name_of(node)} got the address {address}, which is outside the Node's Pod CIDR, "
+                "so another CNI plugin started it. Remove that plugin (docs/migrate.md)"
+            )
+
+
+def _connect(kube: Kube, namespace: CheckNamespace, servers: list[Object], spec: Object) -> str:
+    """Connect from each server's Node to the previous server and to the Kubernetes API."""
+    for index, server in enumerate(servers):
+        node, peer = server["spec"]["nodeName"], servers[index - 1]
+        command = ["python3", "-c", _CLIENT, f"a Pod on {peer['spec']['nodeName']}", *_addresses(peer)]
+        ended = namespace.run("client", command, nodeName=node, **spec)
+        if ended.status == _UNREACHED:
+            problem = f"a Pod on {node} cannot reach {ended.output}"
+            if policies := _denying_policies(kube, namespace.name):
+                return (
+                    f"Not checked: connections, because your policies restrict the test Pods "
+                    f"({abbreviate(policies)}): {problem}."
+                )
+            raise CommandError(
+                f"{problem}. Check kube-proxy, and the firewalls on and between the Nodes "
+                "(docs/install.md#firewall-ports)"
+            )
+        if ended.status:
+            raise CommandError(f"the test Pod on {node} exited with status {ended.status}: {ended.output}")
+    return "They reached each other and the Kubernetes API."
+
+
+def _addresses(pod: Object) -> list[str]:
+    return [each["ip"] for each in pod["status"]["podIPs"]]
+
+
+def _copy_pull_secrets(kube: Kube, namespace: CheckNamespace) -> Iterator[Object]:
+    """Kubelet may require the agents' registry credentials even for an image that it has."""
+    for reference in kube.get(AGENT)["spec"]["template"]["spec"].get("imagePullSecrets", ()):
+        if secret := kube.get(f"{CORE}/secrets/{reference['name']}"):
+            namespace.create("secrets", secret | {"metadata": reference})
+            yield reference
+
+
+def _denying_policies(kube: Kube, namespace: str) -> list[str]:
+    """Return the names of the policies that select the Namespace's Pods and can deny traffic."""
+    groups = {
+        name_of(group)
+        for group in kube.items(f"{_COMPUTED}/appliedtogroups")
+        if any(each.get("pod", {}).get("namespace") == namespace for each in group.get("groupMembers") or ())
+    }
+    return sorted(
+        {
+            policy["sourceRef"]["name"]
+            for policy in kube.items(f"{_COMPUTED}/networkpolicies")
+            for rule in policy.get("rules") or ()
+            if groups.intersection(rule.get("appliedToGroups") or policy.get("appliedToGroups") or ())
+            and (
+                rule.get("action") in ("Drop", "Reject") or policy["sourceRef"]["type"] == "K8sNetworkPolicy"
+            )
+        }
+    )

@@ -1,0 +1,46 @@
+"""Move Open vSwitch from the DaemonSet antrea-ovs into the agents' Pods, one Node at a time.
+
+When a cluster leaves the userspace datapath, the DaemonSet is deleted without its Pods. Each keeps forwarding
+until its Node's new agent Pod has started the container that takes over. Functions raise CommandError.
+"""
+
+from __future__ import annotations
+
+from antctl.errors import CommandError
+from antctl.install.kube import CORE, OVS, Kube, Object, Progress, abbreviate, name_of, poll
+from antctl.install.pods import container_statuses
+
+OVS_PODS = "app=antrea,component=antrea-ovs"
+
+
+def remaining(kube: Kube) -> list[Object]:
+    pods = kube.items(f"{CORE}/pods", labelSelector=OVS_PODS)
+    return [pod for pod in pods if not pod["metadata"].get("deletionTimestamp")]
+
+
+def begin(kube: Kube) -> None:
+    kube.delete(OVS, propagationPolicy="Orphan" if remaining(kube) else "Background")
+
+
+def finish(kube: Kube, timeout: float, progress: Progress) -> None:
+    """Delete each remaining Pod once its replacement runs. An interrupted call can be repeated."""
+
+    def stop_replaced() -> bool:
+        replaced = {
+            pod["spec"]["nodeName"]
+            for pod in kube.items(f"{CORE}/pods", labelSelector="app=antrea,component=antrea-agent")
+            for container in container_statuses(pod)
+            if container["name"] == "antrea-ovs" and "running" in container.get("state", {})
+        }
+        for pod in remaining(kube):
+            if (node := pod["spec"].get("nodeName")) is None or node in replaced:
+                progress(f"Stopping {name_of(pod)} on {node or 'no Node'}")
+                kube.delete(f"{CORE}/pods/{name_of(pod)}")
+        return not remaining(kube)
+
+    if remaining(kube) and not poll(stop_replaced, timeout):
+        nodes = [pod["spec"].get("nodeName", "") for pod in remaining(kube)]
+        raise CommandError(
+            f"the agents on {abbreviate(nodes)} have not been replaced after {timeout:g} s, so their "
+            "antrea-ovs Pods still run. See antctl status, and run antctl install again to continue."
+        )

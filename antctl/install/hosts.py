@@ -1,0 +1,143 @@
+"""The platform and the CNI directories of an installation: chosen, stored, and mounted into Pods."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from pathlib import PurePosixPath
+
+import msgspec
+
+from antctl.errors import CommandError
+from antctl.install import platforms
+from antctl.install.existing import Existing, agent_pod_spec
+from antctl.install.kube import CONFIG, Object, abbreviate, annotation
+
+HOSTS = "antrea.io/hosts"  # an annotation of the ConfigMap, which antctl uninstall deletes last
+AUTO = "auto"
+BIN_DIR, CONF_DIR = "/opt/cni/bin", "/etc/cni/net.d"
+_BIN_VOLUME, _CONF_VOLUME, _EXTRA = "host-cni-bin", "host-cni-conf", "-extra-"
+
+
+class Hosts(msgspec.Struct, rename="camel", omit_defaults=True):
+    """Empty fields are not known yet. Methods raise CommandError."""
+
+    platform: str = ""
+    bin_dirs: list[str] = []  # every Node gets the plugin in all of them
+    conf_dir: str = ""
+    # What the user has set with a flag is never detected.
+    platform_is_set: bool = False
+    bin_dirs_are_set: bool = False
+    conf_dir_is_set: bool = False
+
+    @classmethod
+    def read(cls, existing: Existing) -> Hosts:
+        """The agents' volumes take precedence over the annotation, because users may edit them."""
+        stored = annotation(existing[CONFIG], HOSTS) if CONFIG in existing else ""
+        try:
+            hosts = msgspec.json.decode(stored or "{}", type=cls)
+        except msgspec.DecodeError as error:
+            raise CommandError(
+                f"the annotation {HOSTS} of the ConfigMap antrea-config is invalid ({error}): remove it"
+            ) from error
+        paths = host_paths(agent_pod_spec(existing))
+        hosts.bin_dirs = [path for name, path in paths.items() if _is_bin_volume(name)] or hosts.bin_dirs
+        hosts.conf_dir = paths.get(_CONF_VOLUME, hosts.conf_dir)
+        return hosts
+
+    def override(self, bin_dirs: Sequence[str], conf_dir: str, platform: str = "") -> None:
+        """Apply the flags. An empty one changes nothing, and "auto" returns to detection."""
+        if platform:
+            self.platform_is_set = platform != AUTO
+            self.platform = platform if self.platform_is_set else ""
+        if bin_dirs:
+            self.bin_dirs_are_set = list(bin_dirs) != [AUTO]
+            if self.bin_dirs_are_set:
+                self.bin_dirs = list(dict.fromkeys(_directory(path, "--cni-bin-dir") for path in bin_dirs))
+        if conf_dir:
+            self.conf_dir_is_set = conf_dir != AUTO
+            if self.conf_dir_is_set:
+                self.conf_dir = _directory(conf_dir, "--cni-conf-dir")
+
+    def detect(self, reports: Mapping[str, Object]) -> None:
+        """Use the directories that the Nodes' runtimes report. Earlier ones stay, for Nodes that are down."""
+        conf_dirs = defaultdict(list)
+        for node, report in sorted(reports.items()):
+            searched = [_reported(path, node) for path in report.get("binDirs") or self._default_bin_dirs]
+            if not report.get("binDirs") and self.conf_dir and self.bin_dirs:
+                continue  # keep what is installed
+            if not self.bin_dirs_are_set and set(searched).isdisjoint(self.bin_dirs):
+                self.bin_dirs.append(BIN_DIR if BIN_DIR in searched else searched[0])
+            if "confDir" in report:
+                conf_dirs[_reported(report["confDir"], node)].append(node)
+        if self.conf_dir_is_set or not conf_dirs:
+            return
+        if len(conf_dirs) > 1:
+            found = "; ".join(f"{path} on {abbreviate(nodes)}" for path, nodes in conf_dirs.items())
+            raise CommandError(
+                f"the container runtimes read CNI configurations from different directories: {found}. "
+                "Configure the same one on all Nodes, or link them to one and name it with --cni-conf-dir."
+            )
+        [self.conf_dir] = conf_dirs
+
+    @property
+    def _default_bin_dirs(self) -> list[str]:
+        return [platforms.BIN_DIRS.get(self.platform, BIN_DIR)]
+
+    @property
+    def effective_bin_dirs(self) -> list[str]:
+        return self.bin_dirs or self._default_bin_dirs
+
+    @property
+    def effective_conf_dir(self) -> str:
+        return self.conf_dir or platforms.CONF_DIRS.get(self.platform, CONF_DIR)
+
+    def mounts(self) -> dict[str, str]:
+        """Return the host's directories by the paths at which install_cni and clean_node expect them."""
+        binaries = {f"/host{BIN_DIR}{suffix}": path for suffix, path in self._by_suffix().items()}
+        return {f"/host{CONF_DIR}": self.effective_conf_dir, **binaries}
+
+    def mount_into(self, pod: Object) -> None:
+        """Set the CNI volumes of the agents' Pod spec."""
+        wanted = {_BIN_VOLUME + suffix: path for suffix, path in self._by_suffix().items()}
+        wanted[_CONF_VOLUME] = self.effective_conf_dir
+        installers = [each for each in pod.get("initContainers", ()) if each["name"] == "install-cni"]
+        for items in (pod["volumes"], *(each["volumeMounts"] for each in installers)):
+            items[:] = [each for each in items if not each["name"].startswith(_BIN_VOLUME + _EXTRA)]
+        for volume in pod["volumes"]:
+            if volume["name"] in wanted and "hostPath" in volume:
+                volume["hostPath"]["path"] = wanted[volume["name"]]
+        for suffix, path in list(self._by_suffix().items())[1:]:
+            name = _BIN_VOLUME + suffix
+            pod["volumes"].append({"name": name, "hostPath": {"path": path}})
+            for installer in installers:
+                installer["volumeMounts"].append({"name": name, "mountPath": f"/host{BIN_DIR}{suffix}"})
+
+    def to_json(self) -> str:
+        return msgspec.json.encode(self).decode()
+
+    def _by_suffix(self) -> dict[str, str]:
+        return {f"{_EXTRA}{i}" if i else "": path for i, path in enumerate(self.effective_bin_dirs)}
+
+
+def host_paths(pod: Object) -> dict[str, str]:
+    """Return the paths of a Pod spec's hostPath volumes, by name."""
+    return {each["name"]: each["hostPath"]["path"] for each in pod.get("volumes", ()) if "hostPath" in each}
+
+
+def _is_bin_volume(name: str) -> bool:
+    return name.partition(_EXTRA)[0] == _BIN_VOLUME
+
+
+def _reported(path: str, node: str) -> str:
+    """Replace the revision in a path of MicroK8s or k3s with the link that follows their upgrades."""
+    revision = r"(?<=^/var/snap/microk8s/)x?\d+(?=/)|(?<=/k3s/data/)[0-9a-f]{64}(?=/)"
+    return _directory(re.sub(revision, "current", path), f"the container runtime of {node}")
+
+
+def _directory(text: str, source: str) -> str:
+    path = PurePosixPath(text)
+    if not path.is_absolute() or not path.name or ".." in path.parts or not text.isprintable():
+        raise CommandError(f"{source}: {text[:100]!r} is not a CNI directory: use an absolute path below /")
+    return str(path)

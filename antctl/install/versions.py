@@ -1,0 +1,46 @@
+"""Keep antctl from applying its CRDs and roles to another version's daemons. Checks raise CommandError."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from antctl.controller import CONTROLLER_INFO
+from antctl.errors import CommandError
+from antctl.install.existing import Existing
+from antctl.install.kube import CONFIG, Kube, Object, annotation
+from runtime.version import VERSION
+
+# On the ConfigMap, from which a rollback with an antctl that records no version removes it.
+ANNOTATION = "antrea.io/installed-version"
+_FLAG = "--allow-version-mismatch"
+
+
+def installed(kube: Kube, existing: Existing) -> str:
+    """Return the recorded version, or else the one that the controller reports, or an empty string."""
+    if CONFIG not in existing:
+        return ""
+    recorded = annotation(existing[CONFIG], ANNOTATION)
+    return recorded or str(kube.get(CONTROLLER_INFO).get("version", "")).partition("+antrea-py.")[2]
+
+
+def check_installed(version: str, *, names_image: bool) -> None:
+    found = f"the cluster runs antrea-py {version}, and this is antctl {VERSION}"
+    if _release(version) > _release(VERSION):
+        raise CommandError(f"{found}. Use antctl {version}, or downgrade with --image IMAGE {_FLAG}.")
+    if version not in ("", VERSION) and not names_image:
+        raise CommandError(f"{found}. Use antctl {version}, upgrade with --image IMAGE, or add {_FLAG}.")
+
+
+def check_image(image: str, reports: Mapping[str, Object]) -> None:
+    for node, report in reports.items():
+        if (version := report.get("version")) != VERSION:
+            found = f"antrea-py {version}" if version else "an earlier build of antrea-py"
+            raise CommandError(
+                f"the image {image} on {node} has {found}, and this is antctl {VERSION}. "
+                f"Nothing was changed. Use an image and an antctl of the same version, or add {_FLAG}."
+            )
+
+
+def _release(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d{1,9}", version)[:3]]

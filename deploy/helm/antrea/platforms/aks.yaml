@@ -1,0 +1,2 @@
+# Azure Kubernetes Service with Azure CNI.
+trafficEncapMode: networkPolicyOnly

@@ -1,0 +1,2 @@
+# Talos Linux, where no container may have SYS_MODULE.
+agent: {dontLoadKernelModules: true}

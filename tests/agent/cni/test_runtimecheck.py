@@ -1,0 +1,84 @@
+"""The condition CNIPluginReady, with a stand-in for CRI-O. tests/cluster has a real containerd."""
+
+from __future__ import annotations
+
+import json
+import socketserver
+import tempfile
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from agent.core.cni.runtimecheck import RuntimeCheck
+from agent.host import containerruntime
+from agent.host.files import resolve_in_root
+
+CRI_O = b'[crio.network]\nnetwork_dir = "/conf/"\nplugin_dirs = ["/first/", "/second/"]\n'
+
+
+@pytest.fixture
+def host() -> Iterator[Path]:
+    with tempfile.TemporaryDirectory() as directory:  # tmp_path may be too long for a socket
+        root = Path(directory)
+        for name in ("proc/self", "proc/7", "run/crio", "var", "conf", "second"):
+            (root / name).mkdir(parents=True)
+        (root / "var/run").symlink_to("../run")
+        (root / "proc/self/stat").write_text("9 (a) b) S 7 9")
+        yield root
+
+
+def find(host: Path, parent: str) -> containerruntime.ContainerRuntime | None:
+    (host / "proc/7/cmdline").write_text(parent.replace(" ", "\0"))
+    return containerruntime.find(host / "proc", host)
+
+
+def checked(host: Path, answer: bytes) -> RuntimeCheck:
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            if self.request.recv(1000).startswith(b"GET /config "):
+                self.request.sendall(b"HTTP/1.1 200 OK\r\n\r\n" + answer)
+
+    check = RuntimeCheck(find(host, "/usr/libexec/crio/conmon -b"))
+    with socketserver.UnixStreamServer(str(host / "run/crio/crio.sock"), Handler) as server:
+        (thread := threading.Thread(target=server.handle_request, daemon=True)).start()
+        check.check()
+        thread.join()
+    return check
+
+
+def test_parent_process_names_the_runtimes_socket(host: Path) -> None:
+    shim = "/bin/containerd-shim-runc-v2 -id 1 -address /run/k3s/containerd/containerd.sock -namespace"
+    assert find(host, f"{shim} k8s.io").socket_path == "/run/k3s/containerd/containerd.sock"
+    assert find(host, f"{shim} moby") is None
+    assert find(host, "bash") is None
+
+
+def test_condition_names_each_fault_until_it_is_repaired(host: Path) -> None:
+    check = checked(host, CRI_O)
+
+    def after_writing(path: str, *plugins: str) -> str:
+        (host / path).write_text(json.dumps({"plugins": [{"type": each} for each in plugins]}))
+        check.check()
+        return check.condition()["message"] if check.condition()["status"] == "False" else ""
+
+    assert "CRI-O looks for CNI plugins in /first, /second" in check.condition()["message"]
+    assert "cni.hostConfPath to /conf" in after_writing("second/antrea")
+    assert not after_writing("conf/10-antrea.conflist", "antrea")
+    assert "uses /conf/07-other.conflist (ptp)" in after_writing("conf/07-other.conflist", "ptp")
+    assert not after_writing("conf/05-antrea.conflist", "ptp", "antrea")
+    assert not after_writing("conf/00-multus.conf", "multus-shim")
+
+
+@pytest.mark.parametrize("answer", [b"", b"\xff", b"crio = 1", CRI_O.replace(b'"/conf/"', b"1")])
+def test_unusable_answer_is_reported_as_not_checked(host: Path, answer: bytes) -> None:
+    assert checked(host, answer).condition()["reason"] == "NotChecked"
+
+
+def test_links_are_resolved_inside_the_hosts_root(host: Path) -> None:
+    (host / "var/absolute").symlink_to("/../conf")
+    (host / "loop").symlink_to("/loop")
+    assert resolve_in_root(host, "/var/absolute/file") == host / "conf/file"
+    with pytest.raises(OSError, match="symbolic links"):
+        resolve_in_root(host, "/loop")
