@@ -16,7 +16,7 @@ FIRST_TIERS = unit lint types packets
 OTHER_TIERS = kernel scenarios kubernetes cluster daemons runners failover
 
 .PHONY: $(FIRST_TIERS) $(OTHER_TIERS) demo kind test test-rest test-all release-check quick setup test-tools all-tools \
-	coverage lab conformance policy-conformance multicluster-conformance watch-check fuzz soak kernel-soak chaos \
+	coverage lab vm conformance policy-conformance multicluster-conformance watch-check fuzz soak kernel-soak chaos \
 	generate lock bench clean
 
 demo:
@@ -38,9 +38,9 @@ test-rest: all-tools
 test-all: all-tools
 	@tools/tiers $(FIRST_TIERS) $(OTHER_TIERS)
 
-# Soak tests and outside suites, one at a time. This takes hours.
+# Virtual machines, soak tests and outside suites, one at a time. This takes hours.
 release-check: all-tools
-	@TIER_JOBS=1 tools/tiers soak kernel-soak fuzz watch-check chaos conformance policy-conformance multicluster-conformance
+	@TIER_JOBS=1 tools/tiers vm soak kernel-soak fuzz watch-check chaos conformance policy-conformance multicluster-conformance
 
 # Runs the checks that the changed files affect, within three minutes.
 quick: setup
@@ -99,6 +99,11 @@ kubernetes: setup
 
 cluster: setup
 	$(TIER) $(PYTEST_ARGS)
+
+# The tests change one cluster in order, so the first failure ends the run.
+vm:
+	@tools/setup --vm
+	$(TIER) --exitfirst $(PYTEST_ARGS)
 
 # All networking cases of Kubernetes' e2e suite, or those whose names match: make conformance FOCUS='Netpol'
 conformance: setup

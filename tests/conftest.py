@@ -14,6 +14,7 @@ from tests.cluster import prepare
 from tests.deploy import helm, image
 from tests.kernel import guest
 from tests.kubernetes import binaries
+from tests.vm import cluster as vm
 
 pytest_plugins = ["tests.support.tiers", "tests.support.virtualtime"]
 
@@ -52,6 +53,7 @@ PREREQUISITES: tuple[tuple[tuple[str, ...], Callable[[], str | None]], ...] = (
     (("image",), image.why_not),
     (("kernel",), guest.why_not),
     (("cluster",), prepare.why_not),
+    (("vm",), vm.why_not),
 )
 
 

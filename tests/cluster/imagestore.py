@@ -7,7 +7,7 @@ import fcntl
 import hashlib
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from tests.cluster import images, programs
@@ -40,19 +40,20 @@ def _store(archives: list[Path], parent: Path, scratch: Path) -> Path:
     if not (parent / key).exists():
         for old in parent.glob("[!.]*"):
             shutil.rmtree(old)
-        _import(archives, scratch)
-        (scratch / f"disk{CONTAINERD}").rename(parent / key)
+        unpack(archives, scratch, images.ALSO).rename(parent / key)
     return parent / key
 
 
-def _import(archives: list[Path], directory: Path) -> None:
+def unpack(archives: list[Path], directory: Path, tags: Mapping[str, Sequence[str]] = {}) -> Path:
+    """Import the archives with a temporary containerd in ``directory``, and return its root directory."""
     machine = Machine("images", directory)
     try:
         machine.spawn("containerd", "containerd")
         machine.wait_for_success("ctr", "version")
         for archive in archives:
             machine.run("ctr", "-n", "k8s.io", "images", "import", archive)
-        for name, others in images.ALSO.items():
+        for name, others in tags.items():
             machine.run("ctr", "-n", "k8s.io", "images", "tag", name, *others)
     finally:
         machine.end()
+    return directory / f"disk{CONTAINERD}"

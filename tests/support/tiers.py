@@ -17,6 +17,7 @@ from tests.support import daemons
 
 # A test belongs to the first tier of which it has a marker.
 MARKERS = {
+    "vm": ("vm",),
     "kernel": ("kernel",),
     "cluster": ("cluster",),
     "failover": ("failover",),
