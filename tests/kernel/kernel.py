@@ -80,7 +80,7 @@ def why_not_buildable() -> str | None:
     if not missing:
         return None
     return (
-        f"the kernel tier builds user-mode Linux, and {', '.join(missing)} is missing: install Debian's "
+        f"the kernel tier builds user-mode Linux, and {', '.join(missing)} is missing: install Debian 12's "
         "linux-source-6.1, make, gcc, libc6-dev, flex, bison, bc and xz-utils (`tools/setup --kernel` does)"
     )
 
