@@ -17,4 +17,6 @@ def launch(module: str) -> None:
 
 def command() -> None:
     """Run the antrea-lab command."""
+    if sys.platform != "linux":
+        sys.exit("antrea-lab runs only on Linux. Use a Linux virtual machine, or use antctl with a cluster.")
     launch("lab.cli")

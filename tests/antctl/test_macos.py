@@ -7,8 +7,10 @@ import subprocess
 import sys
 import tomllib
 
+import pytest
 from packaging.requirements import Requirement
 
+from lab import launch
 from tests.docs.pages import ROOT
 
 SCRIPT = """
@@ -31,8 +33,29 @@ def test_all_of_antctl_imports_without_linux() -> None:
     requirements = map(
         Requirement, tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
     )
-    absent = {r.name for r in requirements if r.marker and not r.marker.evaluate({"sys_platform": "darwin"})}
-    assert {"ovsdbapp", "pyroute2", "vici"} <= absent
-    command = [sys.executable, "-c", SCRIPT, "ovs", *absent]
+    mac = {"sys_platform": "darwin", "platform_machine": "x86_64"}
+    absent = {r.name for r in requirements if r.marker and not r.marker.evaluate(mac)}
+    assert {"google-re2", "ovsdbapp", "pyroute2", "vici"} <= absent
+    command = [sys.executable, "-c", SCRIPT, "re2", *absent]
     manifest = subprocess.check_output(command, cwd=ROOT, env={"KUBECONFIG": os.devnull}, text=True)
     assert "image: antrea-py:1" in manifest
+
+
+def test_lab_says_that_it_needs_linux(monkeypatch) -> None:
+    monkeypatch.setattr(sys, "platform", "darwin")
+    with pytest.raises(SystemExit, match="only on Linux"):
+        launch.command()
+
+
+@pytest.mark.soak  # the result depends on the latest releases in the package index
+@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14", "3.15"])
+@pytest.mark.parametrize("machine", ["aarch64", "x86_64"])
+def test_newest_allowed_dependencies_have_wheels(machine: str, python: str) -> None:
+    """pip takes the newest version even if it has to compile it, so an older wheel is not enough."""
+    resolve = [
+        sys.executable, "-m", "uv", "pip", "compile", "pyproject.toml", "--extra=store", "--extra=ui",
+        "--no-header", f"--python-platform={machine}-apple-darwin", f"--python-version={python}",
+    ]  # fmt: skip
+    newest = subprocess.check_output(resolve, cwd=ROOT, text=True)
+    assert "cryptography==" in newest
+    assert subprocess.check_output([*resolve, "--only-binary=:all:"], cwd=ROOT, text=True) == newest

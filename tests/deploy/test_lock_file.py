@@ -35,6 +35,8 @@ def test_it_has_every_dependency_at_the_tested_version() -> None:
     extras = document["project"]["optional-dependencies"]
     required = [*document["project"]["dependencies"], *document["build-system"]["requires"]]
     for each in map(Requirement, [*required, *extras["lab"], *extras["sinks"], *extras["store"]]):
+        if each.marker and not each.marker.evaluate({"sys_platform": "linux"}):
+            continue
         assert locked.get(canonicalize_name(each.name), "0") in each.specifier, f"{each}: run `make lock`"
     tested = versions((ROOT / "tools/constraints.txt").read_text())
     assert locked == {name: tested.get(name, version) for name, version in locked.items()}, "run `make lock`"
