@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from agent.config import Settings
 from agent.core.api.server import LocalServer
 from agent.core.api.startup_status import StartupStatus
@@ -14,7 +16,7 @@ from agent.core.nodepolicies.exceptions import exceptions
 from agent.core.nodes.annotation import TransportAnnotation
 from agent.core.nodes.bootstrap import NodeBootstrap
 from agent.core.nodes.controller import NodeController
-from agent.core.nodes.requirements import check_packet_filter, check_switch
+from agent.core.nodes.requirements import check_kernel, check_switch, has_fib
 from agent.core.policies.capabilities import NodeCapabilities
 from agent.core.policies.controller import PolicyController
 from agent.core.services.watches import ServiceWatches
@@ -60,7 +62,7 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
     facts = None
     if not settings.external:
         facts = await preparation.own_node()
-        await check_packet_filter(egress=settings.traffic_mode.tunnels and settings.gates.enabled("Egress"))
+        await check_kernel(settings)
         if settings.encryption != "none":
             tunnels = Tunnels(value.tunnel_type, value.tunnel_port)
             await guard_new_tunnels(settings.encryption, tunnels, value.host_gateway)
@@ -71,9 +73,10 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
     if facts is None:
         from agent.features.externalnode.prepare import prepare_machine
 
+        await check_kernel(settings)
         node = await prepare_machine(settings, bridge, waiting)
     else:
-        node = await preparation.prepare(facts, bridge, host)
+        node = replace(await preparation.prepare(facts, bridge, host), nft_fib=await has_fib())
     ovs_version = OVSVersion(database)
     await ovs_version.ask()
     check_switch(ovs_version())

@@ -5,7 +5,6 @@ Call ``open_…`` in the netlink thread, whose network namespace they watch. The
 
 from __future__ import annotations
 
-import os
 import socket
 import struct
 from collections.abc import Iterator
@@ -23,12 +22,11 @@ _RECEIVE_BUFFER_FORCE = 33  # SO_RCVBUFFORCE, beyond net.core.rmem_max
 _BUFFER = 16 << 20  # bytes, at most: the agent's own changes come back, with a message for each element
 # RTMGRP_LINK, RTMGRP_NEIGH, addresses, routes and rules of both versions of IP.
 _GROUPS = 0x1 | 0x4 | 0x10 | 0x100 | 0x40 | 0x400 | 0x80 | 0x40000
-_PORTS = range(1, 1024)
 
 _FIXED = struct.Struct("=4xHH4xI8B")  # type, flags, port, and what follows the header
 _NAME = framing.HEADER.size + 8  # the table's name, after nfnetlink's header and the first attribute's
 _OURS = b"antrea"
-_FAMILIES = {1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"}
+FAMILIES = {1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"}
 _NEIGHBOR = 32  # where a neighbour's address begins
 
 
@@ -83,7 +81,7 @@ def read_event(data: bytes) -> Event | None:
 
 
 def changed_tables(data: bytes) -> Iterator[tuple[str, int]]:
-    """Yield the name ("inet antrea") and the writer's netlink port (nft's PID) for each of the agent's tables
+    """Yield the name ("inet antrea") and the writer's netlink port for each of the agent's tables
     in an nfnetlink datagram. Other programs' tables, which change constantly, are skipped.
     """
     if _OURS not in data:
@@ -94,7 +92,7 @@ def changed_tables(data: bytes) -> Iterator[tuple[str, int]]:
         if data.startswith(_OURS, start, offset + length) and not (last and data.startswith(last, start)):
             name = data[start : offset + length].partition(b"\0")[0]
             last = name + b"\0"
-            family = _FAMILIES.get(data[offset + framing.HEADER.size], "?")
+            family = FAMILIES.get(data[offset + framing.HEADER.size], "?")
             yield f"{family} {name.decode(errors='replace')}", port
 
 
@@ -111,17 +109,11 @@ def open_tables() -> socket.socket:
 
 
 def open_network() -> socket.socket:
-    """Open a socket for rtnetlink events. It binds an explicit port, which leaves the PID free as the port of
-    the netlink thread's sockets.
-    """
+    """Open a socket for rtnetlink events."""
     sock = framing.open_socket(socket.NETLINK_ROUTE, timeout=0)
-    for number in _PORTS:
-        try:
-            sock.bind((os.getpid() + (number << 22), _GROUPS))
-        except OSError:
-            if number == _PORTS[-1]:
-                sock.close()
-                raise
-        else:
-            break
+    try:
+        sock.bind((0, _GROUPS))
+    except OSError:
+        sock.close()
+        raise
     return sock

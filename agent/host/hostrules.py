@@ -18,6 +18,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterable
 
+from agent.host.localsources import local_sources
 from agent.host.mac_mark import MASK
 from agent.host.nft import NftError, Table
 from agent.host.unmasqueraded import flush_unmasqueraded
@@ -83,6 +84,13 @@ def _order(cidr: IPNetwork) -> tuple[int, int, int]:
     return cidr.version, int(cidr.network_address), cidr.prefixlen
 
 
+def _mark_local(config: NodeConfig) -> list[str]:
+    return [
+        f'    oifname "{config.gateway_name}" {source} meta mark set meta mark or {HOST_LOCAL_MARK:#x}'
+        for source in local_sources(config)
+    ]
+
+
 def _label_masqueraded(config: NodeConfig) -> list[str]:
     """Return chains that give MASQUERADED_TTL to forwarded packets with the gateway's address.
 
@@ -94,7 +102,7 @@ def _label_masqueraded(config: NodeConfig) -> list[str]:
         "  chain before_snat {",
         "    type filter hook postrouting priority mangle; policy accept;",
         f"    {to_bridge} meta mark set meta mark and {HOST_LOCAL_MARK - 1:#x}",
-        f"    {to_bridge} fib saddr type local meta mark set meta mark or {HOST_LOCAL_MARK:#x}",
+        *_mark_local(config),
         "  }",
         "  chain after_snat {",
         "    type filter hook postrouting priority 200; policy accept;",
@@ -142,8 +150,7 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
         lines += [
             "  chain output {",
             "    type filter hook output priority mangle; policy accept;",
-            f'    oifname "{config.gateway_name}" fib saddr type local '
-            f"meta mark set meta mark or {HOST_LOCAL_MARK:#x}",
+            *_mark_local(config),
             "  }",
         ]
     else:

@@ -11,7 +11,6 @@ own changes are ignored where they can be identified.
 from __future__ import annotations
 
 import asyncio
-import os
 import socket
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
@@ -28,7 +27,8 @@ from agent.host.hostevents import (
     open_tables,
     read_event,
 )
-from agent.host.nft import Table
+from agent.host.netlink_framing import OWN_PORTS
+from agent.host.nft import UNKNOWN_PORT, Table
 from runtime import log
 from runtime.reading import rearm_reader
 
@@ -39,8 +39,8 @@ TRUCE = 1.0  # the same for nftables tables, which cost more to replace
 SETTINGS = 1.0  # seconds between polls of /proc/sys; each sysctl takes microseconds
 
 _AT_ONCE = 256  # rtnetlink messages per callback
-_MOST = 1024  # datagrams about tables: as many as the socket holds
-_UNKNOWN_PROCESS = -1  # the netlink port of an unknown process
+_MOST = 1024  # datagrams about tables per callback
+_ALL = 1 << 16  # more than their socket holds
 _LINK_SCOPE = 253
 
 
@@ -127,14 +127,14 @@ class HostWatch:
         self._tables: socket.socket | None = None
         self._opening = asyncio.Lock()
         self._timer: asyncio.TimerHandle | None = None
-        self._named: dict[str, float] = {}  # when each table was last logged
+        self._named: dict[str, float] = {}  # when each warning was last logged
 
     def follow(self, concern: HostSubscription) -> HostSubscription:
         if concern in self._concerns:
             return concern
         self._concerns.append(concern)
         for table in concern.tables:
-            table.follow(self._read_tables, partial(self._disturbed, concern, table))
+            table.follow(partial(self._read_tables, _ALL), partial(self._disturbed, concern, table))
         return concern
 
     async def start(self) -> None:
@@ -168,7 +168,6 @@ class HostWatch:
     # The network.
 
     def _read_network(self) -> None:
-        own = os.getpid()  # the netlink thread's port
         for _ in range(_AT_ONCE):
             if self._network is None:
                 return
@@ -182,8 +181,16 @@ class HostWatch:
                 return
             if event is not None:
                 for concern in self._concerns:
-                    if concern.matters(event, event.port == own):
+                    if concern.matters(event, event.port in OWN_PORTS):
                         concern.notify(PACE)
+                        if event.gone and event.port and event.kind in (Kind.ROUTE, Kind.RULE):
+                            self._warn(f"deleted a {event.kind.value} of routing table {event.table}")
+
+    def _warn(self, action: str) -> None:
+        now = asyncio.get_running_loop().time()
+        if now - self._named.get(action, -TRUCE) >= TRUCE:  # one change produces many events
+            logger.warning("Another process has %s: restoring it", action)
+            self._named[action] = now
 
     # Tables of nftables.
 
@@ -194,9 +201,9 @@ class HostWatch:
                 table.invalidate()
                 concern.notify()
 
-    def _read_tables(self) -> None:
+    def _read_tables(self, limit: int = _MOST) -> None:
         """Drain pending nftables events, so that each table knows all of its writers so far."""
-        for _ in range(_MOST):
+        for _ in range(limit):
             if self._tables is None:
                 return
             try:
@@ -207,7 +214,7 @@ class HostWatch:
                 rearm_reader(self._tables, self._read_tables)
                 for concern in self._concerns:
                     for table in concern.tables:
-                        table.heard(_UNKNOWN_PROCESS)
+                        table.heard(UNKNOWN_PORT)
                 return
             for name, port in changed_tables(data):
                 for concern in self._concerns:
@@ -216,10 +223,7 @@ class HostWatch:
                             table.heard(port)
 
     def _disturbed(self, concern: HostSubscription, table: Table) -> None:
-        now = asyncio.get_running_loop().time()
-        if now - self._named.get(table.name, -TRUCE) >= TRUCE:  # one change produces many events
-            logger.warning("Another process has changed the nftables table %s: restoring it", table.name)
-            self._named[table.name] = now
+        self._warn(f"changed the nftables table {table.name}")
         concern.notify(TRUCE)
 
     # Sysctls.

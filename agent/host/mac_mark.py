@@ -51,8 +51,9 @@ class MACMark:
             return
         known = ", ".join(f"{carrier(mark)} : {mark:#x}" for mark in EGRESS_MARKS)
         await self.table.replace(
+            f"  map marks {{ typeof ether daddr : meta mark; elements = {{ {known} }}; }}\n"
             "  chain ingress {\n"
             f'    type filter hook ingress device "{self._gateway}" priority filter; policy accept;\n'
-            f"    meta mark set ether daddr map {{ {known} }} meta pkttype set host\n"
+            "    meta mark set ether daddr map @marks meta pkttype set host\n"
             "  }\n"
         )

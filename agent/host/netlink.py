@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import ctypes
 import os
+import socket
 import stat
 import threading
 from collections.abc import Callable
@@ -20,6 +21,7 @@ from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.host.hostwatch import HostWatch
+from agent.host.netlink_framing import bind_own_port
 from runtime import garbage
 
 T = TypeVar("T")
@@ -96,6 +98,8 @@ def _with_socket(errand: Callable[[IPRoute], T]) -> T:
     try:
         # Every message of pyroute2 is a reference cycle, and a dump can have thousands.
         with garbage.temporary_cycles(), IPRoute(use_event_loop=loop) as ipr:
+            with socket.fromfd(ipr.fileno(), socket.AF_NETLINK, socket.SOCK_DGRAM) as duplicate:
+                bind_own_port(duplicate)  # IPRoute.bind ignores a given port
             return errand(ipr)
     except NetlinkError as error:
         raise OSError(error.code, str(error)) from error

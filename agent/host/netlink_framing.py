@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import secrets
 import socket
 import struct
 from collections.abc import Iterator
@@ -17,6 +18,11 @@ HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
 ATTRIBUTE = struct.Struct("=HH")  # length, type
 ROUTE = struct.Struct("=BBBBBBBBI")  # struct rtmsg
 
+# The ports from which this process changes routes. The kernel's default, the PID, is 1 both for the agent
+# in its container and for the socket that systemd opens for systemd-networkd.
+_FIRST_PORT = (1 << 30) + (secrets.randbits(22) << 8)
+OWN_PORTS = range(_FIRST_PORT, _FIRST_PORT + 256)
+
 Attributes = dict[int, bytes]
 
 
@@ -25,6 +31,17 @@ def open_socket(protocol: int, timeout: float = 5.0) -> socket.socket:
     sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol)
     sock.settimeout(timeout)
     return sock
+
+
+def bind_own_port(sock: socket.socket) -> None:
+    """Bind one of ``OWN_PORTS``, so that events identify this socket's changes. Raises OSError."""
+    for port in OWN_PORTS:
+        try:
+            sock.bind((port, 0))
+            return
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE or port == OWN_PORTS[-1]:
+                raise
 
 
 def message(kind: int, flags: int, sequence: int, body: bytes) -> bytes:

@@ -1,11 +1,18 @@
-"""Replace or modify the agent's nftables tables, each in one transaction."""
+"""Replace or modify the agent's nftables tables, each in one transaction.
+
+nft can crash on a set that a newer nft has written, even in another table. Two rules follow:
+
+- nft must read no other program's table. List one table at a time, and see ``isolated`` for changes.
+- Declare sets and maps with ``typeof``, and use no anonymous maps. For the other forms, nft 1.1.3 stores a
+  description that crashes nft 1.0. Anonymous sets are safe.
+"""
 
 from __future__ import annotations
 
 import re
 import shutil
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import ClassVar, Protocol
 
@@ -13,6 +20,8 @@ from runtime import subprocesses
 
 TIMEOUT = 10.0  # seconds
 COPY_SUFFIX = "-protected"  # see ``nft_protection``
+EMPTY_TABLE = "inet antrea-empty"  # see ``isolated``
+UNKNOWN_PORT = -1  # stands for the writers of lost events
 _COUNTER = re.compile(rb'^[^"\n]*\bcounter packets (\d+) bytes (\d+)', re.MULTILINE)  # not in a comment
 _NO_TABLE = re.compile(rb"^Error: (Could not process rule: )?No such file or directory", re.MULTILINE)
 
@@ -38,6 +47,14 @@ async def version() -> str:
     return (await _run("", "--version")).decode(errors="replace").strip()
 
 
+def isolated(script: str) -> str:
+    """Return a script for which nft reads no existing table, so it must declare the tables and sets it uses.
+
+    nft loads the sets of all tables before a change, unless the last command lists one table.
+    """
+    return f"{script}\ntable {EMPTY_TABLE}\nlist table {EMPTY_TABLE}\n"
+
+
 class Protection(Protocol):
     """A process that changes a table together with its protected copy."""
 
@@ -53,9 +70,10 @@ class Table:
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.writers: list[int] = []  # netlink ports of the agent's latest changes; nft's port is its PID
+        self.writers: list[int] = []  # netlink ports of ``protection`` during the current changes
+        self._runs = 0  # successful runs of nft whose events are not yet judged
         self._changing = 0
-        self._makers: set[int] = set()  # ports of writers not yet compared with ``writers``
+        self._makers: set[int] = set()  # ports of writers that are not yet judged
         self._disturbed = False
         self._disturbances = 0
         self._listen: Callable[[], None] = lambda: None
@@ -83,7 +101,7 @@ class Table:
 
     async def check(self, chains: str) -> None:
         """Validate the chains with nft and the kernel without applying them. Raises like ``replace``."""
-        await _run(self.text(chains), "--check", "-f", "-")
+        await _run(isolated(self.text(chains)), "--check", "-f", "-")
 
     async def exists(self) -> bool:
         """Return whether the table or its protected copy exists. Raises like ``replace``."""
@@ -103,20 +121,34 @@ class Table:
         return found
 
     async def change(self, commands: str) -> None:
-        """Run nft commands on the table in one transaction. Raises like ``replace``."""
-        if not self._changing:
-            self.writers.clear()
+        """Run nft commands on the table in one transaction. Raises like ``replace``.
+
+        Commands that start by declaring the table are ``isolated``; all of the agent's do.
+        """
+        if commands.startswith(f"table {self.name}"):
+            commands = isolated(commands)
         self._changing += 1
         try:
             if self.protection:
                 self.writers.append(self.protection.port)
                 with suppress(ProtectionLost):
                     return await self.protection.change(self.name, commands)
-            await _run(commands, "-f", "-", writers=self.writers)
+            await _run(commands, "-f", "-")
+            self._runs += 1
         finally:
             self._listen()  # the kernel queues its events before nft exits
             self._changing -= 1
             self._judge()
+
+    async def change_elements(self, commands: str, sets: Mapping[str, str], base_chain: str) -> None:
+        """Run commands that add and delete elements. ``sets`` has the ``typeof`` of each set by name.
+
+        Raises like ``replace``, also if ``base_chain``, whose policy must be accept, no longer exists.
+        """
+        declared = "".join(f"  set {name} {{ typeof {key}; }}\n" for name, key in sets.items())
+        # The declarations would recreate a deleted table, but a new chain without a hook takes no policy.
+        declared += f"  chain {base_chain} {{ policy accept; }}\n"
+        await self.change(f"table {self.name} {{\n{declared}}}\n{commands}")
 
     async def remove(self) -> None:
         """Delete the table if it exists. Raises like ``replace``."""
@@ -150,8 +182,12 @@ class Table:
     def _judge(self) -> None:
         if self._changing:
             return
-        makers, self._makers = self._makers, set()
-        if not makers.issubset(self.writers):
+        # Count the writers, because nft's port does not identify it: the kernel assigns the PID, which
+        # repeats in other PID namespaces, or a random number if that port is taken.
+        makers, runs = self._makers.difference(self.writers), self._runs
+        self._makers, self._runs = set(), 0
+        self.writers.clear()
+        if len(makers) > runs or UNKNOWN_PORT in makers:
             self._disturbed = True
             self._disturbances += 1
             self._notify()
@@ -165,17 +201,14 @@ async def _exists(table: str) -> bool:
     return bool(await _run("", "--terse", "list", "table", *table.split()))
 
 
-async def _run(text: str, *arguments: str, writers: list[int] | None = None) -> bytes:
+async def _run(text: str, *arguments: str) -> bytes:
     """Run nft and return its output. Listing a missing table returns nothing; any other failure raises
     NftError with nft's message."""
     program = shutil.which("nft") or shutil.which("nft", path="/usr/sbin:/sbin")
     if program is None:
         raise NftMissing("the command nft is missing (Debian's package nftables)")
-    started = None if writers is None else writers.append
     try:
-        process = await subprocesses.run(
-            [program, *arguments], stdin=text.encode(), timeout=TIMEOUT, started=started
-        )
+        process = await subprocesses.run([program, *arguments], stdin=text.encode(), timeout=TIMEOUT)
     except TimeoutError:
         raise TimeoutError(f"nft has not finished within {TIMEOUT:g} s") from None
     if process.returncode == 0:

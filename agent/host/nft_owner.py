@@ -23,13 +23,14 @@ import click
 import msgspec
 
 from agent.host.agent_lock import serves_cni
+from agent.host.nft import isolated
 from runtime import log, worker
 
 SOCKET = Path("nftables", "owner.sock")  # in the agent's run directory
 TIMEOUT = 60  # seconds for one script
 _CHECK_INTERVAL = 0.5  # seconds
 _CHECKS_BEFORE_RELEASE = 3  # a killed agent's connection can close just before its CNI socket
-_NO_CHANGE = "table inet antrea-owner-check\ndelete table inet antrea-owner-check\n"
+_NO_CHANGE = isolated("table inet antrea-owner-check\ndelete table inet antrea-owner-check\n")
 
 logger = log.get("agent.host.nft_owner")  # __name__ is "__main__" when this module runs as a program
 

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from agent.host import netlink_framing as framing
-from agent.host.nft import NftError, ProtectionLost, Table
+from agent.host.nft import NftError, ProtectionLost, Table, isolated
 from agent.host.nft_copies import with_copy
 from agent.host.nft_owner import SOCKET, TIMEOUT
 from runtime import log, worker
@@ -47,11 +47,11 @@ class OwnerConnection:
         def greet() -> None:
             with suppress(ConnectionError):  # the next request reports it
                 self._socket.sendall(worker.frame(bytes(cni_socket)))
-            self._exchange(f"table inet {TRIAL} {{ flags owner; }}\n")
+            self._exchange(isolated(f"table inet {TRIAL} {{ flags owner; }}"))
             try:
                 self.port = _owner_port(TRIAL)
             finally:
-                self._exchange(f"delete table inet {TRIAL}\n")
+                self._exchange(isolated(f"delete table inet {TRIAL}"))
 
         await self._call(greet)
 

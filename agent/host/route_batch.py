@@ -37,6 +37,7 @@ def change_routes(command: str, routes: Sequence[Route], gateway: int, protocol:
     """
     codes: list[int] = []
     with framing.open_socket(socket.NETLINK_ROUTE) as sock:
+        framing.bind_own_port(sock)
         for start in range(0, len(routes), AT_ONCE):
             some = routes[start : start + AT_ONCE]
             sock.send(

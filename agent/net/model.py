@@ -133,6 +133,7 @@ class NodeConfig:
     tunnel_type: str = ""  # empty: there is no tunnel
     tunnel_port: int = 0  # 0: the type's default
     tunnel_packets_from_pods: bool = False  # allowTunnelPacketsFromPods
+    nft_fib: bool = True  # the kernel has nftables' fib expression
 
     @property
     def tunnels(self) -> Tunnels | None:

@@ -89,16 +89,18 @@ def listing(kind: str, api_version: str, items: Iterable[bytes]) -> Write:
 
 
 def output(*commands: Sequence[str]) -> Write:
-    """Return a writer for the commands' stdout and stderr. It notes missing or timed-out commands."""
+    """Return a writer for the commands' stdout and stderr. It notes missing, crashed and hung commands."""
 
     def write_output(file: BinaryIO) -> None:
         path = f"{os.environ.get('PATH', '')}:/usr/sbin:/usr/bin:/sbin:/bin"
         for command in commands:
             try:
-                subprocess.run(
+                done = subprocess.run(
                     command, stdin=subprocess.DEVNULL, stdout=file, stderr=subprocess.STDOUT,
                     env={**os.environ, "PATH": path}, timeout=COMMAND_SECONDS, check=False,
                 )  # fmt: skip
+                if done.returncode < 0:
+                    file.write(f"\n{' '.join(command)} was ended by signal {-done.returncode}\n".encode())
             except FileNotFoundError:
                 file.write(f"{command[0]} is not installed here\n".encode())
             except subprocess.TimeoutExpired:

@@ -232,7 +232,9 @@ async def test_policies_outlast_the_agent_and_the_next_one_gets_past_them(site: 
         site.on_vm("ip route add unreachable 172.30.0.1")
         site.lab.start_process(AGENT)
         await eventually(
-            lambda: site.on_vm("nft list tables"), "it attaches without the cluster", ignoring=API_ERRORS
+            lambda: "antrea-external" in site.on_vm("nft list tables"),
+            "it attaches without the cluster",
+            ignoring=API_ERRORS,
         )
         await site.packets(by_the_manual(site))
         site.on_vm("ip route del unreachable 172.30.0.1")
@@ -285,7 +287,9 @@ async def test_an_agent_that_is_killed_half_way_leaves_the_machine_connected(sit
     with connected(site, 80) as session:
         with hanging(lab, DATABASE):
             await site.client.delete(VM_1)
-            await eventually(lambda: not site.on_vm("nft list tables"), "it begins to detach")
+            await eventually(
+                lambda: "antrea-external" not in site.on_vm("nft list tables"), "it begins to detach"
+            )
             lab.kill(AGENT)
             assert "antrea-host" in site.on_vm("ip link")
             await site.packets(both_ways)

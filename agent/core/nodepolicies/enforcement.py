@@ -191,7 +191,7 @@ class NodePolicies:
         commands = wanted.changes(present, TABLE)
         try:
             if commands:
-                await self._table.change(commands)
+                await self._table.change_elements(commands, wanted.changed_sets(present), wanted.base_chain)
         except NftError as error:  # another process has just changed the table
             logger.log(log.V(1), "Failed to patch the nftables table %s, replacing it: %s", TABLE, error)
             return False

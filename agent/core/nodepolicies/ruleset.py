@@ -61,12 +61,21 @@ class Ruleset(msgspec.Struct, frozen=True):
         lines = []
         for name, addresses in self.sets.items():
             elements = f"elements = {{ {', '.join(sorted(addresses))} }}; "
-            lines.append(f"  set {name} {{ type {_type(name)}; {elements}}}\n")
+            lines.append(f"  set {name} {{ typeof {_type(name)}; {elements}}}\n")
         return f"{''.join(lines)}{self.chains}"
 
     def is_like(self, other: Ruleset) -> bool:
         """Return whether the two rulesets are equal except for the addresses in their nftables sets."""
         return self.chains == other.chains and self.sets.keys() == other.sets.keys()
+
+    @property
+    def base_chain(self) -> str:
+        """The name of one chain that has a hook."""
+        return self.chains.partition(" {\n    type filter hook ")[0].rpartition(" ")[2]
+
+    def changed_sets(self, since: Ruleset) -> dict[str, str]:
+        """Return the ``typeof`` of each set that ``changes`` updates."""
+        return {name: _type(name) for name, addresses in self.sets.items() if addresses != since.sets[name]}
 
     def changes(self, since: Ruleset, table: str) -> str:
         """Return the nft commands that update the address sets of ``since``, an otherwise equal ruleset."""
@@ -189,7 +198,7 @@ def _peer_matches(rule: PolicyRule, name: str, sets: dict[str, Set[str]]) -> lis
 
 
 def _type(name: str) -> str:
-    return "ipv4_addr" if name.endswith("-4") else "ipv6_addr"
+    return "ip saddr" if name.endswith("-4") else "ip6 saddr"
 
 
 def _matches(service: ServicePort) -> list[str]:

@@ -157,7 +157,7 @@ def chains(device: str, next_hops: Mapping[IPNetwork, IPAddress], userspace: boo
         # Untagged Pods reach those CIDRs even if the router does not know them. The Node's routing cannot
         # be used: its conntrack would see only one direction, and kube-proxy drops such packets.
         hops = ", ".join(sorted(f"{cidr} : {hop}" for cidr, hop in next_hops.items()))
-        text += "  map next-hops {\n    type ipv4_addr : ipv4_addr; flags interval;\n"
+        text += "  map next-hops {\n    typeof ip daddr : ip daddr; flags interval;\n"
         text += f"    elements = {{ {hops} }}\n  }}\n"
         rules.insert(0, f'ether type ip fwd ip to ip daddr map @next-hops device "{device}"')
     text += _chain("to-network", HOST_END, *rules)

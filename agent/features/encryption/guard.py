@@ -72,6 +72,7 @@ async def confine_pods(gateway: str) -> None:
     unknown. Raises NftError, OSError or TimeoutError.
     """
     await Table(TABLE).change(
+        f"table {TABLE}\n"
         f"add chain {TABLE} confined {{ type filter hook forward priority 300; policy accept; }}\n"
         f"flush chain {TABLE} confined\n"
         f'add rule {TABLE} confined iifname "{gateway}" oifname != "{gateway}" counter drop\n'

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 import msgspec
 
@@ -14,14 +15,13 @@ from agent.core.policies.objects import Kind
 from agent.core.policies.wire import API_VERSION
 from agent.features.localapi.info import AgentInfo
 from agent.features.localapi.paths import LocalPaths, document_of
+from agent.host.nft_netlink import list_tables
 from apiserver.diagnostics import archive
 from apiserver.diagnostics.bundles import SupportBundles
 from runtime import log
 from runtime.rotation import old_files
 
-# The host's side; nft also shows what others have set with iptables, unless they use its legacy form.
 NETWORK = {
-    "nftables": ("nft list ruleset",),
     "link": ("ip -details -statistics link",),
     "address": ("ip address",),
     "rule": ("ip -4 rule", "ip -6 rule"),
@@ -49,12 +49,28 @@ def support_bundles(
                 name: archive.output(*(command.split() for command in commands))
                 for name, commands in NETWORK.items()
             },
+            "nftables": write_nftables,
             **archive.logs("agent", log.files(), oldest),
             **archive.logs("ovs", _ovs_log_paths(), oldest),
             **archive.logs("networkpolicy", [audit, *old_files(audit)], oldest),
         }
 
     return SupportBundles("agent", contents)
+
+
+def write_nftables(file: BinaryIO) -> None:
+    """List each table separately, so that one that crashes nft hides no other."""
+    try:
+        tables = list_tables()
+    except OSError as error:
+        file.write(f"The tables cannot be listed: {error}\n".encode())
+        return
+    for family, name in tables:
+        if re.fullmatch(r"\w[\w./-]*", name, re.ASCII):  # nft parses its arguments as a script
+            archive.output(("nft", "list", "table", family, name))(file)
+        else:
+            file.write(f"nft cannot name the {family} table {name!a}\n".encode())
+            file.flush()
 
 
 def _ovs_log_paths() -> Iterator[Path]:

@@ -29,7 +29,7 @@ _HOOKS = """\
 
 def chains(numbers: Mapping[Endpoint, int]) -> str:
     """Return the table's chains for these port mappings. The text is deterministic."""
-    lines = ["  chain ports {"]
+    maps, lines = [], ["  chain ports {"]
     for version, family in ((4, "ip"), (6, "ip6")):
         for protocol in ("tcp", "udp"):
             elements = [
@@ -38,5 +38,8 @@ def chains(numbers: Mapping[Endpoint, int]) -> str:
                 if (endpoint.ip.version, endpoint.protocol) == (version, protocol)
             ]
             if elements:
-                lines.append(f"    dnat {family} to {protocol} dport map {{ {', '.join(elements)} }}")
-    return "\n".join([*lines, "  }", _HOOKS])
+                name, port = f"ports-{protocol}-{version}", f"{protocol} dport"
+                key = f"typeof {port} : {family} daddr . {port}"
+                maps.append(f"  map {name} {{ {key}; elements = {{ {', '.join(elements)} }}; }}")
+                lines.append(f"    dnat {family} to {port} map @{name}")
+    return "\n".join([*maps, *lines, "  }", _HOOKS])

@@ -19,6 +19,7 @@ from agent.features.proxy.hosttable import TABLE, Elements, HostTable, set_name,
 from agent.features.proxy.model import Changes
 from agent.features.proxy.nodeaddresses import node_addresses
 from agent.features.proxy.nodeport_conntrack import NodePortConntrackCleaner
+from agent.host.dump import read_addresses
 from agent.host.hostwatch import TRUCE, HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
@@ -71,6 +72,7 @@ class HostServices:
         self._demand = HostFrontends(sctp=not node.userspace_datapath)
         self._cluster_ips = cluster_ips or ClusterIPs()
         self._reached: frozenset[IPAddress] = frozenset()  # ``addresses``, and 127.0.0.1 from this host
+        self._local: set[str] = set()  # all of the host's IPs, if the rules cannot use fib to find them
         self._asked = False  # whether there was an ``apply``
         self._expecting = False  # between ``expect`` and ``apply``
         self._table = HostTable(node)
@@ -160,6 +162,8 @@ class HostServices:
             addresses = await self._netlink.run(
                 lambda _: node_addresses(self._node.gateway_name, self._cidrs)
             )
+            if not self._node.nft_fib:
+                self._local = await self._netlink.call(lambda: {str(one.ip) for one in read_addresses()})
         except OSError as error:
             self._complete = False
             self._report([f"The node's addresses cannot be read: {error}."])
@@ -204,7 +208,7 @@ class HostServices:
             here = {str(ip) for ip in self._reached if ip.version == version}
             elements[set_name("nodeaddress", version)] = here
             elements[set_name("nodeport", version)] = self._demand.node_ports[version].keys()
-            elements[set_name("externalip", version)] = external[version]
+            elements[set_name("externalip", version)] = external[version] - self._local
         try:
             problems += await self._routes.apply(destinations)  # these concern single addresses
         except (LookupError, OSError) as error:

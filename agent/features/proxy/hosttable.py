@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Set
 from pathlib import Path
 
+from agent.host.localsources import local_senders
 from agent.host.nft import NftError, Table
 from agent.net.model import NodeConfig
 from agent.net.tunnels import source_nat
@@ -27,14 +28,21 @@ BEFORE_KUBE_PROXY = -101  # dstnat - 1, which nft understands for one of the two
 
 Elements = Mapping[str, Set[str]]  # by the set's name
 _TYPES = {
-    "nodeport": "inet_proto . inet_service",
-    "nodeaddress": "{address}",
-    "externalip": "{address}",
+    "nodeport": "meta l4proto . th dport",
+    "nodeaddress": "{family} daddr",
+    "externalip": "{family} daddr",
 }
 
 
 def set_name(kind: str, version: int) -> str:
     return kind if version == 4 else f"{kind}-6"
+
+
+_SETS = {
+    set_name(kind, version): key.format(family=family)
+    for kind, key in _TYPES.items()
+    for version, family in ((4, "ip"), (6, "ip6"))
+}
 
 
 class _Table(Table):
@@ -68,7 +76,8 @@ class HostTable:
         present, self._present = self._present, None
         if present is not None and (commands := "".join(_difference(present, wanted))):
             try:
-                await self.table.change(commands)
+                sets = {name: _SETS[name] for name in wanted}
+                await self.table.change_elements(commands, sets, "raw-output-proxy-all")
             except NftError:  # the table is not what it was
                 present = None
         if present is None:
@@ -106,15 +115,18 @@ def contents(node: NodeConfig, elements: Elements) -> str:
     before += [f"iifname {gateway} ip {which} 127.0.0.0/8 drop" for which in ("saddr", "daddr")]
     for own in node.gateway_ips:
         family, version = ("ip", 4) if own.version == 4 else ("ip6", 6)
-        for kind, type_of in _TYPES.items():
+        for kind in _TYPES:
             name = set_name(kind, version)
-            lines += [f"set {name} {{", f"  type {type_of.format(address=f'ipv{version}_addr')}"]
+            lines += [f"set {name} {{", f"  typeof {_SETS[name]}"]
             if elements[name]:
                 lines.append(f"  elements = {{ {', '.join(elements[name])} }}")
             lines.append("}")
         # Node IPs stay tracked even if a Service lists them, because all host traffic uses them.
+        # Without fib, ``HostServices`` keeps them out of the set.
         to_service, from_service = (
-            f"{family} {which} @{set_name('externalip', version)} fib {which} type != local {balanced}notrack"
+            f"{family} {which} @{set_name('externalip', version)} "
+            + (f"fib {which} type != local " if node.nft_fib else "")
+            + f"{balanced}notrack"
             for which in ("daddr", "saddr")
         )
         before += [to_service, from_service]
@@ -126,8 +138,9 @@ def contents(node: NodeConfig, elements: Elements) -> str:
         )
         to_host.append(to_node)
         from_host.append(to_node)
-        local = f"oifname {gateway} fib saddr type local {family} saddr != {own}"
-        after += [f"{local} {rule}" for rule in source_nat(node.tunnels, fully_random=True)]
+        for sender in local_senders(node, version):
+            local = f"oifname {gateway} {sender} {family} saddr != {own}"
+            after += [f"{local} {rule}" for rule in source_nat(node.tunnels, fully_random=True)]
         after += [f"{family} saddr {VIRTUAL_IP[version]} {rule}" for rule in source_nat(node.tunnels)]
     for name, rules in chains.items():
         lines += [f"chain {name} {{", *(f"  {rule}" for rule in rules), "}"]

@@ -29,6 +29,7 @@ from agent.features.egress.placement import Claim, choose_standbys, place
 from agent.features.egress.ring import Ring
 from tests.agent.memberlist.nodes import nodes
 from tests.agent.pipeline.nodes import NODE1
+from tests.support.nft import without_empty_table
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
 from tests.support.virtualtime import takes
@@ -207,7 +208,7 @@ def test_the_host_resets_no_connection_of_a_moving_ip(host: Namespace) -> None:
             socket.create_connection((str(IP), 9), 30)
 
     run(check())
-    assert not host.run("nft", "list tables").strip()
+    assert not without_empty_table(host.run("nft", "list tables"))
 
 
 @pytest.mark.lab

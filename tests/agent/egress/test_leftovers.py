@@ -11,6 +11,7 @@ from agent.features.egress.snat import SourceNAT
 from agent.host.mac_mark import MACMark
 from agent.host.netlink import Netlink
 from tests.agent.hostips.segment import Segment, ip, node_config
+from tests.support.nft import without_empty_table
 from tests.support.podnet import inside
 
 pytestmark = pytest.mark.lab
@@ -37,7 +38,7 @@ def netlink(host):
 
 def state(host):
     commands = ("nft list ruleset", "ip -4 -brief address", "ip rule", "ip -4 route show table all")
-    return [host.run(*command.split()) for command in commands]
+    return [without_empty_table(host.run(*command.split())) for command in commands]
 
 
 async def test_addresses_rules_and_routes_go(host, netlink):

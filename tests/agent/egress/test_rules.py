@@ -95,7 +95,7 @@ asyncio.run(run())
         rules = namespace.run("nft", "list", "ruleset")
         tables = json.loads(namespace.run("nft", "-j", "list", "tables"))["nftables"]
     names = {entry["table"]["name"] for entry in tables if "table" in entry}
-    assert names == {"antrea-egress", "antrea-egress-marks"}
+    assert names == {"antrea-egress", "antrea-egress-marks", "antrea-empty"}
     assert "snat ip6 to 2001:db8::100 fully-random" in rules
     assert "192.0.2.100" not in rules
     assert "0a:65:67:72:73:ff : 0x000000ff" in rules

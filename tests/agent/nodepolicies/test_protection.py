@@ -29,6 +29,7 @@ from tests.agent.nodepolicies.test_packets import (  # noqa: F401
     into,
     policies,
 )
+from tests.support.nft import add_newer_set, without_empty_table
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.waiting import eventually
@@ -41,7 +42,7 @@ OTHER = ADDRESSES["other"][:1]
 
 @pytest.fixture
 def nft(hosts):
-    return lambda command: hosts["node"].namespace.run("nft", *command.split())
+    return lambda command: without_empty_table(hosts["node"].namespace.run("nft", *command.split()))
 
 
 @pytest.fixture
@@ -103,6 +104,23 @@ async def test_a_flush_leaves_the_latest_rules_in_force(hosts, policies, nft):
     await policies.commit()
     assert connect(hosts, "other", "node", 80) == "connected"
     assert nft("list tables") == ""
+
+
+async def test_a_set_of_a_newer_nft_does_not_crash_the_owner(policies, supervisor, owner, nft, run_dir):
+    await supervisor.close(60)
+    add_newer_set()
+    async with protecting(run_dir):
+        with pytest.raises(NftError):
+            await Table("inet antrea-own").replace("chain invalid {\njump nowhere\n}\n")
+        handles = set()
+        for peer in ("192.0.2.8", "192.0.2.9"):
+            await enforce(policies, into("deny", 0, Action.DROP, peers=[peer]))
+            listing = nft("--handle list table inet antrea-policies-protected")
+            assert peer in listing
+            handles.add(listing.splitlines()[0])
+        assert len(handles) == 1  # the second version only changes a set
+        await Table("inet antrea-policies").remove()
+    assert owner.poll() is None
 
 
 async def test_the_rules_outlive_the_agent_and_the_owner(hosts, policies, supervisor, owner, nft):

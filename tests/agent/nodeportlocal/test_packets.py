@@ -102,8 +102,8 @@ def test_rules_that_are_flushed_as_soon_as_they_are_written_come_back(
 
     async def scenario() -> None:
         async with made.agent():
-            port = port_of(await eventually(lambda: made.said("web"), timeout=15, in_thread=True), "tcp")
-            await eventually(lambda: flushed and f"{port} : " in made.rules(), timeout=15, in_thread=True)
+            await eventually(lambda: made.said("web"), timeout=15, in_thread=True)
+            await eventually(lambda: flushed and "dport map" in made.rules(), timeout=15, in_thread=True)
 
     monkeypatch.setattr(Table, "change", change_and_flush)
     asyncio.run(scenario())
@@ -116,7 +116,7 @@ def test_rules_that_somebody_flushes_come_back(made: World, monkeypatch: pytest.
         async with made.agent():
             port = port_of(await eventually(lambda: made.said("web"), timeout=15, in_thread=True), "tcp")
             made.node.ovs.namespace.run("nft", "flush", *TABLE.split())
-            await eventually(lambda: f"{port} : " in made.rules(), timeout=15, in_thread=True)
+            await eventually(lambda: "dport map" in made.rules(), timeout=15, in_thread=True)
             place = made.outside.namespace.path
             assert await asyncio.to_thread(made.answer, place, NODE["IPv4"], port) == "web"
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from agent.host import nft
 from agent.host.nft import NftError, Table
+from runtime import subprocesses
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
 from tests.support.waiting import eventually
@@ -97,12 +99,14 @@ def test_hung_nft_is_killed_and_named_in_the_error(tmp_path: Path, monkeypatch: 
     program.chmod(0o700)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     monkeypatch.setattr(nft, "TIMEOUT", 0.1)
+    pids: list[int] = []
+    monkeypatch.setattr(subprocesses, "run", partial(subprocesses.run, started=pids.append))
 
     async def scenario() -> None:
         table = Table("inet own")
         with pytest.raises(TimeoutError, match="nft has not finished within"):
             await table.change("flush table inet own\n")
-        await eventually(lambda: not there(table.writers[0]), timeout=20)  # before it exits by itself
+        await eventually(lambda: not there(pids[0]), timeout=20)  # before it exits by itself
 
     asyncio.run(scenario())
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
 
+from agent.config import load
 from agent.core.nodes.requirements import (
     LINUX,
     NFT,
@@ -14,9 +14,13 @@ from agent.core.nodes.requirements import (
     check_packet_filter,
     check_switch,
     is_older,
+    missing,
     refusal,
 )
 from runtime.errors import ConfigurationError
+from tests.support.nft import use_as_nft
+from tests.support.ovs import Namespace, unique
+from tests.support.podnet import inside
 
 
 @pytest.mark.parametrize(
@@ -55,13 +59,26 @@ def test_what_is_too_old_is_named() -> None:
 
 
 @pytest.mark.lab
-async def test_the_rules_are_tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    await check_packet_filter(egress=True)
-    program = tmp_path / "nft"
-    program.write_text(
-        "#!/bin/sh\n[ $1 = --version ] && echo 'nftables v1.0.6' && exit\necho no NAT >&2; exit 1\n"
-    )
-    program.chmod(0o700)
-    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    with pytest.raises(ConfigurationError, match=f"Linux {os.uname().release} refuses .* no NAT"):
-        await check_packet_filter(egress=False)
+async def test_the_trials_change_nothing_and_agree_with_the_kernel() -> None:
+    with Namespace(unique("trial")) as host, inside(host.path):
+        state = ("sh", "-c", "nft list ruleset; ip link")
+        before, found = host.run(*state), await missing(load(""))
+        assert host.run(*state) == before
+        lacks = host.run("sh", "-c", "ip link add trial type geneve external || echo CONFIG_GENEVE").split()
+    assert all(option in message for option, message in zip(lacks, found, strict=True))
+
+
+@pytest.mark.parametrize(
+    ("failure", "expected"),
+    [
+        ("kill -SEGV $$", r"^The kernel's abilities could not be tested: nft crashed \(Segm"),
+        ("echo Error: Operation not permitted >&2", "could not be tested: .* NET_ADMIN"),
+        ("echo Error: Operation not supported >&2", r"^Linux \S+ lacks .*CONFIG_NF_TABLES_INET[^(]*$"),
+    ],
+)
+async def test_the_kernel_is_blamed_only_for_what_it_lacks(
+    failure: str, expected: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use_as_nft(f"[ $1 = --version ] && echo v1.0.6 && exit\n{failure}; exit 1", tmp_path, monkeypatch)
+    with pytest.raises(ConfigurationError, match=expected):
+        await check_packet_filter(egress=True)

@@ -20,6 +20,7 @@ from agent.net.model import NodeConfig
 from agent.net.wellknown import VIRTUAL_IP, VIRTUAL_NODE_IP
 from tests.agent.hostips.segment import Segment
 from tests.agent.proxy.hostworker import Setup, encode
+from tests.support.nft import without_empty_table
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
 
@@ -123,7 +124,7 @@ class World:
             assert agent.hear() == "removed"
 
     def rules(self) -> str:
-        return self.node.run("nft", "list", "ruleset")
+        return without_empty_table(self.node.run("nft", "list", "ruleset"))
 
     def routes(self, version: int = 4) -> set[str]:
         """To Services."""

@@ -39,7 +39,7 @@ def failover_chains(ips: Collection[IPAddress], gateway: str, tunnel_port: int) 
         family, icmp = ("ip", "icmp") if version == 4 else ("ip6", "icmpv6")
         own = f"{{ {', '.join(sorted(str(ip) for ip in ips if ip.version == version))} }}"
         pod = f"{family} daddr . tcp dport"
-        pods = f"type ipv{version}_addr . inet_service; size 16384; flags dynamic, timeout"
+        pods = f"typeof {pod}; size 16384; flags dynamic, timeout"
         text += f"""\
   set reset{version} {{ {pods}; timeout 5m; }}
   set delayed{version} {{ {pods}; timeout {RESET_DELAY}s; }}
@@ -106,7 +106,7 @@ class ResetGuard:
             elements = ", ".join(str(ip) for ip in ips if ip.version == version)
             text += f"""\
   set moving{version} {{
-    type ipv{version}_addr; timeout {MOVE_TIMEOUT:.0f}s; elements = {{ {elements} }}
+    typeof {family} daddr; timeout {MOVE_TIMEOUT:.0f}s; elements = {{ {elements} }}
   }}
   chain input{version} {{
     type filter hook input priority filter - 2; policy accept;

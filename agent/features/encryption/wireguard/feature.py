@@ -62,7 +62,7 @@ class WireGuard(Encryption, RoutedEncryption):
             "wireguard", self._sync, expected=(ApiError, ConnectionFailed, OSError), resync=RESYNC
         )
         self._concern = agent.host.watch.follow(
-            HostSubscription(self._loop.trigger, routing_tables=(routing.ROUTING_TABLE,))
+            HostSubscription(self._loop.trigger_now, routing_tables=(routing.ROUTING_TABLE,))
         )
         self._looking = HostSubscription()
         self._pace = Backoff(initial=0.2, maximum=LOOKING)
@@ -111,7 +111,9 @@ class WireGuard(Encryption, RoutedEncryption):
         index, self._key = await agent.host.run(
             lambda ipr: make(ipr, agent.node.gateway_ips, self._mtu, self._port)
         )
-        for problem in (await asyncio.to_thread(write_settings, SETTINGS)).values():
+        problems = await asyncio.to_thread(write_settings, SETTINGS)
+        self._concern.settings = {} if problems else SETTINGS  # systemd-sysctl overwrites them
+        for problem in problems.values():
             logger.warning("%s", problem)
         await agent.host.run(lambda ipr: routing.lead(ipr, self.tunnels, index, agent.node.transport_ips))
         if frozenset((index,)) != self._concern.links:
