@@ -200,6 +200,7 @@ def checked(value: AggregatorConfig, path: str) -> AggregatorConfig:
     _fill_defaults(value)
     value.aggregator_transport_protocol = value.aggregator_transport_protocol.lower()
     _check(value, path)
+    _check_listeners(value, path)
     _check_sinks(value, path)
     return value
 
@@ -244,6 +245,20 @@ def _check(value: AggregatorConfig, source: str) -> None:
         except ValueError:
             usable = False
         config.check(usable, key, source, given, f"write a duration of at least {least}s, such as 90s or 2h")
+
+
+def _check_listeners(value: AggregatorConfig, source: str) -> None:
+    name = value.flow_aggregator_address
+    config.check(name.isascii(), "flowAggregatorAddress", source, name, "a certificate needs an ASCII name")
+    owners: dict[int, str] = {}
+    for key, port, listens in (
+        ("apiServer.apiPort", value.api_server.api_port, True),
+        ("listen.grpcPort", value.listen.grpc_port, True),
+        ("listen.ipfixPort", value.listen.ipfix_port, value.aggregator_transport_protocol in ("tls", "tcp")),
+        ("listen.streamPort", value.listen.stream_port, value.flow_stream_service.enable),
+    ):
+        owner = owners.setdefault(port, key) if listens else key
+        config.check(owner == key, key, source, port, f"{owner} has that port; change one of them")
     if value.listen.address:
         check_address(value.listen.address, "listen.address", source)
     tls.minimum_version(value.api_server.tls_min_version, source)

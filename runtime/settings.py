@@ -5,10 +5,11 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterable
 from typing import Any
+from urllib.parse import urlsplit
 
 import msgspec
 
-from runtime.config import Loaded, Section
+from runtime.config import Loaded, Section, check
 from runtime.errors import ConfigurationError
 from runtime.features import FeatureGates
 
@@ -34,6 +35,16 @@ def check_address(value: str, key: str, source: str) -> None:
         raise ConfigurationError(
             f"The value of {key} in {source} is {value!r}: write an IP address."
         ) from None
+
+
+def check_server(value: str, key: str, source: str) -> None:
+    """Raise ConfigurationError unless the value of the key is empty, HOST[:PORT] or a URL."""
+    try:
+        url = urlsplit(value if "://" in value else f"https://{value}")
+        valid = url.scheme in ("http", "https") and bool(url.hostname) and url.port != 0
+    except ValueError:
+        valid = False
+    check(valid or not value, key, source, value, "write HOST:PORT or a URL such as https://192.0.2.1:6443")
 
 
 def notes(

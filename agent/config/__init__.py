@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import ssl
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from ipaddress import ip_network
 from pathlib import Path
@@ -27,7 +27,7 @@ from agent.config.multicluster import Multicluster
 from agent.config.nodeportlocal import NodePortLocal
 from agent.config.packetcapture import PacketCapture
 from agent.config.proxy import AntreaProxy
-from agent.config.secondarynetwork import SecondaryNetwork
+from agent.config.secondarynetwork import LINK_NAME, SecondaryNetwork
 from agent.config.section import FeatureSection, is_cidr
 from agent.config.wireguard import WireGuard
 from agent.net.model import IPNetwork, TrafficMode
@@ -36,7 +36,7 @@ from runtime import config, log, periods, tls
 from runtime.config import Inert, Section, check
 from runtime.configkeys import spellings
 from runtime.features import GATES, FeatureGates
-from runtime.settings import DaemonConfig, check_address, notes
+from runtime.settings import DaemonConfig, check_address, check_server, notes
 
 DEFAULT_PATH = "/etc/antrea/antrea-agent.conf"
 LOG_DIRECTORY = "/var/log/antrea"
@@ -138,6 +138,7 @@ class AgentConfig(DaemonConfig):
     new_pods_without_controller: Annotated[str, spellings(*NEW_POD_ACTIONS)] = "Wait"
     packet_capture: PacketCapture = field(default_factory=PacketCapture)
     allow_tunnel_packets_from_pods: bool = False
+    accept_pod_traffic: bool = True  # in the host's iptables and firewalld
     controller_heartbeat_timeout: str = periods.HEARTBEAT.default
 
     @property
@@ -335,6 +336,10 @@ def _checked(
     periods.HEARTBEAT.check(value.controller_heartbeat_timeout, source)
     minimum = value.fqdn_cache_min_ttl
     check(minimum >= 0, "fqdnCacheMinTTL", source, minimum, "write 0 or more")
+    check_server(value.kube_api_server_override, "kubeAPIServerOverride", source)
+    check_server(value.controller_address, "controllerAddress", source)
+    bridge = value.ovs_bridge
+    check(bool(bridge) and "/" not in bridge, "ovsBridge", source, bridge, "write a name such as br-int")
     if value.api_address:
         check_address(value.api_address, "apiAddress", source)
     value.flow_exporter.inherit({key: getattr(value, key) for key in OLD_KEYS})
@@ -355,6 +360,7 @@ def _checked(
             section.check(source, gates, TrafficMode.parse(value.traffic_encap_mode))
     remarks = notes(loaded, gates, heeded, source, "antrea-agent")
     remarks += tuple(value.flow_exporter.settle(source, gates))
+    remarks += tuple(_warnings(value, source))
     return Settings(
         config=value,
         gates=gates,
@@ -366,6 +372,18 @@ def _checked(
         minimum_tls=tls.minimum_version(value.tls_min_version, source),
         cipher_suites=tuple(tls.cipher_suites(value.tls_cipher_suites, source)),
     )
+
+
+def _warnings(value: AgentConfig, source: str) -> Iterator[str]:
+    """Report mistakes with which an agent can run on an existing Node, and which must not stop an upgrade."""
+    for key, name in (("ovsBridge", value.ovs_bridge), ("hostGateway", value.host_gateway)):
+        if not LINK_NAME.fullmatch(name):
+            yield (
+                f"{key} in {source} is {name!r}, which Linux may refuse as an interface name: "
+                "write 1 to 15 letters, digits, '.', '_' or '-'."
+            )
+    if value.api_port == value.cluster_port:
+        yield f"apiPort and clusterPort in {source} are equal, so Egress cannot find other Nodes: change one."
 
 
 def _check_host_network_mode(mode: str, source: str, gates: FeatureGates) -> None:

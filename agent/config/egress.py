@@ -33,7 +33,8 @@ class Egress(FeatureSection):
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         for text in self.except_cidrs:
-            check(is_cidr(text), "egress.exceptCIDRs", source, text, f"Egress Except CIDR {text} is invalid")
+            remedy = f"Egress Except CIDR {text} is invalid; write a subnet such as 192.0.2.1/32"
+            check(is_cidr(text), "egress.exceptCIDRs", source, text, remedy)
         number, key = self.max_egress_ips_per_node, "egress.maxEgressIPsPerNode"
         check(
             number <= MOST_IPS, key, source, number, f"maxEgressIPsPerNode cannot be greater than {MOST_IPS}"

@@ -19,7 +19,7 @@ from runtime import config, tls
 from runtime.config import Inert, Section
 from runtime.features import GATES, FeatureGates
 from runtime.quota import check_limits
-from runtime.settings import DaemonConfig, check_address, notes
+from runtime.settings import DaemonConfig, check_address, check_server, notes
 
 DEFAULT_PATH = "/etc/antrea/antrea-controller.conf"
 
@@ -157,6 +157,7 @@ def _checked(
     ):
         config.check(count >= 1, key, source, count, "without connections no client is served")
     check_limits(value.namespace_limits, source)
+    check_server(value.kube_api_server_override, "kubeAPIServerOverride", source)
     if value.api_address:
         check_address(value.api_address, "apiAddress", source)
     gates = FeatureGates("C", value.feature_gates, source, strict=strict)

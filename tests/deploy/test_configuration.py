@@ -11,7 +11,8 @@ import pytest
 
 from agent.config import AgentConfig, load
 from controller.config import ControllerConfig
-from runtime import config
+from deploy.helm.values import leaves
+from runtime import config, configkeys, userfiles
 from runtime.features import GATES, FeatureGates
 
 DIRECTORY = Path(__file__).parents[2] / "deploy" / "base" / "config"
@@ -62,6 +63,14 @@ def test_every_key_is_shown(name: str) -> None:
     shown = set(re.findall(r"^#?(\w+):", text, re.MULTILINE))
     keys = {field.encode_name for field in msgspec.structs.fields(shape)}
     assert shown == keys - ELSEWHERE[shape.__name__]
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_shown_defaults_are_those_of_the_schema(name: str) -> None:
+    document = userfiles.document(uncommented((DIRECTORY / name).read_text()), name)
+    del document["featureGates"]
+    shown, keys = dict(leaves(document)), configkeys.keys(FILES[name][0])
+    assert shown == {path: keys[path].default for path in shown}
 
 
 OVERLAYS = sorted((DIRECTORY.parents[1] / "overlays").glob("*/antrea-agent.conf"))

@@ -68,8 +68,9 @@ def test_invalid_period_is_rejected_with_its_range(write, period):
         )
         with pytest.raises(ConfigurationError, match=message):
             READERS[period](write(period.key, text))
+        settings.assign(f"{period.key}={text}")
         with pytest.raises(CommandError, match=message):
-            settings.assign(f"{period.key}={text}")
+            settings.validate()
 
 
 def test_longest_periods_fit_the_fixed_limits():
