@@ -41,13 +41,14 @@ def _table(text: str) -> dict[str, Gate]:
     return gates
 
 
-# The fields of ``Gate``; "on!" is on and locked.
+# The fields of ``Gate``; "on!" is on and locked. The defaults are upstream's, except that
+# PreferSameTrafficDistribution is on, as in kube-proxy.
 GATES: Mapping[str, Gate] = _table("""
 AntreaProxy                   A  on   GA         alpha 0.8, beta 0.11, GA 1.14
 EndpointSlice                 A  on!  GA         alpha 0.13, beta 1.11, GA 1.14
 TopologyAwareHints            A  on!  GA         alpha 1.8, beta 1.12, GA 2.5
 ServiceTrafficDistribution    A  on!  GA         beta 2.2, GA 2.5
-PreferSameTrafficDistribution A  off  ALPHA      alpha 2.5
+PreferSameTrafficDistribution A  on   ALPHA      alpha 2.5
 CleanupStaleUDPSvcConntrack   A  on   BETA       alpha 1.13, beta 2.1
 LoadBalancerModeDSR           A  off  ALPHA      alpha 1.13
 AntreaPolicy                  AC on   BETA       alpha 0.8, beta 1.0

@@ -152,9 +152,16 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
     )
     node = replace(NODE1, proxy=True, proxy_all=True, dsr=True)
     assert Options.of(settings, node) == Options(
-        (4,), True, False, frozenset(("n/s", "10.96.0.9")), "mine", dsr=True, dsr_by_default=True
+        (4,),
+        True,
+        False,
+        frozenset(("n/s", "10.96.0.9")),
+        "mine",
+        dsr=True,
+        dsr_by_default=True,
+        same_node=True,
     )
-    assert Options.of(load(tmp_path, ""), replace(NODE1, proxy=True)) == Options()
+    assert Options.of(load(tmp_path, ""), replace(NODE1, proxy=True)) == Options(same_node=True)
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from controller.features.infos.paths import FeatureGatesPath
 from lab import gates as lab_gates
 from lab.directory import LabFacts
 from runtime.features import FeatureGates
+from tests.support.gates import with_our_defaults
 
 CASES = json.loads((Path(__file__).parents[1] / "data" / "antctl" / "featuregates.json").read_text())["cases"]
 # The recorded controller ran with these; "fg-default-…" without any.
@@ -82,7 +83,7 @@ async def test_gates_are_listed_as_recorded(
 
     listed = await FeatureGatesPath(client, "kube-system", gates).list()
 
-    assert render(listed) == case["stdout"]
+    assert render(listed) == with_our_defaults(case["stdout"])
 
 
 async def test_without_a_config_map_the_running_gates_are_listed(

@@ -45,7 +45,7 @@ AFTERWARDS = 2.0  # seconds after a restart in which an agent that found a diffe
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True, "PreferSameTrafficDistribution": True}
+    gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True}
     with running_lab("svc", nodes=2, family="dual", proxy_all=True, feature_gates=gates) as lab:
         yield lab
 

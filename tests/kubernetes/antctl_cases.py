@@ -16,6 +16,7 @@ import yaml
 
 from lab.ports import reserve
 from tests.computation.test_golden import in_order as multiplied_in_order
+from tests.support.gates import with_our_defaults
 
 DATA = Path(__file__).parents[1] / "data" / "antctl"
 VERSION = "v2.7.0-unknown"  # of the recorded binaries
@@ -63,12 +64,16 @@ def load() -> list[Case]:
                     if key in twin
                 }
             )
-    return first + others
+    return [_adjusted(case) for case in first + others]
 
 
 def feature_gates() -> list[Case]:
     found: list[Case] = json.loads((DATA / "featuregates.json").read_text())["cases"]
-    return found
+    return [_adjusted(case) for case in found]
+
+
+def _adjusted(case: Case) -> Case:
+    return case | {"stdout": with_our_defaults(case["stdout"])} if case.get("stdout") else case
 
 
 CASES = load()

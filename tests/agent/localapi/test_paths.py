@@ -172,7 +172,8 @@ async def world(tmp_path: Path, token_file: Path) -> AsyncIterator[World]:
         )
     )
     uuids = {entry["interfaceName"]: entry["portUUID"] for entry in recorded}
-    server.offer(LocalPaths(info, interfaces, uuids.__getitem__, policies, FeatureGates("A")).answers)
+    gates = FeatureGates("A", {"PreferSameTrafficDistribution": False})  # upstream's default
+    server.offer(LocalPaths(info, interfaces, uuids.__getitem__, policies, gates).answers)
     register_diagnostics(server.api, with_metrics=True)
     _, port = await server.listen("127.0.0.1", 0)
     yield World(server, token_file, port, reviews, policies)
