@@ -1,4 +1,4 @@
-"""Commands that upstream has and this version lacks, words that nobody knows, groups that are empty."""
+"""Help, unknown words and empty groups."""
 
 from __future__ import annotations
 
@@ -16,24 +16,6 @@ def run(letter: str, words: str, monkeypatch: pytest.MonkeyPatch) -> int:
 
 
 @pytest.mark.parametrize(
-    ("words", "name", "modes"),
-    [
-        ("set flow-aggregator a=b", "set", "F"),
-    ],
-)
-def test_a_command_that_is_not_there_yet_says_so(
-    words: str, name: str, modes: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    for letter in PODS:
-        code = run(letter, words, monkeypatch)
-        printed = capsys.readouterr()
-        told = f'Error: "antctl {name}" is not in this version of antrea-py' in printed.err
-        assert told == (letter in modes)
-        if told:
-            assert (code, printed.out, printed.err.count("\n")) == (1, "", 1)
-
-
-@pytest.mark.parametrize(
     ("letter", "words", "code", "out", "err"),
     [
         ("R", "frobnicate", 1, "", 'Error: unknown command "frobnicate" for "antctl"\n'),
@@ -48,7 +30,13 @@ def test_a_command_that_is_not_there_yet_says_so(
         ("R", "what-if policy.yaml", 1, "", "antctl what-if -f policy.yaml\n"),
         ("R", "query netpoleval 10.0.0.1 10.0.0.2:80", 1, "", "use antctl explain SRC DST:PORT\n"),
         ("R", "", 0, "  proxy ", ""),
-        ("F", "", 0, "Not in this version yet:\n  set\n", ""),
+        ("F", "set", 0, "  flow-aggregator ", ""),
+        ("F", "set flow-aggregator -h", 0, "clickHouse.databaseURL", ""),
+        ("F", "set flow-aggregator maxFlows=9", 1, "", "In a lab, edit the file"),
+        ("R", "set flow-aggregator maxFlows", 1, "", "write KEY=VALUE"),
+        ("R", "set flow-aggregator clickhouse.enable=1", 1, "", "Did you mean clickHouse.enable?"),
+        ("R", "set flow-aggregator clickHouse.enable=maybe", 1, "", "must be true or false"),
+        ("R", "set flow-aggregator mode=Proxy", 1, "", "edit its ConfigMap and restart it"),
         ("R", "mc", 0, "  deploy ", ""),
         ("R", "--context a mc get", 0, "  joinconfig ", ""),
         ("R", "mc deplo", 1, "", "Did you mean this?\n\tdeploy\n"),

@@ -43,7 +43,8 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
                 follower.terminate()
         reader.run("cat log  # prints: Drop,K8sNetworkPolicy")
         inside = 'set -- {}; antrea-lab exec flow-aggregator "${@:6}"'  # in place of kubectl exec
-        reader.follow("flow-aggregator.md", {"lab up": SKIP, "apply -k": SKIP, "exec deploy/": inside})
+        skipped = dict.fromkeys(("lab up", "apply -k", "antctl set"), SKIP)
+        reader.follow("flow-aggregator.md", skipped | {"exec deploy/": inside})
         own = reader.run("kubectl get flows -n office --no-headers --as system:serviceaccount:office:default")
         assert {"office/client" in line for line in own.splitlines()} == {True}
         asyncio.run(suggest_for_node_port(lab, reader))

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from aggregator.certificates import CA_CONFIG_MAP, CA_SECRET, CLIENT_SECRET, NAME
+from antctl import main as antctl
 from client.flowsenders import ClientTLS, CollectorError, connect
 from client.resources import CONFIG_MAPS, SECRETS
 from tests.aggregator.collector import collecting
@@ -77,11 +78,14 @@ async def aggregate(scenario: Scenario) -> None:
     web = await cluster.get("/api/v1/namespaces/default/pods/web")
     await kubectl("apply -k", str(MANIFESTS))
     async with collecting() as collector:
-        section = f"enable: true\n  address: 127.0.0.1:{collector.port}\n  includeK8sUIDs: true"
-        text = (MANIFESTS / f"{NAME}.conf").read_text().replace('enable: false\n  address: ""', section)
-        await cluster.kube.patch(
-            CONFIG_MAPS.path(f"{NAME}-configmap", NAME), {"data": {f"{NAME}.conf": text}}
-        )
+        command = ["antctl", "set", NAME, "-k", str(await cluster.account(NAME, NAME))]
+        for setting in ("enable=true", f"address=127.0.0.1:{collector.port}", "includeK8sUIDs=true"):
+            command.append(f"flowCollector.{setting}")
+
+        async def configured() -> bool:
+            return await asyncio.to_thread(antctl.run, command) == 0
+
+        await scenario.expect(configured, "the aggregator's account changes its configuration")
         pod = await scenario.started(NAME, NAME)
         result["flow labels"] = (await arrives(1))["sourcePodLabels"]
 
