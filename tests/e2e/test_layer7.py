@@ -102,7 +102,7 @@ class World:
 
 
 @pytest.fixture(scope="module")
-def programs() -> Iterator[Path]:
+def programs(image_suricata: None) -> Iterator[Path]:
     """The lab's whole PATH, as links: a test can take Suricata away."""
     with tempfile.TemporaryDirectory() as name:
         os.chmod(name, 0o755)
@@ -364,7 +364,8 @@ async def test_nothing_passes_if_suricata_cannot_load_the_script(world: World, c
     await enforce(client, policy("ingress", "c", PUBLIC))
     script = world.lab.directory.node("node-1").run / "suricata/inspect.lua"
     text = script.read_text()
-    script.write_text(f'assert(not SCRuleRev, "out of memory")\n{text}')  # fails in packet threads only
+    # These fail in packet threads only: the first in Suricata 7, and the second in Suricata 8.
+    script.write_text(f'assert(not SCRuleRev, "out of memory")\nthread_init = error\n{text}')
     try:
         await enforce(client, policy("ingress", "c", PUBLIC, name="broken"))
         with pytest.raises(ConnectionRefusedError):
@@ -456,9 +457,9 @@ async def test_traces_and_the_audit_log_see_the_connection_once(world: World, cl
 
 
 async def test_a_rule_past_the_limit_fails_and_lets_nothing_through(world: World, client: RestClient) -> None:
-    allowed = [{"http": {"method": "GET", "path": f"/api/v1/things/{number:05}"}} for number in range(300)]
-    await enforce(client, policy("ingress", "c", allowed[:150]))
-    assert world.asks("GET /api/v1/things/00149")
+    allowed = [{"http": {"method": "GET", "path": f"/api/v1/things/{number:05}"}} for number in range(340)]
+    await enforce(client, policy("ingress", "c", allowed[:300]))
+    assert world.asks("GET /api/v1/things/00299")
     assert not world.asks("GET /secret")
     await Applier(client).apply(policy("ingress", "c", allowed))
     await status(client, "ingress", "Failed", "use fewer or shorter ones")

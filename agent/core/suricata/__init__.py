@@ -4,7 +4,8 @@ process      the Suricata process and its command socket
 settings     its configuration, and the limit on its log
 links        the two veth pairs between the bridge and Suricata
 signatures   policy rules in Suricata's rule language
-patterns     users' hosts and paths as regular expressions
+patterns     users' hosts and paths in the form that signatures and scripts read
+selftest     the image build's check that Suricata enforces a rule
 lua/         the scripts that check HTTP inside Suricata, starting at inspect.lua
 """
 

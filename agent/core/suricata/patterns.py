@@ -1,14 +1,16 @@
-"""Convert user-supplied hosts, methods and paths to regular expressions (PCRE).
+"""Encode user-supplied server names, hosts, methods and paths for a rules file.
 
-All characters except letters, digits, ``_`` and ``-`` are escaped, to prevent injection into a signature. A
-leading or trailing ``*`` is a wildcard (Antrea v2.7). Quantifiers repeat only single characters, because a
+Special characters are escaped, to prevent injection into a signature. A leading or trailing ``*`` is a
+wildcard (Antrea v2.7). In regular expressions (PCRE), quantifiers repeat only single characters, because a
 repeated group uses memory for each repetition.
 """
 
 from __future__ import annotations
 
 import string
+import warnings
 from collections.abc import Iterable
+from urllib.parse import quote
 
 from agent.net.model import L7Protocol
 
@@ -24,13 +26,29 @@ def server_names(names: Iterable[str]) -> str:
     return rf"^(?i:{'|'.join(map(_host, names))})\z"
 
 
+def allow_list(allowed: Iterable[L7Protocol]) -> str:
+    """Return HTTP entries for lua/allowlist.lua: "HOST METHOD PATH METHOD PATH ...," for each host."""
+    by_host: dict[str, list[str]] = {}
+    for each in allowed:
+        host = _field(each.host.lower()) if each.host.strip("*") else ""
+        by_host.setdefault(host, []).extend((quote(each.method), _field(each.path)))
+    return "".join(f"{host} {' '.join(fields)}," for host, fields in by_host.items())
+
+
+def _field(pattern: str) -> str:
+    before, text, behind = _split(pattern)
+    return "*" * before + quote(text) + "*" * behind
+
+
 def requests(allowed: Iterable[L7Protocol]) -> str:
-    """Return the expression for an HTTP/1 request line followed by its Host header."""
+    """Return the expression for an HTTP/1 request line followed by its Host header. Deprecated."""
+    warnings.warn("patterns.requests is deprecated: use allow_list", DeprecationWarning, stacklevel=2)
     return rf"{_requests(allowed)}\r\n"
 
 
 def request_lines(allowed: Iterable[L7Protocol]) -> str:
-    """Return the expression for the request line alone, ignoring host restrictions."""
+    """Return the expression for the request line alone, ignoring host restrictions. Deprecated."""
+    warnings.warn("patterns.request_lines is deprecated: use allow_list", DeprecationWarning, stacklevel=2)
     return rf"{_requests(each._replace(host='') for each in allowed)}\z"
 
 

@@ -19,14 +19,14 @@ from pathlib import Path
 from typing import Any
 
 from agent.core.suricata import OUTLET, settings
-from agent.core.suricata.signatures import NOTHING, for_tenant, from_tenant, without_rule
+from agent.core.suricata.signatures import DECLARATIONS, NOTHING, for_tenant, from_tenant, without_rule
 from runtime import log
 from runtime.files import replace_file
 
 logger = log.get(__name__)
 
 PATIENCE = 60.0  # timeout in seconds for startup and for each command
-PATCHED = (7, 0, 17)  # the newest release whose advisories docs/layer7.md covers
+PATCHED = (8, 0, 9)  # older releases have known vulnerabilities
 NOBODY = 65534
 INLINE_OPTIONS = ("--reject-dev", OUTLET)
 _CAPABILITIES = "-all,+net_raw,+net_admin"
@@ -37,7 +37,7 @@ _UNPRIVILEGED = (
 _LIMITED = ("prlimit", f"--data={settings.MAX_MEMORY}")
 _SCRIPTS = Path(__file__).with_name("lua")
 _SEE_LOG = "see the log of antrea-suricata or the agent"
-_REMEDY = "install Suricata 7 with LuaJIT beside the agent (Debian 12 has it in bookworm-backports)"
+_REMEDY = "install Suricata 8, which the antrea-py image has, or Suricata 7 with LuaJIT"
 
 
 class SuricataError(Exception):
@@ -73,18 +73,28 @@ async def find() -> str:
 def _warn_if_outdated(version: str) -> None:
     if tuple(map(int, re.findall(r"\d+", version))) < PATCHED:
         logger.warning(
-            "Suricata %s lacks security fixes: upgrade to %s or later. docs/layer7.md lists which apply.",
+            "Suricata %s lacks security fixes: upgrade to %s or later. See docs/layer7.md.",
             version,
             ".".join(map(str, PATCHED)),
         )
 
 
 async def check_scripting(executable: str) -> None:
-    """Raise SuricataError unless this build can run the scripts in ``lua/``. Suricata 8 cannot."""
-    async with _process(executable, "--build-info") as process, asyncio.timeout(PATIENCE):
-        features, _ = await process.communicate()
-    if b"HAVE_LUAJIT" not in features:
+    """Raise SuricataError unless this build can run the scripts in ``lua/``. Suricata 8 always has Lua."""
+    build = await _build_info(executable)
+    if b"Suricata version 7." in build and b"HAVE_LUAJIT" not in build:
         raise SuricataError(f"{executable} was built without LuaJIT; {_REMEDY}")
+
+
+async def is_too_new(executable: str, directory: Path) -> bool:
+    """Return whether the directory has the scripts of release 0.2.0, and this build lacks their LuaJIT."""
+    names = await asyncio.to_thread(os.listdir, directory)
+    return "engine.lua" not in names and b"HAVE_LUAJIT" not in await _build_info(executable)
+
+
+async def _build_info(executable: str) -> bytes:
+    async with _process(executable, "--build-info") as process, asyncio.timeout(PATIENCE):
+        return (await process.communicate())[0]
 
 
 class Suricata:
@@ -283,7 +293,8 @@ def close_tenants(directory: Path, keep: Container[int]) -> None:
 def static_files() -> dict[str, str]:
     """Return the files of an enforcing Suricata that do not depend on its tenants. Blocks."""
     scripts = {path.name: path.read_text() for path in sorted(_SCRIPTS.glob("*.lua"))}
-    return {"default.rules": NOTHING, **scripts}
+    idle = {"declarations.rules": DECLARATIONS, settings.IDLE_TENANT: settings.tenant("declarations.rules")}
+    return {"default.rules": NOTHING, **idle, **scripts}
 
 
 def furnish(directory: Path, logs: Path, files: dict[str, str]) -> None:

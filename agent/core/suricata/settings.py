@@ -1,4 +1,7 @@
-"""Generate Suricata's configuration and limit the size of its logs. /etc/suricata is not used."""
+"""Generate Suricata's configuration and limit the size of its logs. /etc/suricata is not used.
+
+Suricata 7 and 8 get the same configuration, and each ignores the other's keys.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +19,17 @@ HOME = "/proc/self/cwd"  # so that Suricata's user needs no access to parent dir
 SOCKET = "run/suricata-command.socket"
 IDLE = 24 * 3600  # seconds before an idle connection expires
 MAX_MEMORY = 2 << 30  # bytes of data in one process, including what Suricata's own memcaps do not count
+# In Suricata 8, scripts find only the flow variables that a tenant declared at startup, when there may be no
+# rule yet. This tenant declares them. Its ID is not a VLAN ID, so it gets no packets.
+IDLE_TENANT, _IDLE_TENANT_ID = "declarations.yaml", 4096
+# The scripts are the agent's own, and need modules and files, which Suricata 8's sandbox forbids by default.
+_LUA = {"allow-rules": True, "allow-restricted-functions": True, "max-bytes": 64 << 20, "max-instructions": 0}
 _MEMCAPS = {"flow": {"memcap": "128mb"}, "defrag": {"memcap": "16mb"}, "host": {"memcap": "16mb"}}
 # Suricata enables most parsers unless the configuration disables them by name.
 _PARSERS = (
-    "bittorrent-dht", "dcerpc", "dhcp", "dnp3", "dns", "enip", "ftp", "ftp-data", "http", "http2", "ike",
-    "imap", "krb5", "modbus", "mqtt", "nfs", "ntp", "pgsql", "quic", "rdp", "rfb", "sip", "smb", "smtp",
-    "snmp", "ssh", "telnet", "template", "tftp", "tls",
+    "bittorrent-dht", "dcerpc", "dhcp", "dnp3", "dns", "doh2", "enip", "ftp", "ftp-data", "http", "http2",
+    "ike", "imap", "krb5", "ldap", "mdns", "modbus", "mqtt", "nfs", "ntp", "pgsql", "pop3", "quic", "rdp",
+    "rfb", "sip", "smb", "smtp", "snmp", "ssh", "telnet", "template", "tftp", "tls", "websocket",
 )  # fmt: skip
 _UNUSED = ("classification-file", "reference-config-file", "threshold-file")
 
@@ -34,11 +42,12 @@ def main(rules: str, tenants: dict[int, str]) -> str:
     """Return suricata.yaml. ``rules`` is the default rules file; ``tenants`` maps VLAN IDs to files."""
     link = {"threads": 1, "copy-mode": "ips", "use-mmap": True, "checksum-checks": False, "defrag": False}
     events = {"enabled": True, "filetype": "regular", "filename": "eve-%Y-%m-%d.json"}
+    loaded = {**tenants, _IDLE_TENANT_ID: IDLE_TENANT}
     return _yaml(
         {
             **_detection(rules),
             **_MEMCAPS,
-            "security": {"lua": {"allow-rules": True}},
+            "security": {"lua": _LUA},
             "luajit": {"states": 1},  # only the size of a pool, which would keep unused states in memory
             "engine": {"init-failure-fatal": True},  # a signature that is left out would reject nothing
             "runmode": "workers",
@@ -52,7 +61,7 @@ def main(rules: str, tenants: dict[int, str]) -> str:
                 "default": True,
                 "selector": "vlan",
                 "loaders": 1,
-                "tenants": [{"id": vlan, "yaml": name} for vlan, name in tenants.items()],
+                "tenants": [{"id": number, "yaml": name} for number, name in loaded.items()],
                 "mappings": [{"vlan-id": vlan, "tenant-id": vlan} for vlan in tenants],
             },
             "unix-command": {"enabled": True, "filename": f"{HOME}/{SOCKET}"},
@@ -63,7 +72,8 @@ def main(rules: str, tenants: dict[int, str]) -> str:
                 "midstream-policy": "reject",
                 "checksum-validation": False,  # conntrack has done that
                 "memcap": "128mb",
-                "reassembly": {"depth": 0, "memcap": "256mb"},
+                # The default region size would drop a connection that loses a packet in a large window.
+                "reassembly": {"depth": 0, "memcap": "256mb", "max-region-size": 0},
             },
             "flow-timeouts": {"tcp": {"established": IDLE, "closed": 60}},
             "app-layer": {

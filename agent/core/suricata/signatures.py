@@ -21,6 +21,7 @@ MAX_HEAD = 65536  # bytes of a request line and its headers, enforced by lua/fra
 
 _REJECT = "rejectboth"
 _SCRIPT = "lua:!inspect.lua;"
+DECLARATIONS = f"drop tcp-pkt any any -> any any ({_SCRIPT} noalert; sid:1;)\n"  # see settings.IDLE_TENANT
 _REJECTED, _IS_TLS = "flowint:verdict,==,1;", "flowint:verdict,==,2;"  # set by lua/connection.lua
 # Suricata captures the resets that it sends, and must not answer them. ("flags:!R" would skip data packets.)
 _NO_RESET = "tcp.hdr; byte_test:1,!&,4,13;"
@@ -42,13 +43,13 @@ def signatures(policy: str, rule: str, allowed: Sequence[L7Protocol], logged: bo
     flags = {"http": http, "any_http": L7Protocol("http") in http, "tls": names, "logged": logged}
     values = {"policy": _text(policy), "name": _text(rule), **{key: "yes" for key in flags if flags[key]}}
     found: list[Signature] = [
-        # Suricata skips a script that it cannot load, so the verdict is "rejected" until the script runs.
+        # Suricata ignores a script that fails, so the verdict is "rejected" until the script has finished.
         ("alert", "tcp-pkt", "dsize:<65535; flowint:verdict,=,1; noalert;"),
         ("drop", "tcp-pkt", f"{_SCRIPT} noalert;"),
         (_REJECT, "tcp-pkt", f"{_REJECTED} {_NO_RESET} noalert;"),
     ]
     if http:
-        values |= {"requests": patterns.requests(http), "request_lines": patterns.request_lines(http)}
+        values["allow_list"] = patterns.allow_list(http)
     if names:
         found += _tls(f"{_text(policy)} {_text(rule)}", names, logged)
     lines = [f'# {key} "{value}"\n' for key, value in values.items()]

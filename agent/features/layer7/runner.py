@@ -16,6 +16,7 @@ import click
 import msgspec
 
 from agent.core.suricata import process as suricata
+from agent.core.suricata import settings
 from agent.core.suricata.settings import EventLog
 from agent.host.agent_lock import agent_runs_without_lock
 from runtime import log, process
@@ -65,6 +66,9 @@ class Runner:
                     logger.warning("%s is not mounted in this Pod: logging to %s", request.logs, logs)
                 executable = await suricata.find()
                 await suricata.check_scripting(executable)
+                if await suricata.is_too_new(executable, directory):
+                    await self._decline(writer, directory)
+                    return
                 home = os.open(directory, os.O_RDONLY)
                 stack.callback(os.close, home)
                 running = await stack.enter_async_context(
@@ -77,6 +81,20 @@ class Runner:
             _respond(writer, "")
             reason = await self._watch(running, home, EventLog(logs), request)
             logger.warning("Suricata is stopped until the agent starts it again: %s", reason)
+
+    async def _decline(self, writer: asyncio.StreamWriter, directory: Path) -> None:
+        """Hide the socket until the agent, which then finds no runner, has started its own Suricata."""
+        reason = "Suricata in the antrea-suricata Pod is too new for this agent, which will run its own"
+        logger.warning("%s. To finish the rollback, delete this Pod.", reason)
+        hidden = self._socket.rename(self._socket.with_suffix(".hidden"))
+        try:
+            _respond(writer, reason)
+            for _ in range(int(suricata.PATIENCE / POLL)):
+                await asyncio.sleep(POLL)
+                if (directory / settings.SOCKET).exists():
+                    break
+        finally:
+            hidden.rename(self._socket)
 
     async def _watch(
         self, running: suricata.Suricata, home: int, events: EventLog, request: StartRequest

@@ -80,7 +80,8 @@ def replay(directory: Path, connections: Sequence[Connection]) -> None:
     )
     settings = yaml.safe_load((home / "suricata.yaml").read_text())
     drops = {"enabled": True, "filename": "drops.json", "types": [{"drop": {"flows": "all"}}]}
-    settings["outputs"].append({"eve-log": drops})
+    output = {"enabled": True, "filename": "out.pcap"}  # the packets as Suricata would send them
+    settings["outputs"] += [{"eve-log": drops}, {"pcap-log": output}]
     del settings["unix-command"], settings["runmode"]
     (home / "suricata.yaml").write_text(f"%YAML 1.1\n---\n{json.dumps(settings, indent=1)}")
     packets = sorted(

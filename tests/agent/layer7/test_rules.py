@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,7 +12,7 @@ import pytest
 
 from agent.core.policies import wire
 from agent.core.suricata.process import SuricataError, check_scripting, close_tenants, find
-from agent.core.suricata.settings import EventLog
+from agent.core.suricata.settings import SOCKET, EventLog
 from agent.datapath.pipeline.client import ConjunctionIds, FlowProgrammer
 from agent.features.layer7 import remote, runner
 from agent.features.layer7.engine import Engine
@@ -20,6 +21,7 @@ from agent.net.model import Action, NodeConfig
 from tests.agent.policies.support import policy_message
 from tests.agent.policies.test_native import ALLOW, EVERYTHING, SERVICE, Node
 from tests.support.virtualtime import takes
+from tests.support.waiting import eventually
 
 
 def message(target: str = "web") -> bytes:
@@ -79,7 +81,7 @@ async def test_suricata_6_is_not_used(tmp_path: Path, monkeypatch: pytest.Monkey
     (tmp_path / "suricata").write_text("#!/bin/sh\necho This is Suricata version 6.0.10 RELEASE\n")
     (tmp_path / "suricata").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(SuricataError, match=r"version 6\.0\.10; install Suricata 7"):
+    with pytest.raises(SuricataError, match=r"version 6\.0\.10; install Suricata 8"):
         await find()
 
 
@@ -89,7 +91,7 @@ async def test_an_outdated_suricata_is_reported_and_one_without_luajit_is_not_us
     (tmp_path / "suricata").write_text("#!/bin/sh\necho This is Suricata version 7.0.9 RELEASE\n")
     (tmp_path / "suricata").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(SuricataError, match="built without LuaJIT; install Suricata 7"):
+    with pytest.raises(SuricataError, match="built without LuaJIT; install Suricata 8"):
         await check_scripting(await find())
     assert "Suricata 7.0.9 lacks security fixes" in caplog.text
 
@@ -115,6 +117,28 @@ async def test_socket_of_deleted_runner_is_removed_after_30_seconds(
     with takes(30):
         assert not await remote.RemoteSuricata(Path("suricata"), tmp_path, tmp_path, 1450).start({})
     assert not path.exists()
+
+
+@pytest.mark.lab
+@pytest.mark.usefixtures("image_suricata")
+async def test_after_a_rollback_the_runner_lets_the_agent_start_its_own_suricata(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if b"HAVE_LUAJIT" in await asyncio.to_thread(subprocess.check_output, ["suricata", "--build-info"]):
+        pytest.skip("this Suricata can run the scripts of 0.2.0")
+    monkeypatch.chdir(tmp_path)  # for a short socket path
+    monkeypatch.setattr("agent.core.suricata.process.static_files", lambda: {"inspect.lua": "jit.off()"})
+    path = Path(runner.SOCKET)
+    agent = remote.RemoteSuricata(Path("suricata"), tmp_path / "logs", tmp_path, 1450)
+    async with asyncio.TaskGroup() as group:
+        task = group.create_task(runner.Runner(path).run())
+        await eventually(path.exists, "the runner listens")
+        with pytest.raises(SuricataError, match="too new for this agent"):
+            await agent.start({})
+        assert not await agent.start({})
+        (tmp_path / "suricata" / SOCKET).touch()
+        await eventually(path.exists, "the runner listens for the next agent")
+        task.cancel()
 
 
 def test_tenants_whose_vlan_id_is_free_lose_their_rule(tmp_path: Path) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import base64
 import itertools
+import os
+import shutil
 import ssl
 import subprocess
 from contextlib import suppress
@@ -11,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.core.suricata import settings
+from agent.core.suricata import patterns, process, selftest, settings
 from agent.core.suricata.signatures import MAX_HEAD
 from agent.net.model import L7Protocol
 from tests.agent.layer7.replay import (
@@ -35,6 +37,15 @@ ANY = (L7Protocol("http"),)
 API = (L7Protocol("http", path="/api/*"),)
 SHOP = (L7Protocol("http", host="shop.test"),)
 TLS = (L7Protocol("tls", "shop.test"),)
+
+
+@pytest.fixture(autouse=True, params=["image", "host"])
+def each_suricata(
+    image_suricata: None, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Labs and antrea-suricata Pods from before an upgrade have Suricata 7, as CI's host does."""
+    if request.param == "host":
+        monkeypatch.setenv("PATH", os.pathsep.join(os.get_exec_path()[1:]))
 
 
 def request(line: str, *headers: str, host: str = "shop.test") -> bytes:
@@ -212,7 +223,8 @@ def test_reordering_retransmission_and_idle_time_change_no_verdict(tmp_path: Pat
         allowed.append(Connection(API).exchange(UPGRADE, SWITCHED).idle(seconds).exchange(BINARY))
         forbidden.append(Connection(API).exchange(GET, OK).idle(seconds).exchange(SECRET))
     forbidden.append(Connection(API).segment(CLIENT, 0, SECRET[:32], ACK | MORE_FRAGMENTS))
-    rewritten = Connection(API).exchange(GET).segment(CLIENT, 0, request("GET /secre"))
+    forbidden.append(Connection(API).exchange(GET, OK, GET).segment(CLIENT, len(GET), request("GET /other")))
+    rewritten = Connection(API).exchange(request("GET /api/z")).segment(CLIENT, 0, request("GET /secre"))
     fast_open = Connection(API)
     fast_open.segments.clear()
     fast_open.segment(CLIENT, -1, SECRET, SYN)
@@ -222,7 +234,53 @@ def test_reordering_retransmission_and_idle_time_change_no_verdict(tmp_path: Pat
     assert [each.segments for each in forbidden if len(each.segments) - 1 not in each.dropped] == []
     assert fast_open.dropped == [0]
     assert reset.dropped == [3], "a reset is not answered with another one"
-    assert rewritten.dropped == [4]
+    # While Suricata 8 still has the stream's first bytes, it puts them back into the retransmission.
+    (output,) = (path.read_bytes() for path in tmp_path.glob("logs/out.pcap*"))
+    assert rewritten.dropped == [4] or (output.count(b"/api/z"), output.count(b"/secre ")) == (2, 0)
+
+
+@pytest.mark.filterwarnings("ignore:patterns.requests is deprecated")
+def test_hosts_and_paths_match_as_their_regular_expressions_do(tmp_path: Path) -> None:
+    paths = [
+        "/a", "/a*", "*a", "*/a*", "*.png", "*?a", "/a?b*", "/a;b", "/a%3Bb", "*ä, b*", "/a*b", "**",
+        "***",
+    ]  # fmt: skip
+    targets = [
+        "/", "/a", "/A", "/%61", "/ab", "/b/a", "/b?a", "/b#/a", "/a?b=/../", "/b.png", "/bxpng",
+        "/b?.png", "/a;b", "/a%3Bb", "/a%3bb", "/a%253Bb", "/%c3%A4,%20b", "/a*b", "/a%2ab", "/axb", "*",
+        "/a/..", "/a/..a", "/a/../a", "/a/..;/a", "/a/..?", "/a/..#", "/a%5C.%2E%2fa", "/a\\..\\a",
+        "/a/..%3B", "http://shop.test/a", "https://shop.test/a", "http://shop.test",
+    ]  # fmt: skip
+    names = ["shop.test", "*.Shop.test", "shop.*", "*op*", "shop.test:80", "[::1]", "*.test", "***"]
+    hosts = [
+        "shop.test", "SHOP.test:80", "shop.test:", "shop.test:80:1", "shopxtest", "a.shop.test",
+        "shop.test.test", "a@b.shop.test", "shop.test@b", "[::1]:80", "a" * 255 + ".test",
+        "a" * 256 + ".test", "",
+    ]  # fmt: skip
+    by_path = [request(f"GET {target}") for target in targets]
+    by_host = [request(line, host=host) for host in hosts for line in ("GET /a", "PUT /a", "GET /b")]
+    cases: dict[Rule, list[bytes]] = {(L7Protocol("http", path=path),): by_path for path in paths}
+    for name in names:
+        cases[L7Protocol("http", name, "GET"), L7Protocol("http", "shop.test", "", "/a")] = by_host
+    connections = {(rule, each): Connection(rule).exchange(each) for rule in cases for each in cases[rule]}
+    replay(tmp_path, list(connections.values()))
+    for rule, sent in cases.items():
+        grep = ["grep", "-azP", patterns.requests(rule)]
+        expected = subprocess.check_output(grep, input=b"\0".join(sent), env={"LC_ALL": "C"}).split(b"\0")
+        assert [each for each in sent if not connections[rule, each].dropped] == expected[:-1], rule
+
+
+def test_script_error_stops_traffic_and_fails_the_self_test(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    files = process.static_files()
+    files["allowlist.lua"] = files["allowlist.lua"].replace("\nreturn M", "\nM.allows = error\nreturn M")
+    monkeypatch.setattr(process, "static_files", lambda: files)
+    connection = Connection(API).exchange(GET)
+    replay(tmp_path, [connection])
+    assert connection.dropped == [3]
+    with pytest.raises(process.SuricataError, match=r"verdicts are \{\} instead"):
+        selftest.check(shutil.which("suricata"), tmp_path / "selftest")
 
 
 @pytest.mark.parametrize(

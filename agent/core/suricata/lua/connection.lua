@@ -10,7 +10,7 @@
 --
 -- The check functions return PASS, DROP (the sender will retransmit), or the reason for a reset.
 
-local buffer = require("string.buffer")
+local engine = require("engine")
 local events = require("events")
 local framing = require("framing")
 local requests = require("requests")
@@ -22,7 +22,6 @@ local unacknowledged = require("unacknowledged")
 local M = {}
 
 local PASS, DROP = true, false
-local FLOWVAR, FLOWINT = 0, 0
 local VERDICTS = { rejected = 1, tls = 2 } -- by mode: the flow integer that signatures.py tests
 local MAX_UNACKNOWLEDGED = 65000 -- A flow variable holds 65,535 bytes.
 local MAX_OUT_OF_ORDER = 48000 -- leaves room for the segment that fills the gap
@@ -171,21 +170,23 @@ end
 
 -- Return whether the packet passes.
 function M.inspect(frame)
-  local segment, stored = segments.decode(frame), SCFlowvarGet(FLOWVAR)
+  local segment, stored = segments.decode(frame), engine.get_string("connection")
   if segment.rst then
     return PASS
   end
-  local connection = stored and buffer.decode(stored) or new_connection(segment.sender)
+  local connection = stored and engine.decode(stored) or new_connection(segment.sender)
   local verdict = check(connection, segment)
   if type(verdict) == "string" then
     local head = connection.requests and connection.requests.head
     events.log_rejected(rules.current(), head and requests.parse(head), verdict, frame:sub(1, segment.header_size))
     connection, verdict = { mode = "rejected" }, DROP
   end
-  local encoded = buffer.encode(connection)
-  assert(encoded == stored or not select(2, SCFlowvarSet(FLOWVAR, encoded, #encoded)))
+  local encoded = engine.encode(connection)
+  if encoded ~= stored then
+    engine.set_string("connection", encoded)
+  end
   -- A SYN that reuses the port of a rejected connection is only dropped, so that its retransmission succeeds.
-  SCFlowintSet(FLOWINT, not segment.syn and VERDICTS[connection.mode] or 0)
+  engine.set_integer("verdict", not segment.syn and VERDICTS[connection.mode] or 0)
   return verdict
 end
 

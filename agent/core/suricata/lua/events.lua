@@ -1,6 +1,8 @@
 -- Append HTTP events to Suricata's log, in its EVE format.
 -- No header other than Host and User-Agent is logged, because headers carry credentials.
 
+local engine = require("engine")
+
 local M = {}
 
 local MAX_TEXT = 2048
@@ -33,7 +35,7 @@ local function base64(bytes)
     local a, b, c = group:byte(1, 3)
     local number, text = a * 0x10000 + (b or 0) * 0x100 + (c or 0), ""
     for index = 0, #group do
-      local digit = bit.band(bit.rshift(number, 18 - 6 * index), 63) + 1
+      local digit = math.floor(number / 64 ^ (3 - index)) % 64 + 1
       text = text .. BASE64:sub(digit, digit)
     end
     return text .. ("="):rep(3 - #group)
@@ -42,7 +44,7 @@ end
 
 -- Return whether an event of this kind may be logged, and how many were suppressed before it, if any.
 local function take_budget(kind)
-  local minute, budget = math.floor(SCPacketTimestamp() / 60), budgets[kind] or {}
+  local minute, budget = math.floor(engine.timestamp() / 60), budgets[kind] or {}
   budgets[kind] = budget
   budget.minute, budget.used = minute, budget.minute == minute and budget.used + 1 or 1
   local available, suppressed = budget.used <= PER_MINUTE[kind], budget.suppressed
@@ -66,13 +68,14 @@ local function shorten(address)
 end
 
 local function write(event)
-  local seconds, microseconds = SCPacketTimestamp()
-  local _, source, destination, _, source_port, destination_port = SCFlowTuple()
+  local seconds, microseconds = engine.timestamp()
+  local _, source, destination, _, source_port, destination_port = engine.flow_tuple()
   event.src_ip, event.src_port = shorten(source), source_port
   event.dest_ip, event.dest_port = shorten(destination), destination_port
-  event.proto, event.flow_id, event.vlan, event.tenant_id = "TCP", SCFlowId(), { SCRuleRev }, SCRuleRev
+  event.proto, event.flow_id = "TCP", engine.flow_id()
+  event.vlan, event.tenant_id = { engine.revision() }, engine.revision()
   local time = os.date("%Y-%m-%dT%H:%M:%S.%%06d%z", seconds):format(microseconds)
-  local file = io.open(SCLogPath() .. os.date("/eve-%Y-%m-%d.json"), "a")
+  local file = io.open(engine.log_path() .. os.date("/eve-%Y-%m-%d.json"), "a")
   if file then
     file:write('{"timestamp":"' .. time .. '",' .. json(event):sub(2) .. "\n")
     file:close()

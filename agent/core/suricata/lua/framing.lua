@@ -92,7 +92,8 @@ function readers.chunk_size(stream, line, crlf)
     return "malformed chunk"
   end
   local digits, rest = line:match("^(%x+)[ \t]*(.*)")
-  local size = digits and tonumber("0x" .. digits)
+  -- In Lua 5.4, a longer hexadecimal number would wrap around.
+  local size = digits and #digits:match("^0*(.*)") < 16 and tonumber("0x" .. digits)
   if not size or size >= MAX_BODY or not (rest == "" or rest:gsub('"[^%c"\\]*"', "q"):find('^;[^%c"]*$')) then
     return "malformed chunk"
   end

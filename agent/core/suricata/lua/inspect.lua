@@ -1,14 +1,19 @@
--- The script that each tenant runs for every packet. Suricata drops the packet unless match() returns 1,
--- so an error in any of these modules fails closed.
+-- The script that each tenant runs for every packet. Suricata drops the packet unless match() returns 1.
+-- An error in any of these modules leaves the verdict at "rejected" (see signatures.py), and so fails closed.
 
 package.path = "./?.lua"
-jit.off() -- The work is in string functions, and a compiler for each tenant would only cost memory.
 
 function init()
   return { packet = "true", flowvar = { "connection", "unacknowledged" }, flowint = { "verdict" } }
 end
 
-function match(args)
+local function inspect(args)
   -- Loaded on first use, because Suricata runs this file again for all tenants whenever one changes.
-  return require("connection").inspect(args.packet) and 1 or 0
+  return require("connection").inspect(require("engine").frame(args))
+end
+
+function match(args)
+  -- After an uncaught error, Suricata 8 would pass a packet that has no flow, such as an IP fragment.
+  local succeeded, passes = pcall(inspect, args)
+  return succeeded and passes and 1 or 0
 end

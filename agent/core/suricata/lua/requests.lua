@@ -1,5 +1,6 @@
 -- Check each HTTP/1 request of a connection against the rule.
 
+local allowlist = require("allowlist")
 local events = require("events")
 local framing = require("framing")
 local responses = require("responses")
@@ -38,9 +39,8 @@ end
 
 local function check_head(connection, rule, head)
   local request = M.parse(head)
-  local host = request.authority and "host: " .. request.authority .. "\r\n" or ""
   local chunked = head["transfer-encoding"]
-  if not rule.allows_request(head.line .. "\r\n" .. host) then
+  if not allowlist.allows(rule.allowed, request) then
     return FORBIDDEN
   elseif head.host and split_port(head.host) ~= request.hostname then
     return "the Host header and the target name different hosts"
@@ -85,7 +85,7 @@ function M.read(connection, rule, offset, data)
   local head = stream.head
   if not failure and head and not head.line_checked then -- A server may act before the head is complete.
     head.line_checked = true
-    failure = not rule.allows_line(head.line) and FORBIDDEN or nil
+    failure = not allowlist.allows(rule.allowed, M.parse(head), true) and FORBIDDEN or nil
   end
   return failure, last
 end

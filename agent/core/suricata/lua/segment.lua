@@ -1,4 +1,4 @@
--- Decode the TCP segment in an Ethernet frame.
+-- Decode the TCP segment in an Ethernet frame. LuaJIT and Lua 5.4 share no bit operations, so this uses none.
 
 local M = {}
 
@@ -32,15 +32,15 @@ end
 function M.decode(frame)
   local address, protocol, tcp, last = decode_ip(frame)
   assert(protocol == TCP and last <= #frame)
-  local data, flags = tcp + bit.rshift(frame:byte(tcp + 12), 4) * 4, frame:byte(tcp + 13)
+  local data, flags = tcp + math.floor(frame:byte(tcp + 12) / 16) * 4, frame:byte(tcp + 13)
   return {
     sender = address .. frame:sub(tcp, tcp + 1),
     seq = u32(frame, tcp + 4),
-    ack = bit.band(flags, 0x10) ~= 0 and u32(frame, tcp + 8),
-    fin = bit.band(flags, 0x01) ~= 0,
-    syn = bit.band(flags, 0x02) ~= 0,
-    rst = bit.band(flags, 0x04) ~= 0,
-    urgent = bit.band(flags, 0x20) ~= 0,
+    ack = flags % 0x20 >= 0x10 and u32(frame, tcp + 8),
+    fin = flags % 0x02 >= 0x01,
+    syn = flags % 0x04 >= 0x02,
+    rst = flags % 0x08 >= 0x04,
+    urgent = flags % 0x40 >= 0x20,
     header_size = data - 1,
     data = frame:sub(data, last),
   }
@@ -48,7 +48,7 @@ end
 
 -- Convert a sequence number, which wraps, to the stream offset that is closest to `near`.
 function M.offset(seq, first_seq, near)
-  return near + bit.tobit(seq - first_seq - near)
+  return near + (seq - first_seq - near + 0x80000000) % 0x100000000 - 0x80000000
 end
 
 return M

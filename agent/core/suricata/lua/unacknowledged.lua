@@ -2,17 +2,16 @@
 -- {offset, bytes}. A retransmission must repeat them exactly, or the server could read other bytes
 -- than the ones that were checked.
 
-local buffer = require("string.buffer")
+local engine = require("engine")
 
 local M = {}
 
-local FLOWVAR = 1
-local OVERHEAD = 16 -- the most that encoding adds to a piece
+local OVERHEAD = 18 -- the most that encoding adds to a piece
 
 -- Return the pieces that end after `acknowledged`, and their encoded size.
 function M.load(acknowledged)
-  local stored, pieces, size = SCFlowvarGet(FLOWVAR), {}, 0
-  for _, piece in ipairs(stored and buffer.decode(stored) or {}) do
+  local stored, pieces, size = engine.get_string("unacknowledged"), {}, 0
+  for _, piece in ipairs(stored and engine.decode(stored) or {}) do
     if piece[1] + #piece[2] > acknowledged then
       pieces[#pieces + 1], size = piece, size + #piece[2] + OVERHEAD
     end
@@ -21,8 +20,7 @@ function M.load(acknowledged)
 end
 
 function M.save(pieces)
-  local encoded = buffer.encode(pieces)
-  assert(not select(2, SCFlowvarSet(FLOWVAR, encoded, #encoded)))
+  engine.set_string("unacknowledged", engine.encode(pieces))
 end
 
 -- Insert a piece, keeping the list sorted by offset.
