@@ -33,6 +33,7 @@ class ClientTLS:
 
     def context(self) -> ssl.SSLContext:
         context = ssl.create_default_context(cadata=self.ca.decode() or None)
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # see client.endpoint.tls_context
         context.minimum_version = self.minimum_version or ssl.TLSVersion.TLSv1_2
         if self.certificate:
             with memoryfile.temporary_path(self.certificate + b"\n" + self.key) as file:

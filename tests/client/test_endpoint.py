@@ -12,7 +12,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from apiserver.certificates import KeyPair, ServingTLS
 from client.endpoint import tls_context
+from client.flowsenders.sender import ClientTLS
 
 NAME = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "kubernetes")])
 
@@ -41,8 +43,8 @@ def test_an_authority_without_key_identifiers_is_trusted(
     """Also where Python's own context is strict, as it is since 3.13."""
     ordinary = ssl.create_default_context
 
-    def strict(**arguments: str | None) -> ssl.SSLContext:
-        context = ordinary(**arguments)
+    def strict(*purpose: ssl.Purpose, **arguments: str | None) -> ssl.SSLContext:
+        context = ordinary(*purpose, **arguments)
         context.verify_flags |= ssl.VERIFY_X509_STRICT
         return context
 
@@ -58,6 +60,8 @@ def test_an_authority_without_key_identifiers_is_trusted(
     server.load_cert_chain(tmp_path / "pair.pem")
 
     assert shake_hands(tls_context(ca_data=authority), server)
+    assert shake_hands(ClientTLS(authority).context(), server)
+    assert not ServingTLS(KeyPair(leaf, private)).context.verify_flags & ssl.VERIFY_X509_STRICT
     with pytest.raises(ssl.SSLCertVerificationError):
         shake_hands(strict(cadata=authority.decode()), server)
 
