@@ -18,7 +18,6 @@ import asyncio
 import contextlib
 import ipaddress
 from collections.abc import Collection, Iterable
-from pathlib import Path
 
 from pyroute2 import IPRoute
 
@@ -33,7 +32,7 @@ from agent.datapath.ovs import commands
 from agent.datapath.ovs.bridge import PROTOCOLS, OVSBridge
 from agent.datapath.ovs.database import Database, DatabaseError
 from agent.datapath.pipeline import unixctl
-from agent.host.gateway import configure_gateway, link_index
+from agent.host.gateway import configure_gateway, link_index, write_settings
 from agent.host.hostrules import UNDERLAY as DEVICE
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
@@ -204,11 +203,14 @@ class Underlay:
 
     def _configure(self, ipr: IPRoute, mtu: int) -> None:
         link_index(ipr, DEVICE)  # raises if the device does not exist yet
-        for version in self._versions:
-            for key, value in _SYSCTLS[version]:
-                path = Path(f"/proc/sys/net/ipv{version}/conf/{DEVICE}/{key}")
-                if path.read_text().strip() != value:
-                    path.write_text(value)
+        settings = {
+            f"net/ipv{version}/conf/{DEVICE}/{key}": value
+            for version in self._versions
+            for key, value in _SYSCTLS[version]
+        }
+        if problems := write_settings(settings):
+            raise OSError("; ".join(problems.values()))
+        self._host.settings = settings  # systemd-sysctl overwrites them, also when the device is new
         configure_gateway(ipr, DEVICE, [end for version in self._versions for end in ENDS[version]], mtu)
 
     @property

@@ -97,6 +97,18 @@ def settings_of(gateway: str, versions: Collection[int]) -> dict[str, str]:
     return wanted
 
 
+def loosen_rp_filter(device: str) -> dict[str, str]:
+    """Make a device's reverse path filter loose if it is strict, and return the sysctls to watch. Blocks.
+
+    The kernel uses the larger of the device's value and that of ``all``. A filter that is off stays off.
+    """
+    own = f"net/ipv4/conf/{device}/rp_filter"
+    values = {key: Path("/proc/sys", key).read_text().strip() for key in (own, "net/ipv4/conf/all/rp_filter")}
+    if max(values.values()) == "1" and not write_settings({own: "2"}):
+        values[own] = "2"
+    return values
+
+
 def write_settings(wanted: Mapping[str, str]) -> dict[str, str]:
     """Write the sysctls that differ. Returns an error message for each failure, for example in a container
     with a read-only /proc/sys. Blocks.

@@ -26,6 +26,11 @@ def path_to(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> Path:
     return Path.TUNNEL if node.traffic_mode is TrafficMode.HYBRID else Path.NETWORK
 
 
+def tunnels_egress_replies(node: NodeConfig) -> bool:
+    """Return whether Egress replies use the tunnel to peers whose other traffic is routed."""
+    return node.egress and node.traffic_mode is TrafficMode.HYBRID
+
+
 def next_hop(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> IPAddress | None:
     """The peer's address of the CIDR's family, if it is in a subnet of this node."""
     for ip in peer.transport_ips:

@@ -16,14 +16,21 @@ from pyroute2 import IPRoute
 
 from agent.core.nodes.objects import NodeFacts, decode_node
 from agent.datapath.pipeline.results import ProgrammerError
-from agent.host.gateway import LinkNotFound, configure_gateway, settings_of, with_prefix, write_settings
+from agent.host.gateway import (
+    LinkNotFound,
+    configure_gateway,
+    loosen_rp_filter,
+    settings_of,
+    with_prefix,
+    write_settings,
+)
 from agent.host.hostrules import HostRules
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.routes import PROTOCOL, reconcile_routes
 from agent.host.transport import transport_devices
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
-from agent.net.traffic import Path, path_to
+from agent.net.traffic import Path, path_to, tunnels_egress_replies
 from client.errors import ApiError, ConnectionFailed
 from client.watch import WatchFrame
 from runtime import log
@@ -284,7 +291,8 @@ class NodeController:
                 [
                     ip
                     async for peer in paced(wanted)
-                    if any(path_to(self.config, peer, cidr) is Path.TUNNEL for cidr in peer.pod_cidrs)
+                    if tunnels_egress_replies(self.config)
+                    or any(path_to(self.config, peer, cidr) is Path.TUNNEL for cidr in peer.pod_cidrs)
                     for ip in peer.transport_ips
                 ]
             )
@@ -304,6 +312,7 @@ class NodeController:
         gateway = configure_gateway(ipr, config.gateway_name, addresses, config.mtu)
         settings = settings_of(config.gateway_name, {ip.version for ip in config.gateway_ips})
         problems = write_settings(settings)
+        settings |= loosen_rp_filter(config.gateway_name)  # OVS has already checked the Pods' addresses
         concern.settings = {key: value for key, value in settings.items() if key not in problems}
         concern.links = frozenset((gateway, *transport_devices(ipr, config.transport_ips, gateway).values()))
         concern.neighbors = frozenset(

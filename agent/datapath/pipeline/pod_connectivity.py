@@ -29,8 +29,8 @@ from agent.datapath.pipeline.sctp import sctp_flows
 from agent.datapath.pipeline.tables import Stage
 from agent.datapath.pipeline.unconfirmed import unconfirmed_flows
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface, RemoteNode
-from agent.net.traffic import Path, ipsec_end, path_to
-from agent.net.wellknown import MASQUERADED_TTL
+from agent.net.traffic import Path, ipsec_end, path_to, tunnels_egress_replies
+from agent.net.wellknown import EGRESS_REPLY_MAC, MASQUERADED_TTL
 
 ND_SOLICITATION, ND_ADVERTISEMENT = 135, 136
 LINK_LOCAL = ipaddress.ip_network("fe80::/10")
@@ -314,6 +314,9 @@ class ConnectivityFlows:
                 yield self._build.flow(
                     t.L3_FORWARDING, priority, m.nw_dst(cidr), do=self._to_gateway(), goto=t.L3_DEC_TTL
                 )
+                if tunnels_egress_replies(self._node) and (end := _transport(self._node, node, cidr)):
+                    reply = (r.PKT_SOURCE.match(r.FROM_GATEWAY), m.dl_dst(EGRESS_REPLY_MAC), m.nw_dst(cidr))
+                    yield self._through_tunnel(end, *reply, priority=NORMAL + 1)
             elif (transport := _transport(self._node, node, cidr)) is not None and self._node.tunnel_ofport:
                 yield self._through_tunnel(transport, m.nw_dst(cidr))
                 if self._node.dsr and isinstance(cidr, ipaddress.IPv4Network):
@@ -321,10 +324,10 @@ class ConnectivityFlows:
                     endpoint = m.reg(r.ENDPOINT_IP[4].field.number, int(cidr[0]), int(cidr.netmask))
                     yield self._through_tunnel(transport, m.ip(4), endpoint, r.DIRECT_RETURN.match(1))
 
-    def _through_tunnel(self, transport: IPAddress, *match: bytes) -> Flow:
+    def _through_tunnel(self, transport: IPAddress, *match: bytes, priority: int = NORMAL) -> Flow:
         tunnel = f.TUN_DST if transport.version == 4 else f.TUN_IPV6_DST
         return self._build.flow(
-            t.L3_FORWARDING, NORMAL, *match,
+            t.L3_FORWARDING, priority, *match,
             do=(
                 a.set_mac(f.ETH_SRC, self._node.gateway_mac),
                 a.set_mac(f.ETH_DST, r.VIRTUAL_MAC),

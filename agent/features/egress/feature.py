@@ -8,7 +8,7 @@ from agent.config import Settings
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import EgressProvider, RoutedEncryption, TunnelEncryption
-from agent.features.egress import cleanup
+from agent.features.egress import cleanup, replies
 from agent.features.egress.externalips import ExternalIPs
 from agent.features.egress.flows import EgressFlows
 from agent.features.egress.hostips import EgressRoutes, HostAddresses
@@ -53,7 +53,7 @@ class Egress(Feature, EgressProvider):
         )
         unique_macs = value.egress.unique_mac_for_sub_interfaces is not False
         host = HostAddresses(netlink, node, unique_macs=unique_macs)
-        concern = HostSubscription(routing_tables=TABLES)
+        concern = HostSubscription(routing_tables=(*TABLES, replies.ROUTING_TABLE))
         datapath, handover = None, None
         if node.egress:
             from agent.features.egress.handover.coordinator import Coordinator

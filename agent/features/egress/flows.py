@@ -6,7 +6,7 @@
     tunnel ─▶ L3Forwarding ─▶ EgressMark ── tunnelled to the address ─┴▶ mark ─▶ host: source NAT ─▶ outside
 
 Because the tunnel ends at the address and not at its node's, nothing changes on the other nodes when the
-address moves. Replies come back over the host and go to the pods as any other packet does.
+address moves. Replies come back over the host and go to the pods through the tunnel (see ``replies``).
 """
 
 from __future__ import annotations

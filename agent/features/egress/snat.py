@@ -10,8 +10,10 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Callable, Collection
 
+from agent.features.egress import replies
 from agent.features.egress.connections import flush_snat_connections
 from agent.features.egress.model import LocalIP
+from agent.host.localsources import local_senders
 from agent.host.mac_mark import MASK, MACMark
 from agent.host.netlink import Netlink
 from agent.host.nft import Table
@@ -87,7 +89,7 @@ class SourceNAT:
             "  chain postrouting {",
             "    type nat hook postrouting priority srcnat - 1; policy accept;",
             f'    oifname "{gateway}" accept',
-            "    fib saddr type local accept",
+            *(f"    {sender} accept" for sender in local_senders(self._node)),
         ]
         for local, _ in families:
             rules = source_nat(self._node.tunnels, local.ip, fully_random=self._fully_random)
@@ -107,4 +109,4 @@ class SourceNAT:
                 network = ipaddress.ip_network((subnet.gateway, subnet.prefix_length), strict=False)
                 match = self._crossing.nft_match(local.mark)
                 lines.append(f"    {match} rt {family} nexthop != {network} drop")
-        return "".join(f"{line}\n" for line in (*lines, "  }"))
+        return "".join(f"{line}\n" for line in (*lines, "  }")) + (replies.chains(self._node) if ips else "")

@@ -19,6 +19,7 @@ import msgspec
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
+from agent.features.egress import replies
 from agent.features.egress.hostips.devices import transport_of
 from agent.features.egress.hostips.egress_vlans import link_of
 from agent.features.egress.model import LocalIP, Subnet
@@ -75,7 +76,18 @@ class EgressRoutes:
         for one in ips:
             if one.subnet is not None:
                 marks.setdefault(one.subnet, []).append(one.mark)
-        problems = await self._netlink.run(lambda ipr: self._reconcile(ipr, marks))
+
+        def reconcile(ipr: IPRoute) -> list[str]:
+            problems = self._reconcile(ipr, marks)
+            try:
+                replies.reconcile_routes(ipr, self._node, bool(ips))
+            except (NetlinkError, OSError) as error:
+                problems.append(
+                    f"Cannot update routing table {replies.ROUTING_TABLE} for Egress replies: {error}"
+                )
+            return problems
+
+        problems = await self._netlink.run(reconcile)
         for problem in problems:
             if problem not in self._problems:
                 logger.error("%s", problem)
