@@ -17,6 +17,7 @@ from agent.features.encryption.ipsec.feature import IPsec
 from agent.features.encryption.wireguard.feature import WireGuard
 from agent.features.externalnode.feature import ExternalNode
 from agent.features.flowexport.feature import FlowExporter
+from agent.features.hostnetwork.feature import HostNetwork
 from agent.features.labelidentity.feature import LabelIdentities
 from agent.features.layer7.feature import Layer7
 from agent.features.localapi.feature import LocalAPI
@@ -46,6 +47,7 @@ FEATURES: tuple[type[Feature], ...] = (
     Layer7,
     TrafficControl,
     Peers,
+    HostNetwork,
     HostNetworkAcceleration,
     WireGuard,
     IPsec,

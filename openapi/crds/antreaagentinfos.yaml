@@ -139,6 +139,7 @@ spec:
                   - CNIPluginReady
                   - TrafficEncrypted
                   - SecondaryBridgeReady
+                  - HostNetworkReady
                 status:
                   description: Status of the condition.
                   type: string

@@ -1,0 +1,95 @@
+"""Reconcile and check the host's firewall whenever its rules or the Nodes change."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from agent.core.context import Agent
+from agent.core.nodes.objects import NodeFacts
+from agent.features.hostnetwork.traffic import allowed_traffic, sample_packets
+from agent.host.firewall.reconciler import Firewall
+from runtime import log
+from runtime.backoff import Backoff
+from runtime.tasks import Supervisor
+from runtime.workqueue import ReconcileLoop, Retry
+
+logger = log.get(__name__)
+
+POLL = 1.0  # seconds
+# A check reads all chains, and kube-proxy can have thousands and change them constantly.
+CHECK_CPU_SHARE = 0.01
+MAX_CHECK_PAUSE = 60.0  # seconds
+
+
+class FirewallController:
+    def __init__(self, agent: Agent, report: Callable[[str, list[str]], None]) -> None:
+        self._agent = agent
+        self._report = report
+        settings, node = agent.settings, agent.node
+        indirect = settings.encryption == "wireguard" or agent.underlay is not None
+        self._firewall = Firewall(
+            Path("/", settings.config.host_proc_path_prefix),
+            asymmetric_ipv6=indirect and node.ipv6 and any(ip.version == 6 for ip in node.transport_ips),
+        )
+        self._rules = ReconcileLoop("firewall", self._reconcile, backoff=Backoff(0.5, 10), cooldown=POLL / 2)
+        self._checks = ReconcileLoop("firewall-check", self._check, at_start=False, resync=MAX_CHECK_PAUSE)
+        self._peers: list[NodeFacts] | None = None
+        self._reported = False
+        self._removal_errors: list[str] = []
+        agent.nodes.on_change(self._rules.trigger)
+
+    def start(self, supervisor: Supervisor) -> None:
+        supervisor.start("firewall", self._rules.run)
+        supervisor.start("firewall-check", self._checks.run)
+        supervisor.start("firewall-poll", self._poll)
+
+    async def _poll(self) -> None:
+        previous: object = ()
+        while True:
+            await asyncio.sleep(POLL)
+            current = None
+            with suppress(OSError):  # reconciling reports it
+                current = await asyncio.to_thread(self._firewall.fingerprint)
+            if current != previous:
+                previous = current
+                self._rules.trigger_now()
+
+    async def _reconcile(self) -> None:
+        settings, node, known = self._agent.settings, self._agent.node, self._agent.nodes.known
+        self._peers = None if known is None else [peer for peer in known.values() if peer.name != node.name]
+        allowed = None
+        if settings.config.accept_pod_traffic:
+            allowed = await asyncio.to_thread(allowed_traffic, settings, node, self._peers)
+        errors = await asyncio.to_thread(self._firewall.reconcile, allowed)
+        self._checks.trigger()
+        if allowed and self._firewall.detected:  # otherwise the administrator manages the rules
+            self._report("rules", errors)
+        elif errors != self._removal_errors:
+            self._removal_errors = errors
+            for error in errors:
+                logger.warning("%s", error)
+        if errors:
+            raise Retry
+
+    async def _check(self) -> None:
+        peer = self._peers[0] if self._peers else None
+        packets = list(sample_packets(self._agent.node, peer, self._agent.interfaces.addresses()))
+
+        def timed_check() -> tuple[list[str], float]:
+            start = time.thread_time()
+            return self._firewall.check(packets), time.thread_time() - start
+
+        try:
+            problems, seconds = await asyncio.to_thread(timed_check)
+        except OSError as error:
+            self._reported = True
+            self._report("check", [f"Cannot check the host firewall: {error}."])
+            raise Retry from error
+        if problems or self._reported or self._firewall.detected:
+            self._reported = True
+            self._report("check", problems)
+        await asyncio.sleep(min(seconds / CHECK_CPU_SHARE, MAX_CHECK_PAUSE))

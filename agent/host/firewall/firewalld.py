@@ -1,0 +1,162 @@
+"""Accept Antrea's traffic in firewalld, over D-Bus.
+
+firewalld creates zones and policies only from its permanent configuration, so the first call reloads it once.
+They are empty there: devices and ports are runtime settings, which each reload removes.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from jeepney import DBusAddress, DBusErrorResponse, MessageFlag, new_method_call
+from jeepney.auth import AuthenticationError
+from jeepney.io.blocking import DBusConnection, open_dbus_connection
+from jeepney.wrappers import unwrap_msg
+
+from agent.host.firewall.allowed import Allowed
+
+ZONE, HOST_POLICY = "antrea", "antrea-to-host"
+TIMEOUT = 60.0  # seconds; a call waits for a reload in progress
+
+_NAME, _PATH = "org.fedoraproject.FirewallD1", "/org/fedoraproject/FirewallD1"
+_CONFIG = f"{_PATH}/config"
+_POLICIES = {  # ingress zone, egress zone, target
+    "antrea-from-pods": (ZONE, "ANY", "ACCEPT"),
+    "antrea-to-pods": ("ANY", ZONE, "ACCEPT"),
+    HOST_POLICY: ("ANY", "HOST", "CONTINUE"),
+}
+_PRIORITY = 30000  # after the administrator's zone rules and policies
+_METHODS = {"zone": "ZoneSettings2", "policy": "PolicySettings"}
+# The D-Bus types of the settings that control access to the host, and of all runtime lists.
+_ACCESS = {"services": "as", "ports": "a(ss)", "protocols": "as", "source_ports": "a(ss)", "rules_str": "as"}
+_LISTS = _ACCESS | {
+    "forward_ports": "a(ssss)",
+    **dict.fromkeys(("interfaces", "sources", "icmp_blocks", "rich_rules"), "as"),
+    **dict.fromkeys(("ingress_zones", "egress_zones"), "as"),
+}
+_FLAGS = ("masquerade", "forward", "icmp_block_inversion")
+_ACCEPT_ALL = [
+    f'rule priority="32767" family="{family}" source address="{cidr}" accept'
+    for family, cidr in (("ipv4", "0.0.0.0/0"), ("ipv6", "::/0"))
+]
+
+
+@contextmanager
+def connect(host: Path) -> Iterator[Firewalld]:
+    """Connect to the system bus of the host whose /proc is below ``host``. All failures raise OSError."""
+    init = host / "proc/1"
+    if not os.path.samefile(init / "ns/net", "/proc/thread-self/ns/net"):
+        raise OSError(f"{init} is in another network namespace, so its D-Bus is not this Node's")
+    address = "unix:path=" + quote(f"{init}/root/run/dbus/system_bus_socket")
+    try:
+        with open_dbus_connection(address, auth_timeout=10) as connection:
+            yield Firewalld(connection)
+    except (AuthenticationError, DBusErrorResponse, OSError) as error:
+        raise OSError(f"D-Bus request failed: {str(error)[:300] or 'timed out'}") from error
+
+
+class Firewalld:
+    def __init__(self, connection: DBusConnection) -> None:
+        self._connection = connection
+
+    def accept(self, allowed: Allowed) -> bool:
+        """Update the zone and the policies, and return whether they changed."""
+        self._create()
+        # Pods keep the access to the host that they would have without a zone of their own.
+        default = self._get("zone", self._call("getDefaultZone"))
+        zone = {key: default.get(key, []) for key in _ACCESS}
+        if default.get("target") == "ACCEPT":
+            zone["rules_str"] += _ACCEPT_ALL
+        zone["interfaces"] = [  # except those that the administrator has assigned to a zone
+            name for name in allowed.devices if self._call("zone.getZoneOfInterface", name) in ("", ZONE)
+        ]
+        public = [port for port in allowed.ports if not port.nodes_only]
+        policy: dict[str, Any] = {
+            "ports": [(str(port.number), port.protocol) for port in public if port.number],
+            "protocols": [port.protocol for port in public if not port.number],
+        }
+        if allowed.nodes is not None:
+            policy["rich_rules"] = [
+                f'rule family="ipv{cidr.version}" source address="{cidr}" '
+                + (f'port port="{number}" protocol="{name}"' if number else f'protocol value="{name}"')
+                + " accept"
+                for name, number, nodes_only in allowed.ports
+                if nodes_only
+                for cidr in allowed.nodes
+            ]
+        return self._set("zone", ZONE, zone) | self._set("policy", HOST_POLICY, policy)
+
+    def remove(self) -> bool:
+        """Empty the zone and the policies, which disappear at the next reload. Return if any was in use."""
+        changed = False
+        if ZONE in self._call("zone.getZones"):
+            changed |= self._set("zone", ZONE, {key: [] for key in ("interfaces", *_ACCESS)})
+        if HOST_POLICY in self._call("policy.getPolicies"):
+            changed |= self._set("policy", HOST_POLICY, {"ports": [], "protocols": [], "rich_rules": []})
+        for kind, names in (("Policy", set(_POLICIES)), ("Zone", {ZONE})):
+            for name in names.intersection(self._call(f"config.get{kind}Names")):
+                self._call(f"config.{kind.lower()}.remove", path=self._call(f"config.get{kind}ByName", name))
+        return changed
+
+    def has_strict_ipv6_rpfilter(self) -> bool:
+        address = DBusAddress(_CONFIG, _NAME, "org.freedesktop.DBus.Properties")
+        values = self._send(address, "GetAll", f"{_NAME}.config")
+        return values.get("IPv6_rpfilter2", values["IPv6_rpfilter"])[1] in ("yes", "strict")
+
+    def _create(self) -> None:
+        if ZONE not in self._call("config.getZoneNames"):
+            self._call("config.addZone2", ZONE, {"description": ("s", "Managed by antrea-agent.")})
+        for name in _POLICIES.keys() - self._call("config.getPolicyNames"):
+            ingress, egress, target = _POLICIES[name]
+            zones = {"ingress_zones": ("as", [ingress]), "egress_zones": ("as", [egress])}
+            self._call(
+                "config.addPolicy", name, {**zones, "target": ("s", target), "priority": ("i", _PRIORITY)}
+            )
+        if _POLICIES.keys() - self._call("policy.getPolicies"):
+            self._reload()
+
+    def _reload(self) -> None:
+        """Reload, and restore the runtime settings of zones and policies: one may keep SSH open."""
+        before = {key: self._get(*key) for key in self._objects()}
+        self._call("reload")
+        for key in before.keys() & self._objects():
+            lists = {name: before[key].get(name, []) for name in _LISTS}
+            self._set(*key, lists | {name: before[key].get(name, False) for name in _FLAGS})
+
+    def _objects(self) -> list[tuple[str, str]]:
+        methods = {"zone": "zone.getZones", "policy": "policy.getPolicies"}
+        return [(kind, name) for kind, method in methods.items() for name in self._call(method)]
+
+    def _get(self, kind: str, name: str) -> dict[str, Any]:
+        return {key: value for key, (_, value) in self._call(f"{kind}.get{_METHODS[kind]}", name).items()}
+
+    def _set(self, kind: str, name: str, settings: Mapping[str, Any]) -> bool:
+        """Change the runtime settings that differ, and return whether there were any."""
+        present = self._get(kind, name)
+        changes = {
+            key: (_LISTS.get(key, "b"), value)
+            for key, value in settings.items()
+            if (
+                set(value) != set(present.get(key, ())) if key in _LISTS else value != present.get(key, False)
+            )
+        }
+        if changes:
+            self._call(f"{kind}.set{_METHODS[kind]}", name, changes)
+        return bool(changes)
+
+    def _call(self, method: str, *arguments: object, path: str = "") -> Any:
+        interface, _, member = f"{_NAME}.{method}".rpartition(".")
+        path = path or (_CONFIG if method.startswith("config.") else _PATH)
+        return self._send(DBusAddress(path, _NAME, interface), member, *arguments)
+
+    def _send(self, address: DBusAddress, member: str, *arguments: object) -> Any:
+        signature = "".join("s" if isinstance(each, str) else "a{sv}" for each in arguments)
+        message = new_method_call(address, member, signature or None, arguments)
+        message.header.flags |= MessageFlag.no_auto_start  # a stopped firewalld must stay stopped
+        reply = unwrap_msg(self._connection.send_and_get_reply(message, timeout=TIMEOUT))
+        return reply[0] if reply else None

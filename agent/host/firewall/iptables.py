@@ -1,0 +1,202 @@
+"""Accept Antrea's traffic in the filter table of iptables, with upstream's chain names.
+
+The jumps come last in the built-in chains, or just before a rule that drops everything else. They replace
+only the default, so the rules of kube-proxy, Docker and the administrator still apply.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from ipaddress import ip_network
+from pathlib import Path
+from typing import NamedTuple
+
+from agent.host.firewall import nftables, verdicts
+from agent.host.firewall.allowed import Allowed
+from agent.host.firewall.verdicts import Jump, Match, Packet, Rule, Verdict, both, is_uplink, negate
+
+TIMEOUT = 20.0  # seconds
+
+_NODES = "ANTREA-FROM-NODES"
+_JUMPS = {
+    chain: f'-m comment --comment "Antrea: jump to Antrea {word} rules" -j ANTREA-{chain}'
+    for chain, word in (("FORWARD", "forwarding"), ("INPUT", "input"), ("OUTPUT", "output"))
+}
+_COMMENT = re.compile(r'-m comment --comment ("(\\.|[^"\\])*"|\S+) ?')
+# ufw logs a packet as blocked in this chain, and then applies its default.
+_CATCH_ALL = re.compile(r"-j (DROP|REJECT|ufw6?-after-logging-\w+)( |$)")
+_OPTION = re.compile(r"(! )?(-\S+)(?: ([^-!\s]\S*))?")
+_VERDICTS = {
+    "ACCEPT": Verdict.ACCEPT,
+    "NFQUEUE": Verdict.ACCEPT,
+    "DROP": Verdict.DROP,
+    "REJECT": Verdict.DROP,
+    "RETURN": Verdict.RETURN,
+}
+_PROTOCOLS = {"47": "gre", "50": "esp", "58": "ipv6-icmp"}  # listings have either form
+
+
+@dataclass(slots=True)
+class FilterTable:
+    policies: dict[str, str] = field(default_factory=dict)  # by chain
+    rules: dict[str, list[str]] = field(default_factory=dict)
+
+    def drops(self, packet: Packet) -> bool:
+        """Return whether this table is certain to drop the packet."""
+
+        def match(chain: str) -> Iterator[Rule]:
+            for rule in self.rules.get(chain, ()):
+                matches: Match = True
+                for negated, option, value in options(rule):
+                    if option not in ("-j", "-g"):
+                        result = _matches(option, value, packet)
+                        matches = both(matches, negate(result) if negated else result)
+                    elif value in _VERDICTS or value in self.rules:
+                        yield matches, _VERDICTS.get(value) or Jump(value, returns=option == "-j")
+
+        chain = packet.hook.upper()
+        return verdicts.drops(chain, self.policies.get(chain) == "DROP", match)
+
+
+class Backend(NamedTuple):
+    """One of the four iptables programs. The methods raise OSError."""
+
+    version: int  # of IP
+    legacy: bool
+
+    @property
+    def program(self) -> str:
+        return f"{nftables.family_of(self.version)}tables-{'legacy' if self.legacy else 'nft'}"
+
+    def has_table(self, table: str) -> bool:
+        """Return whether a table exists. Running a legacy program would create it."""
+        family = nftables.family_of(self.version)
+        if not self.legacy:
+            return nftables.has_table(family, table)
+        try:
+            return table in Path(f"/proc/thread-self/net/{family}_tables_names").read_text().split()
+        except FileNotFoundError:
+            return False
+
+    def read(self) -> FilterTable:
+        """Return the filter table. It has no chains if it holds rules that only nft can show."""
+        table = FilterTable()
+        for line in self.run("-save", "-t", "filter").splitlines():
+            if line.startswith(":"):
+                chain, policy = line[1:].split()[:2]
+                table.policies[chain], table.rules[chain] = policy, []
+            elif line.startswith("-A "):
+                chain, _, rule = line[3:].partition(" ")
+                table.rules.setdefault(chain, []).append(rule)
+        return table
+
+    def reconcile(self, table: FilterTable, allowed: Allowed | None) -> bool:
+        """Update the agent's chains, or remove them if ``allowed`` is None. Return whether they changed."""
+        commands = list(_removal(table) if allowed is None else _update(table, allowed, self.version))
+        if commands:
+            self.run("-restore", "--noflush", "--wait=5", lines=("*filter", *commands, "COMMIT", ""))
+        return bool(commands)
+
+    def run(self, suffix: str, *arguments: str, lines: Sequence[str] = ()) -> str:
+        name = self.program + suffix
+        program = shutil.which(name) or shutil.which(name, path="/usr/sbin:/sbin")
+        if program is None:
+            raise FileNotFoundError(f"{name} is missing; install the package iptables")
+        try:
+            process = subprocess.run(
+                [program, *arguments], input="\n".join(lines).encode(), capture_output=True, timeout=TIMEOUT
+            )
+        except subprocess.TimeoutExpired:
+            raise TimeoutError(f"{name} has not finished within {TIMEOUT:g} s") from None
+        if process.returncode:
+            reason = " ".join(process.stderr.decode(errors="replace").split())[:300]
+            raise OSError(f"{name} exited with status {process.returncode}: {reason}")
+        return process.stdout.decode(errors="replace")
+
+
+BACKENDS = tuple(Backend(version, legacy) for version in (4, 6) for legacy in (False, True))
+
+
+def options(rule: str) -> list[tuple[bool, str, str]]:
+    """Return whether each option of a rule is negated, its name and its value. Comments are omitted."""
+    return [
+        (bool(negated), option, _PROTOCOLS.get(value, value) if option == "-p" else value)
+        for negated, option, value in _OPTION.findall(_COMMENT.sub("", rule))
+        if option != "-m"
+    ]
+
+
+def _matches(option: str, value: str, packet: Packet) -> Match:
+    if option == "-i" and packet.device:
+        return packet.device.startswith(value[:-1]) if value.endswith("+") else packet.device == value
+    if option in ("-i", "-o"):
+        return is_uplink(value)
+    if option == "-p":
+        return None if value.isdecimal() else value == packet.protocol
+    if option in ("--ctstate", "--state"):
+        return "NEW" in value.split(",")
+    if (option, value) == ("--mark", "0x4000/0x4000"):  # kube-proxy's, for Services
+        return False
+    with suppress(ValueError):
+        if option == "-s":
+            return packet.source in ip_network(value)
+        if option == "-d" and ip_network(value).is_multicast:
+            return False
+        if option in ("--dport", "--dports") and packet.port:
+            ranges = (part.split(":") for part in value.split(","))
+            return any(int(ends[0]) <= packet.port <= int(ends[-1]) for ends in ranges)
+    return None
+
+
+def _update(table: FilterTable, allowed: Allowed, version: int) -> Iterator[str]:
+    for chain, jump in _JUMPS.items():
+        present = table.rules.get(chain, [])
+        others = [rule for rule in present if rule != jump]
+        catch_alls = [at for at, rule in enumerate(others) if _CATCH_ALL.match(_COMMENT.sub("", rule))]
+        if not (table.policies.get(chain) == "DROP" or catch_alls or jump in present):
+            continue
+        if chain == "INPUT" and (allowed.nodes is not None or _NODES not in table.rules):
+            cidrs = [cidr for cidr in allowed.nodes or () if cidr.version == version]
+            yield from _fill(table, _NODES, [f"-s {cidr} -j ACCEPT" for cidr in cidrs])
+        yield from _fill(table, f"ANTREA-{chain}", list(_rules(chain, allowed, version)))
+        at = min(catch_alls, default=len(others))
+        if present != [*others[:at], jump, *others[at:]]:
+            yield from [f"-D {chain} {jump}"] * present.count(jump)
+            yield f"-I {chain} {at + 1} {jump}" if catch_alls else f"-A {chain} {jump}"
+
+
+def _fill(table: FilterTable, chain: str, rules: list[str]) -> Iterator[str]:
+    if chain not in table.rules or list(map(options, table.rules[chain])) != list(map(options, rules)):
+        yield f":{chain} - [0:0]"
+        yield from (f"-A {chain} {rule}" for rule in rules)
+
+
+def _rules(chain: str, allowed: Allowed, version: int) -> Iterator[str]:
+    """Yield the rules for a built-in chain, with their options in the order of iptables-save."""
+    if chain == "FORWARD":
+        yield from (f"{side} {device} -j ACCEPT" for device in allowed.devices for side in ("-i", "-o"))
+        return
+    numbers = {name: number for number, name in _PROTOCOLS.items()}  # names need /etc/protocols
+    # Recent iptables-nft stores --dport in a form that older versions on the host cannot read.
+    for protocol, port, nodes_only in allowed.ports:
+        match = f"-p {protocol} -m multiport --dports {port}" if port else f"-p {numbers[protocol]}"
+        yield f"{match} -j {_NODES if nodes_only and chain == 'INPUT' else 'ACCEPT'}"
+        if protocol == "tcp":
+            yield f"-p tcp -m multiport --sports {port} -m conntrack --ctstate ESTABLISHED -j ACCEPT"
+    if allowed.pings:
+        device = f"{'-i' if chain == 'INPUT' else '-o'} {allowed.devices[0]}"
+        match = "-p icmp --icmp-type" if version == 4 else "-p 58 -m icmp6 --icmpv6-type"
+        yield from (f"{device} {match} {kind} -j ACCEPT" for kind in ((8, 0) if version == 4 else (128, 129)))
+
+
+def _removal(table: FilterTable) -> Iterator[str]:
+    for chain, jump in _JUMPS.items():
+        yield from [f"-D {chain} {jump}"] * table.rules.get(chain, []).count(jump)
+    for chain in (*(f"ANTREA-{chain}" for chain in _JUMPS), _NODES):
+        if chain in table.rules:
+            yield from (f"-F {chain}", f"-X {chain}")

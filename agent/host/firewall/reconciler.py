@@ -1,0 +1,127 @@
+"""Keep the agent's rules in the firewalls that the host uses, and describe what still drops its traffic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from agent.host.firewall import nftables
+from agent.host.firewall.allowed import Allowed
+from agent.host.firewall.iptables import BACKENDS, Backend, FilterTable
+from agent.host.firewall.verdicts import Packet
+from runtime import log
+
+logger = log.get(__name__)
+
+_FIREWALLD = ("inet", "firewalld")
+
+
+class Firewall:
+    def __init__(self, host: Path, *, asymmetric_ipv6: bool = False) -> None:
+        """``host`` contains the host's /proc. ``asymmetric_ipv6``: IPv6 tunnel packets arrive on a device
+        that the route to their source does not use.
+        """
+        self._host = host
+        self._asymmetric_ipv6 = asymmetric_ipv6
+        self._strict_ipv6 = False
+        self._accepting = False
+        self._tables: dict[Backend, FilterTable] = {}
+        self._firewalld_state: object = None  # for which firewalld was last reconciled
+        self.detected = False  # whether the host has had an iptables filter table or firewalld
+
+    @staticmethod
+    def fingerprint() -> object:
+        """Return a value that changes with the host's rules. Raises OSError.
+
+        Legacy tables have neither events nor a generation, so only they cost a process.
+        """
+        legacy = [each.read() for each in BACKENDS if each.legacy and each.has_table("filter")]
+        return nftables.generation(), legacy
+
+    def reconcile(self, allowed: Allowed | None) -> list[str]:
+        """Update the rules, or remove them if ``allowed`` is None. Return a message for each failure."""
+        self._accepting = allowed is not None
+        tables: dict[Backend, FilterTable] = {}
+        errors = []
+        for backend in BACKENDS:
+            try:
+                if table := self._reconcile_iptables(backend, allowed):
+                    tables[backend] = table
+            except OSError as error:
+                errors.append(f"Cannot update the host's iptables rules: {error}.")
+        self._tables = tables
+        try:
+            self._reconcile_firewalld(allowed)
+        except OSError as error:
+            errors.append(
+                f"Cannot configure firewalld: {error}. Check `journalctl -u firewalld` on the Node."
+            )
+        return errors
+
+    def _reconcile_iptables(self, backend: Backend, allowed: Allowed | None) -> FilterTable | None:
+        if not backend.has_table("filter"):
+            return None
+        self.detected = True
+        try:
+            table = backend.read()
+        except OSError as error:
+            if backend.legacy:
+                raise
+            logger.debug("Treating the filter table as a native nftables table: %s", error)
+            return None
+        if backend.reconcile(table, allowed if allowed and backend.version in allowed.versions else None):
+            logger.info("Updated Antrea's chains in the host firewall (%s)", backend.program)
+            table = backend.read()
+        return table
+
+    def _reconcile_firewalld(self, allowed: Allowed | None) -> None:
+        if not nftables.has_table(*_FIREWALLD):
+            self._strict_ipv6, self._firewalld_state = False, None
+            return
+        from agent.host.firewall import firewalld  # most hosts do not need the D-Bus library
+
+        self.detected = True
+        state = allowed, nftables.fingerprint(*_FIREWALLD)
+        if state == self._firewalld_state:
+            return
+        self._firewalld_state = None
+        with firewalld.connect(self._host) as daemon:
+            self._strict_ipv6 = self._asymmetric_ipv6 and daemon.has_strict_ipv6_rpfilter()
+            if daemon.remove() if allowed is None else daemon.accept(allowed):
+                logger.info("Updated Antrea's zone and policies in firewalld")
+            else:
+                self._firewalld_state = state
+
+    def check(self, packets: Sequence[Packet]) -> list[str]:
+        """Return a message for each chain that drops one of the packets. Raises OSError."""
+        return sorted(set(self._problems(packets)))
+
+    def _problems(self, packets: Sequence[Packet]) -> Iterator[str]:
+        tables, setting = self._tables, "" if self._accepting else ", or set acceptPodTraffic: true"
+        checked = set()
+        for backend, table in tables.items():
+            if not backend.legacy:
+                checked |= {(nftables.family_of(backend.version), "filter", name) for name in table.policies}
+            for packet in packets:
+                if packet.source.version == backend.version and table.drops(packet):
+                    yield _describe(f"The {backend.program} chain {packet.hook.upper()}", packet, setting)
+        for chain in nftables.base_chains():
+            for packet in filter(chain.drops, () if chain[:3] in checked else packets):
+                if chain[:2] == _FIREWALLD:
+                    yield _describe("firewalld", packet, setting)
+                else:
+                    yield _describe(f"The nftables chain {' '.join(chain[:3])}", packet, "")
+        if self._strict_ipv6:
+            yield (
+                "firewalld's reverse path filter drops IPv6 tunnel packets. "
+                "Set IPv6_rpfilter=no in /etc/firewalld/firewalld.conf, and reload firewalld."
+            )
+
+
+def _describe(subject: str, packet: Packet, alternative: str) -> str:
+    if packet.hook == "forward":
+        traffic, remedy = "Pod traffic", f"forwarded packets from and to {packet.device}"
+    else:
+        port = f" port {packet.port}" if packet.port else ""
+        traffic, remedy = "tunnel packets", f"{packet.protocol.upper()}{port} from the other Nodes"
+    return f"{subject} drops {traffic}. Make it accept {remedy}{alternative}."

@@ -1,0 +1,162 @@
+"""The real ufw and firewalld, in their own network and mount namespaces.
+
+Their packages are only unpacked, so that they never manage this machine. To test other versions, set
+ANTREA_FIREWALL_PACKAGES to a directory with their .deb files.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from agent.host.firewall.reconciler import Firewall
+from tests.agent.hostnetwork.network import NODE, PEER, Network, connects
+from tests.support.ovs import run
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.lab, pytest.mark.soak, pytest.mark.timeout(600)]
+
+START_BUS = """
+for directory in /run /var/log; do mount -n -t tmpfs none $directory; done
+for directory in etc usr; do
+    mkdir /run/$directory /run/$directory.work
+    mount -n -t overlay none /$directory \
+        -o lowerdir=$1/$directory:/$directory,upperdir=/run/$directory,workdir=/run/$directory.work
+done
+[ ! -d $1/lib/ufw ] || cp -r $1/lib/ufw /lib/
+cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf /etc/ufw/
+rm -rf /usr/share/dbus-1/system-services
+mkdir /run/dbus
+exec dbus-daemon --system --nofork --nopidfile --nosyslog --print-address
+"""
+
+
+class Machine:
+    def __init__(self, pid: int) -> None:
+        self._enter = [
+            "nsenter",
+            f"--target={pid}",
+            "--mount",
+            "--net",
+            "env",
+            "-i",
+            "PATH=/usr/sbin:/usr/bin",
+        ]
+
+    def run(self, command: str, check: bool = True) -> str:
+        return run(*self._enter, *shlex.split(command), check=check, timeout=120).strip()
+
+    @contextmanager
+    def firewalld(self) -> Iterator[None]:
+        with subprocess.Popen(
+            [*self._enter, "firewalld", "--nofork", "--nopid", "--log-target=console"]
+        ) as daemon:
+            try:
+                wait_until(
+                    lambda: self.run("firewall-cmd --state", check=False), equals="running", timeout=30
+                )
+                yield
+            finally:
+                daemon.terminate()
+
+
+@pytest.fixture(scope="module")
+def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    if not shutil.which("dbus-daemon") or not Path("/usr/lib/python3/dist-packages/firewall").exists():
+        pytest.skip(
+            "needs the packages dbus, python3-firewall and python3-nftables: run tools/setup --kernel"
+        )
+    root = tmp_path_factory.mktemp("firewalls")
+    if not (packages := os.environ.get("ANTREA_FIREWALL_PACKAGES")):
+        subprocess.run(["apt-get", "download", "firewalld", "python3-firewall", "ufw"], cwd=root, check=True)
+    for package in Path(packages or root).glob("*.deb"):
+        run("dpkg", "--extract", str(package), str(root))
+    return root
+
+
+@pytest.fixture
+def machine(net: Network, unpacked: Path, tmp_path: Path) -> Iterator[Machine]:
+    command = net.node.command("unshare", "--mount", "sh", "-ec", START_BUS, "sh", str(unpacked))
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as bus:
+        try:
+            assert bus.stdout
+            assert bus.stdout.readline()
+            (tmp_path / "proc").mkdir()
+            (tmp_path / "proc/1").symlink_to(f"/proc/{bus.pid}")
+            net.firewall = Firewall(tmp_path)
+            yield Machine(bus.pid)
+        finally:
+            bus.terminate()
+
+
+def assert_repaired(net: Network) -> None:
+    assert net.reconcile() == []
+    net.assert_forwards(True)
+    net.assert_only_own_ports_are_open()
+    before = net.fingerprint()
+    assert net.reconcile() == []
+    assert net.fingerprint() == before
+
+
+@pytest.mark.parametrize("backend", ["nft", "legacy"])
+def test_ufw(net: Network, machine: Machine, backend: str) -> None:
+    for name in (
+        f"{family}tables{suffix}" for family in ("ip", "ip6") for suffix in ("", "-restore", "-save")
+    ):
+        machine.run(f"ln -sf xtables-{backend}-multi /usr/sbin/{name}")
+    machine.run("ufw --force enable")
+    net.assert_forwards(False)
+    assert f"The iptables-{backend} chain FORWARD drops Pod traffic" in " ".join(net.reconcile(None))
+    for command in ("route deny 25/tcp", "reload", "default reject routed"):
+        machine.run(f"ufw {command}")
+        assert_repaired(net)
+        assert not connects(net.pod.path, net.outside.path, PEER[0], 25, expected=False)
+    for command in ("route allow in on antrea-gw0", "route allow out on antrea-gw0", "allow 6081/udp"):
+        machine.run(f"ufw {command}")
+    assert net.reconcile(None) == []
+    net.assert_forwards(True)
+
+
+def test_firewalld(net: Network, machine: Machine, tmp_path: Path) -> None:
+    assert net.reconcile() == []
+    with machine.firewalld():
+        net.assert_forwards(False)
+        assert net.reconcile(None)[0].startswith("firewalld drops Pod traffic")
+        machine.run("firewall-cmd --add-port=6443/tcp")
+        machine.run("firewall-cmd --add-interface=eth0")
+        assert_repaired(net)
+        for client in (net.outside, net.pod):
+            assert connects(client.path, net.node.path, NODE[0], 6443)
+        machine.run("firewall-cmd --add-rich-rule='rule port port=10350 protocol=tcp drop'")
+        assert not connects(net.outside.path, net.node.path, NODE[0], 10350, expected=False)
+        machine.run("firewall-cmd --reload")
+        assert_repaired(net)
+    with machine.firewalld():
+        assert_repaired(net)
+        machine.run("firewall-cmd --set-default-zone=trusted")
+        assert net.reconcile() == []
+        before = net.fingerprint()
+        assert net.reconcile() == []
+        assert net.fingerprint() == before
+        assert all(connects(net.pod.path, net.node.path, ip, 2379) for ip in NODE)
+        machine.run("firewall-cmd --set-default-zone=public")
+
+        assert net.reconcile(None)[0].startswith("firewalld drops Pod traffic")
+        net.assert_forwards(False)
+        assert machine.run("find /etc/firewalld -name antrea*.xml") == ""
+        machine.run("firewall-cmd --zone=trusted --add-interface=antrea-gw0")
+        machine.run("firewall-cmd --add-port=6081/udp")
+        assert net.reconcile(None) == net.reconcile() == []
+        assert machine.run("firewall-cmd --get-zone-of-interface=antrea-gw0") == "trusted"
+
+        net.firewall = Firewall(tmp_path, asymmetric_ipv6=True)
+        assert "IPv6_rpfilter=no" in net.reconcile()[0]
+        machine.run("rm /run/dbus/system_bus_socket")
+        assert net.reconcile(None)[0].startswith("Cannot configure firewalld")
