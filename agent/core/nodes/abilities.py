@@ -42,7 +42,7 @@ _CONNTRACK = _rule("ct", "CONFIG_NFT_CT", "ct state new,invalid drop")
 _MASQUERADE = _rule("masquerade", "CONFIG_NFT_MASQ", "masquerade fully-random", "postrouting")
 _NAT = _rule("NAT", "CONFIG_NFT_NAT", "snat ip to 192.0.2.1 fully-random", "postrouting")
 _REJECT = _rule("reject", "CONFIG_NFT_REJECT", "reject")
-_LOG = _rule("log", "CONFIG_NFT_LOG, CONFIG_NFT_LIMIT", "limit rate 1/second log")
+_LOG = _rule("log", "CONFIG_NFT_LOG, CONFIG_NF_LOG_SYSLOG, CONFIG_NFT_LIMIT", "limit rate 1/second log")
 _IPSEC = _rule("IPsec matches", "CONFIG_XFRM", "meta ipsec missing drop")
 _DUP = _rule("dup", "CONFIG_NFT_DUP_IPV4", 'dup to ip daddr device "lo"', family="ip")
 _INGRESS = _rule(
