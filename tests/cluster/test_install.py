@@ -31,3 +31,36 @@ def test_check_installation_passes(cluster: Cluster) -> None:
     done = cluster.antctl("check", "installation", "--network-policy-delay=5s", check=False)
     assert done.returncode == 0, done
     assert done.stdout.count("-connectivity passed") == 7, done
+
+
+DEFAULT_DENY = """
+apiVersion: crd.antrea.io/v1beta1
+kind: ClusterNetworkPolicy
+metadata: {name: default-deny}
+spec: {priority: 1, tier: baseline, appliedTo: [{podSelector: {}}], ingress: [{action: Drop}]}
+"""
+BLOCK_TUNNEL = """
+table inet blocked { chain out { type filter hook postrouting priority 0; udp dport 6081 drop; }; }
+"""
+
+
+@pytest.mark.soak
+def test_upgrade_under_default_deny_succeeds_and_says_what_it_did_not_check(cluster: Cluster) -> None:
+    cluster.kubectl("apply", "-f", "-", input=DEFAULT_DENY)
+    try:
+        output = cluster.antctl("install").stdout
+    finally:
+        cluster.kubectl("delete", "-f", "-", input=DEFAULT_DENY)
+    assert "Not checked: connections, because your policies restrict the test Pods (default-deny)" in output
+
+
+@pytest.mark.soak
+def test_blocked_tunnel_port_fails_the_installation(cluster: Cluster) -> None:
+    machine = cluster.nodes[0].machine
+    machine.run("nft", "-f", "-", input=BLOCK_TUNNEL)
+    try:
+        done = cluster.antctl("install", check=False)
+    finally:
+        machine.run("nft", "delete table inet blocked")
+    assert done.returncode == 1
+    assert "a Pod on node-1 cannot reach a Pod on node-2" in done.stderr

@@ -59,7 +59,7 @@ for line in sys.stdin:
     print(get(lasting, line.strip()), get(connect(), line.strip()), flush=True)
 """
 NODE_STATE = """
-ls -A /etc/cni/net.d /opt/cni/bin | grep antrea || true; ls -A /var/run/antrea
+ls -A /etc/cni/net.d /opt/cni/* | grep antrea || true; ls -A /var/run/antrea
 nft list tables | grep antrea || true
 ip -brief link | grep -E 'antrea|ovs|br-int|br-secondary|PROMISC' || true
 ip route show table all | grep -E 'proto 9[78]|^10\\.' || true
@@ -68,6 +68,28 @@ ip route show table all | grep -E 'proto 9[78]|^10\\.' || true
 
 def wait_for_output(pattern: str, read: Callable[[], str]) -> str:
     return wait_until(lambda: re.search(pattern, read()), read, timeout=300, interval=2).string
+
+
+def test_status_names_a_runtime_that_does_not_use_antrea(cluster: Cluster) -> None:
+    """The upgrade below must detect the second node's directory, and uninstall must clean it."""
+    first, second = (node.machine for node in cluster.nodes)
+    main, imported = second.directory / "containerd.toml", second.directory / "imported.toml"
+    cni = '[plugins."io.containerd.grpc.v1.cri".cni]\nbin_dir = "/opt/cni/other"\n'
+    imported.write_text(main.read_text() + cni)
+    main.write_text(f'version = 2\nimports = ["{imported}"]\n')
+    pid = second.shell("pidof containerd").strip()  # the machine has its own PID namespace
+    second.run("kill", pid)
+    wait_until(lambda: second.run("kill", "-0", pid, check=False).returncode)
+    second.spawn("containerd", "containerd", "--config", main)
+    other = "/etc/cni/net.d/01-other.conf"
+    first.run("tee", other, input='{"cniVersion": "0.3.1", "name": "other", "type": "ptp"}')
+    try:
+        wait_for_output(
+            rf"(?=.*node-1: containerd uses {other})(?=.*node-2: [^:]*in /opt/cni/other.*--cni-bin-dir)",
+            lambda: " ".join(cluster.antctl("status", check=False).stdout.split()),
+        )
+    finally:
+        first.run("rm", other)
 
 
 def test_make_kind_upgrades_to_a_new_image_with_flows(cluster: Cluster) -> None:
@@ -84,6 +106,8 @@ def test_make_kind_upgrades_to_a_new_image_with_flows(cluster: Cluster) -> None:
     )
     print(done.stderr, done.stdout)
     assert done.returncode == 0
+    assert "CNI directories /opt/cni/bin, /opt/cni/other and" in done.stderr
+    assert "They reached each other and the Kubernetes API" in done.stdout
 
     report = cluster.antctl("status", "--wait=5m").stdout
     for component in (
@@ -255,7 +279,8 @@ def test_another_cni_plugin_works_without_a_reboot(cluster: Cluster) -> None:
     """The standard ptp plugin gets the same Pod CIDRs, under a file name that Antrea's would precede."""
     for node in cluster.nodes:
         for plugin in ("ptp", "host-local"):
-            shutil.copy(f"/usr/lib/cni/{plugin}", node.machine.directory / "disk/opt/cni/bin")
+            for directory in node.machine.directory.glob("disk/opt/cni/*"):
+                shutil.copy(f"/usr/lib/cni/{plugin}", directory)
         cidr = cluster.kubectl("get", "node", node.name, "-o", "jsonpath={.spec.podCIDR}")
         ipam = {"type": "host-local", "subnet": cidr, "routes": [{"dst": "0.0.0.0/0"}]}
         network = {"cniVersion": "0.3.1", "name": "other", "plugins": [{"type": "ptp", "ipam": ipam}]}
