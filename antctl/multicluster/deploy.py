@@ -10,7 +10,6 @@ import yaml
 
 from antctl.errors import CommandError
 from antctl.install import existing, health
-from antctl.install.installer import check_image, has_cluster
 from antctl.install.kube import AGENT, CHECKSUM, Kube, Object, Progress, containers, name_of, path_of, poll
 from antctl.install.manifests import to_yaml
 from antctl.multicluster import files, manifests, settings
@@ -67,6 +66,9 @@ def _from_file(options: Options) -> list[Object]:
 
 def _packaged(kube: Kube, options: Options) -> list[Object]:
     """Return the objects, with the role, image and settings of an existing installation."""
+    # Imported lazily: the installer loads the daemons' schemas, which other mc commands do not need.
+    from antctl.install.installer import check_image, has_cluster
+
     online = not options.dry_run or has_cluster(kube.session)
     live, agent = (kube.get(path) if online else {} for path in (deployment_path(options.namespace), AGENT))
     if live:
