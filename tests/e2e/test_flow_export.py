@@ -54,7 +54,7 @@ PATHS = {
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+def lab(image_suricata: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     config = tmp_path_factory.mktemp("flows") / "agent.conf"
     config.write_text(CONFIG)
     gates = {"FlowExporter": True}

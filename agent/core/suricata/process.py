@@ -35,6 +35,7 @@ _UNPRIVILEGED = (
     f"--inh-caps={_CAPABILITIES}", f"--ambient-caps={_CAPABILITIES}", "--pdeathsig=KILL",
 )  # fmt: skip
 _LIMITED = ("prlimit", f"--data={settings.MAX_MEMORY}")
+_NOTICES = ("--set", "logging.default-log-level=notice")  # for the line "Engine started."
 _SCRIPTS = Path(__file__).with_name("lua")
 _SEE_LOG = "see the log of antrea-suricata or the agent"
 _REMEDY = "install Suricata 8, which the antrea-py image has, or Suricata 7 with LuaJIT"
@@ -204,14 +205,15 @@ async def started(executable: str, directory: Path, logs: Path, *more: str) -> A
     """Run Suricata in a working directory that ``furnish`` has prepared. Raises SuricataError and OSError."""
     async with AsyncExitStack() as stack:
         home, events = (_opened(stack, path) for path in (directory, logs))
-        options = ("-c", "suricata.yaml", "-l", f"/proc/self/fd/{events}", *more, "--af-packet")
+        options = ("-c", "suricata.yaml", "-l", f"/proc/self/fd/{events}", *more, *_NOTICES, "--af-packet")
         process = await stack.enter_async_context(
             _process(*_LIMITED, *_UNPRIVILEGED, executable, *options, cwd=directory, keep=(events,))
         )
-        relay = asyncio.create_task(_relay(process), name="suricata-output")
+        ready = asyncio.Event()
+        relay = asyncio.create_task(_relay(process, ready), name="suricata-output")
         stack.callback(relay.cancel)
         # Connect through the descriptor, because a socket path is limited to 107 bytes.
-        reader, writer = await _connect(f"/proc/self/fd/{home}/{settings.SOCKET}", relay)
+        reader, writer = await _connect(f"/proc/self/fd/{home}/{settings.SOCKET}", relay, ready)
         stack.callback(writer.close)
         suricata = Suricata(directory, reader, writer)
         await suricata.ask({"version": "0.2"})
@@ -244,22 +246,31 @@ async def _process(*argv: str, cwd: Path | None = None, keep: tuple[int, ...] = 
         await process.wait()
 
 
-async def _relay(process: Process) -> str:
-    """Copy Suricata's output to this process's log until it exits. Return the last line."""
+async def _relay(process: Process, ready: asyncio.Event) -> str:
+    """Copy Suricata's output to this process's log until it exits. Return the last error."""
     assert process.stdout is not None
     last = "it has not said why"
     async for line in process.stdout:
-        last = line.decode(errors="replace").strip()[:300]
-        (logger.info if last.startswith("Info") else logger.warning)("Suricata: %s", last)
+        text = line.decode(errors="replace").strip()[:300]
+        if text.endswith("Engine started."):
+            ready.set()
+        if text.startswith(("i:", "W:", "Info", "Notice", "Warning")):  # it warns about unused features
+            logger.debug("Suricata: %s", text)
+        else:
+            logger.warning("Suricata: %s", last := text)
     return last
 
 
-async def _connect(path: str, relay: asyncio.Task[str]) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+async def _connect(
+    path: str, relay: asyncio.Task[str], ready: asyncio.Event
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     with suppress(TimeoutError):
         async with asyncio.timeout(PATIENCE):
             while not relay.done():
-                with suppress(FileNotFoundError, ConnectionRefusedError):
-                    return await asyncio.open_unix_connection(path)
+                # Suricata 8 listens before its workers run, and deadlocks if it is given a tenant then.
+                if ready.is_set():
+                    with suppress(FileNotFoundError, ConnectionRefusedError):
+                        return await asyncio.open_unix_connection(path)
                 await asyncio.sleep(0.05)
             raise SuricataError(f"Suricata does not start: {relay.result()}")
     raise SuricataError(f"Suricata has not started within {PATIENCE:g} s")
