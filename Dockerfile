@@ -9,6 +9,10 @@ FROM ${BASE} AS system
 COPY deploy/image/install-packages deploy/image/packages.txt tools/backports /usr/local/share/antrea/
 RUN sh /usr/local/share/antrea/install-packages
 
+FROM ${BASE} AS plugins
+COPY deploy/image/build-plugins /build/
+RUN sh /build/build-plugins
+
 # pip stays in this stage. Without build isolation, it downloads nothing that the lock file does not list.
 FROM system AS dependencies
 RUN apt-get update -q && apt-get install -q -y --no-install-recommends python3-pip python3-setuptools
@@ -23,5 +27,8 @@ FROM system
 LABEL org.opencontainers.image.title=antrea-py org.opencontainers.image.licenses=Apache-2.0
 ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin PYTHONDONTWRITEBYTECODE=1
 CMD ["antrea-agent", "--help"]
+COPY --from=plugins /plugins /usr/lib/cni
 COPY --from=dependencies /dependencies/usr/local /usr/local
 COPY --from=project /project/usr/local /usr/local
+# Debian's builds of Suricata differ between architectures.
+RUN python3 -m agent.core.suricata.selftest

@@ -41,7 +41,9 @@ PLATFORMS = ("manylinux_2_28_x86_64", "manylinux_2_17_x86_64", "manylinux2014_x8
 
 
 def packages() -> list[str]:
-    lines = (HERE / "packages.txt").read_text().splitlines()
+    """Return the Dockerfile's packages under their names in Debian 12."""
+    suricata_7 = "libhtp2/bookworm-backports\nsuricata/bookworm-backports"
+    lines = (HERE / "packages.txt").read_text().replace("suricata/trixie-backports", suricata_7).splitlines()
     return [*ESSENTIAL, *(line for line in lines if line and not line.startswith("#"))]
 
 

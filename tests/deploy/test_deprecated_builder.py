@@ -26,6 +26,12 @@ def stderr_of(*command: str | Path) -> str:
     return done.stderr
 
 
+def test_the_offline_builder_takes_backports_from_debian_12() -> None:
+    script = "import sys; from deploy.image import fetch; print(*fetch.packages(), file=sys.stderr)"
+    packages = stderr_of(sys.executable, "-Wignore", "-c", script).split()
+    assert {each.partition("/")[2] for each in packages} == {"", "bookworm-backports"}
+
+
 @pytest.mark.image
 @pytest.mark.timeout(1800)
 def test_the_offline_builder_warns_and_is_reproducible(tmp_path: Path) -> None:

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import json
+import os
 import signal
 import subprocess
 import tomllib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from tests.deploy import image
+from tests.support import release
 from tests.support.patience import stretched
 from tests.support.waiting import wait_until
 
@@ -62,6 +66,9 @@ def test_it_has_every_command_of_the_project(root: Path) -> None:
         (("setpriv", "--pdeathsig", "KILL", "bird", "--version"), 0, "BIRD version 2"),
         (("ip", "-V"), 0, "iproute2"),
         (("nft", "--version"), 0, "nftables"),
+        (("iptables-nft", "--version"), 0, "nf_tables"),
+        (("iptables-legacy", "--version"), 0, "legacy"),
+        (("suricata", "-V"), 0, "version 8."),
         (("ethtool", "--version"), 0, "ethtool"),
         (("modprobe", "--version"), 0, "kmod"),
         (("python3", "-m", "http.server", "--help"), 0, "usage: server.py"),  # antctl check installation
@@ -110,31 +117,67 @@ def test_the_cni_plugins_are_installed_on_the_host(root: Path) -> None:
     modules = {path.stem for path in (plugins / "antrea.d" / "lib").rglob("encodings/*.py")}
     compiled = {path.name.partition(".")[0] for path in (plugins / "antrea.d" / "lib").rglob("*.pyc")}
     assert {"utf_8"} <= modules <= compiled, "the others are in the interpreter itself"
-    # Outside of the image: what was installed brings its interpreter along.
-    done = subprocess.run(
-        [str(plugins / "antrea")], input="{}", capture_output=True, text=True, timeout=stretched(20),
-        env={"CNI_COMMAND": "VERSION", "PATH": "/usr/bin:/bin"},
-    )  # fmt: skip
-    assert "1.0.0" in json.loads(done.stdout)["supportedVersions"]
+    (root / "host/proc/self").mkdir(parents=True)
+    (root / "host/proc/self/exe").symlink_to("/opt/cni/bin/antrea")
+    for name in ("antrea", "loopback", "portmap", "bandwidth"):  # on a host without libraries or a shell
+        done = run(root, "chroot", "/host", f"/opt/cni/bin/{name}", CNI_COMMAND="VERSION")
+        assert done.returncode == 0, done
+        assert "1.0.0" in json.loads(done.stdout)["supportedVersions"]
 
 
-def test_open_vswitch_runs_in_the_image(root: Path) -> None:
+def start_ovs_command(root: Path) -> list[str]:
     # /dev and /proc are the runtime's to provide.
     mounts = f"mount --rbind /dev {root}/dev && mount -t proc proc {root}/proc"
-    script = f"{mounts} && exec chroot {root} /usr/bin/env -i PATH={PATH} start_ovs"
-    process = subprocess.Popen(
-        ["unshare", "--mount", "--net", "--propagation", "private",
-         "sh", "-ec", script]
-    )  # fmt: skip
+    return ["sh", "-ec", f'{mounts} && exec chroot {root} /usr/bin/env -i PATH={PATH} start_ovs "$@"', "sh"]
+
+
+@contextmanager
+def running_ovs(root: Path, *command: str | Path) -> Iterator[None]:
+    process = subprocess.Popen(["unshare", "--mount", "--net", "--propagation", "private", *command])
     try:
         wait_until(
             lambda: process.poll() is not None or run(root, "container_liveness_probe", "ovs").returncode == 0
         )
         assert process.poll() is None
+        yield
     finally:
         process.send_signal(signal.SIGTERM)  # unshare, sh and chroot have each become the next
         process.wait(15)
+
+
+def test_open_vswitch_runs_in_the_image(root: Path) -> None:
+    with running_ovs(root, *start_ovs_command(root)):
+        assert vsctl(root, "get Open_vSwitch . other_config:flow-restore-wait") == ['"true"']
     assert run(root, "container_liveness_probe", "ovs").returncode == 1
+
+
+def vsctl(root: Path, arguments: str) -> list[str]:
+    command = ["ovs-vsctl", "--db=unix:./db.sock", *arguments.split()]
+    return subprocess.check_output(
+        command, env={**os.environ, "OVS_RUNDIR": f"{root}/run/openvswitch"}, text=True, timeout=stretched(60)
+    ).split()
+
+
+def test_the_ovs_database_survives_rollback_and_upgrade(root: Path, tmp_path: Path) -> None:
+    """0.2.0 runs with this machine's Open vSwitch, which on Debian 12 is that of its image."""
+    if reason := release.why_not(release.V0_2_0):
+        pytest.skip(reason)
+    if " 3.1." not in subprocess.check_output(["ovsdb-server", "--version"], text=True):
+        pytest.skip("this machine does not have Open vSwitch 3.1")
+    start_ovs = release.Installation(tmp_path, release.source(release.V0_2_0)).commands / "start_ovs"
+    old = [start_ovs, f"--run-dir={root}/run/openvswitch", f"--log-dir={tmp_path}"]
+    new, schemas = start_ovs_command(root), []
+    for turn, command in enumerate((new, old, new, old)):
+        with running_ovs(root, *command, "--userspace"):
+            vsctl(root, "--may-exist add-br b -- set bridge b datapath_type=netdev")
+            vsctl(root, f"add-port b p{turn} -- set interface p{turn} type=internal external_ids:pod={turn}")
+            for each in range(turn + 1):
+                found = vsctl(root, f"get interface p{each} external_ids:pod ofport")
+                assert found == [f'"{each}"', str(each + 1)]
+        schemas.append(
+            subprocess.check_output(["ovsdb-tool", "db-version", root / "run/openvswitch/conf.db"])
+        )
+    assert schemas[0] == schemas[2] != schemas[1] == schemas[3]
 
 
 def test_ovs_ctl_restarts_open_vswitch_and_restores_its_flows(root: Path) -> None:

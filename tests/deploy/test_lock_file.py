@@ -44,11 +44,11 @@ def test_it_has_every_dependency_at_the_tested_version() -> None:
 
 @pytest.mark.image
 def test_it_has_the_hashes_of_wheels_for_arm64(tmp_path: Path) -> None:
-    glibc = ("2014", *(f"_2_{minor}" for minor in range(17, 37)))  # Debian 12 has glibc 2.36
+    glibc = ("2014", *(f"_2_{minor}" for minor in range(17, 42)))  # Debian 13 has glibc 2.41
     pip = [
         sys.executable, "-m", "pip", "download", "-q", "--no-deps", "--require-hashes", f"--dest={tmp_path}",
         "--only-binary=:all:", "--no-binary=ovs",  # ovs is released only as source
-        "--python-version=3.11", *(f"--platform=manylinux{tag}_aarch64" for tag in glibc), "-r", "/dev/stdin",
+        "--python-version=3.13", *(f"--platform=manylinux{tag}_aarch64" for tag in glibc), "-r", "/dev/stdin",
     ]  # fmt: skip
     subprocess.run(pip, input=LOCK, text=True, check=True)
     downloaded = {canonicalize_name(file.name.partition("-")[0]) for file in tmp_path.iterdir()}
