@@ -1,7 +1,7 @@
 """gRPC's server end against grpcio's client, and against bytes that no client sends."""
 
 import asyncio
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from types import SimpleNamespace
 
@@ -47,11 +47,10 @@ async def server(tmp_path):
         finally:
             writer.close()
 
-    async with (
-        await asyncio.start_unix_server(serve, seen.path),
-        grpc.aio.insecure_channel(f"unix:{seen.path}") as seen.channel,
-    ):
-        yield seen
+    # Since Python 3.12, `async with` waits for all connections, and grpcio keeps one after a failed call.
+    with closing(await asyncio.start_unix_server(serve, seen.path)):
+        async with grpc.aio.insecure_channel(f"unix:{seen.path}") as seen.channel:
+            yield seen
 
 
 async def send(server, data, ends=True):
