@@ -12,6 +12,7 @@ from pathlib import Path
 from pyroute2 import IPRoute
 
 from agent.host import ipv6
+from agent.host.offload import disable_checksum_offload
 from agent.net.model import IPAddress, IPNetwork
 
 Interface = ipaddress.IPv4Interface | ipaddress.IPv6Interface
@@ -45,6 +46,9 @@ def configure_gateway(ipr: IPRoute, name: str, addresses: Sequence[Interface], m
     (link,) = ipr.get_links(index)
     if link.get("mtu") != mtu:
         ipr.link("set", index=index, mtu=mtu)
+    if link.get(("linkinfo", "kind")) == "tun":  # the userspace datapath
+        # OVS 3.5 turns offload on each time it starts, and the host's TCP packets are then lost in tunnels.
+        disable_checksum_offload(name)
     if not link["flags"] & 1:
         ipr.link("set", index=index, state="up")
     wanted = set(addresses)

@@ -7,11 +7,9 @@ Node's namespace, the others in the Pod's.
 from __future__ import annotations
 
 import errno
-import fcntl
 import ipaddress
 import os
 import socket
-import struct
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -24,10 +22,9 @@ from agent.host import ipv6
 from agent.host.gateway import FAMILY, LinkNotFound, link_index
 from agent.host.hostrules import HOST_ENDS
 from agent.host.netlink import open_namespace
+from agent.host.offload import disable_checksum_offload
 from agent.net.model import IPAddress, IPInterface
 
-_SIOCETHTOOL = 0x8946
-_ETHTOOL_STXCSUM = 0x17
 _IFA_F_NODAD = 0x02
 _MAIN_TABLE = 254
 
@@ -129,17 +126,6 @@ def configure(
     ipr.link("set", index=index, state="up")
     for gateway in gateways:
         ipr.route("replace", family=FAMILY[gateway.version], dst="default", gateway=str(gateway), oif=index)
-
-
-def disable_checksum_offload(ifname: str) -> None:
-    """``ethtool -K IFNAME tx off`` in the namespace of the calling thread."""
-    import array
-
-    value = array.array("B", struct.pack("II", _ETHTOOL_STXCSUM, 0))
-    address, _ = value.buffer_info()
-    request = struct.pack("16sP", ifname.encode(), address)
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        fcntl.ioctl(sock, _SIOCETHTOOL, request)
 
 
 def check(

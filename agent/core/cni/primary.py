@@ -14,6 +14,7 @@ from pyroute2 import IPRoute
 from agent.host import ipv6, veth
 from agent.host.gateway import link_index
 from agent.host.hostrules import HOST_ENDS
+from agent.host.offload import disable_checksum_offload
 from agent.host.routes import VIRTUAL_MAC
 
 _MAIN_TABLE = 254
@@ -70,7 +71,7 @@ def configure_pod_end(ipr: IPRoute, ifname: str, *, with_ipv6: bool, checksum_of
     if with_ipv6:
         ipv6.switch_on("lo", ifname)
     if not checksum_offload:
-        veth.disable_checksum_offload(ifname)
+        disable_checksum_offload(ifname)
     for route in ipr.get_routes(family=socket.AF_INET6, table=_MAIN_TABLE):
         if route.get("oif") == index and route.get("gateway"):
             ipr.neigh(

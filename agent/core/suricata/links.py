@@ -19,6 +19,7 @@ from agent.host import veth
 from agent.host.gateway import link_index
 from agent.host.hostrules import HOST_ENDS
 from agent.host.netlink import Netlink
+from agent.host.offload import disable_checksum_offload
 
 VLAN_HEADER = 4
 
@@ -64,6 +65,6 @@ def _pair(port: str, peer: str, mtu: int, ipr: IPRoute) -> bool:
         ipr.link("add", ifname=port, kind="veth", peer=peer)
     for name in (port, peer):
         veth.keep_kernel_out(name)
-        veth.disable_checksum_offload(name)
+        disable_checksum_offload(name)
         ipr.link("set", index=link_index(ipr, name), mtu=mtu, group=HOST_ENDS, state="up")
     return missing

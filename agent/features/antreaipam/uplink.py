@@ -29,6 +29,7 @@ from agent.host.arp_probe import answers_arp
 from agent.host.gateway import link_index
 from agent.host.hostwatch import HostSubscription
 from agent.host.nft import NftError, Table
+from agent.host.offload import disable_checksum_offload
 from agent.host.transport import transport_devices
 from agent.net.model import IPAddress, IPNetwork
 from agent.net.traffic import next_hop
@@ -110,7 +111,7 @@ class Uplink:
                 veth.keep_kernel_out(end)
                 ipr.link("set", index=link["index"], mtu=device.get("mtu"), state="up")
         if node.userspace_datapath:  # it neither completes checksums nor splits large segments
-            veth.disable_checksum_offload(HOST_END)
+            disable_checksum_offload(HOST_END)
         if not device["flags"] & _PROMISCUOUS:
             # The alias records which interface to restore when bridging mode is removed.
             ipr.link("set", index=link_index(ipr, BRIDGING_PORT), ifalias=name)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from agent.datapath.ovs.ports import UPLINK_OFPORT
-from agent.host.veth import disable_checksum_offload
+from agent.host.offload import disable_checksum_offload
 from agent.net.model import IPAddress
 
 if TYPE_CHECKING:

@@ -17,6 +17,7 @@ from pyroute2 import IPRoute
 from agent.host import veth
 from agent.host.gateway import link_index
 from agent.host.hostrules import HOST_ENDS
+from agent.host.offload import disable_checksum_offload
 
 _IFF_UP, _IFF_PROMISC = 0x1, 0x100
 _RELAY_PORT = re.compile(r"antrea-u([0-9a-f]+)")
@@ -54,7 +55,7 @@ def prepare(ipr: IPRoute, name: str, userspace: bool) -> Uplink:
         veth.keep_kernel_out(end)
         ipr.link("set", index=link_index(ipr, end), mtu=link.get("mtu"), group=HOST_ENDS, state="up")
     if userspace:
-        veth.disable_checksum_offload(relay)
+        disable_checksum_offload(relay)
     if not link["flags"] & _IFF_PROMISC:
         ipr.link("set", index=link_index(ipr, port), ifalias=name)  # records that this must be undone
         ipr.link("set", index=index, flags=_IFF_PROMISC, change=_IFF_PROMISC)

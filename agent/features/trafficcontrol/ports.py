@@ -16,6 +16,7 @@ from agent.datapath.ports import close_port
 from agent.features.trafficcontrol.objects import PortSpec
 from agent.host import veth
 from agent.host.gateway import link_index
+from agent.host.offload import disable_checksum_offload
 from agent.net.wellknown import TUNNEL_PORTS
 
 MAX_PORTS = 128
@@ -155,7 +156,7 @@ def _configure(name: str, mtu: int, ipr: IPRoute) -> int:
     index = link_index(ipr, name)
     veth.keep_kernel_out(name)
     with suppress(OSError):  # not every driver can change it
-        veth.disable_checksum_offload(name)
+        disable_checksum_offload(name)
     if ipr.get_links(index)[0].get("mtu") < mtu:
         ipr.link("set", index=index, mtu=mtu)
     ipr.link("set", index=index, state="up")
