@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import fcntl
 import ipaddress
+import struct
 from collections.abc import Iterator
 from typing import Any
 
@@ -14,6 +16,8 @@ from agent.host.transport import MissingPrerequisite, Transport, find_transport,
 from tests.support.ovs import Namespace, unique
 
 pytestmark = pytest.mark.lab
+
+TUNSETIFF, TUNSETOFFLOAD, IFF_TAP, TUN_F_CSUM = 0x400454CA, 0x400454D0, 2, 1
 
 
 @pytest.fixture
@@ -121,6 +125,22 @@ async def test_the_gateway_has_exactly_its_addresses(namespace: Namespace, netli
             "fd00:9::1/128",
         ]
         assert "mtu 1400" in namespace.run("ip", "link", "show", "antrea-gw0")
+
+
+async def test_only_userspace_gateway_loses_checksum_offload(namespace: Namespace, netlink: Netlink) -> None:
+    def offloads(name: str) -> bool:
+        return "tx-checksumming: on" in namespace.run("ethtool", "-k", name)
+
+    def configure(ipr: Any) -> tuple[bool, bool]:
+        with open("/dev/net/tun", "r+b", buffering=0) as tap:
+            fcntl.ioctl(tap, TUNSETIFF, struct.pack("16sH22x", b"tap0", IFF_TAP))
+            fcntl.ioctl(tap, TUNSETOFFLOAD, TUN_F_CSUM)  # as ovs-vswitchd 3.5 does
+            assert offloads("tap0")
+            for name in ("tap0", "antrea-gw0"):
+                configure_gateway(ipr, name, [], 1400)
+            return offloads("tap0"), offloads("antrea-gw0")
+
+    assert await netlink.run(configure, namespace.path) == (False, True)
 
 
 async def test_a_namespace_that_is_gone(netlink: Netlink, tmp_path: Any) -> None:
