@@ -12,23 +12,23 @@ from pathlib import Path
 
 from agent.config import Settings
 from agent.features.encryption.wireguard.device import DEVICE as WIREGUARD_LINK
+from agent.net.wellknown import GOSSIP_PORT, TUNNEL_PORTS
 
-_TUNNEL_MODULES = {"geneve": "geneve", "vxlan": "vxlan", "gre": "ip_gre", "stt": "vport_stt"}
-_TUNNEL_PORTS = {"geneve": 6081, "vxlan": 4789}
-_ENCRYPTION_MODULES = {"wireguard": ("wireguard",), "ipsec": ("xfrm_user", "esp4")}
+# agent.core.nodes.abilities tries Geneve, VXLAN and WireGuard devices in the running kernel.
+_TUNNEL_MODULES = {"gre": "ip_gre", "stt": "vport_stt"}
 _SOCKET_TYPES = {"TCP": socket.SOCK_STREAM, "UDP": socket.SOCK_DGRAM}
 
 
 def modules(settings: Settings) -> dict[str, str]:
-    """Return the required kernel modules other than openvswitch, each with what needs it."""
+    """Return the modules that no dry run can test, other than openvswitch, each with what needs it."""
     config = settings.config
     needed = {} if settings.traffic_mode.chained else {"veth": "the Pod network"}
     if config.ovs_datapath_type == "netdev":
         needed["tun"] = "ovsDatapathType=netdev"
-    elif _has_kernel_tunnel(settings):
+    elif _has_kernel_tunnel(settings) and config.tunnel_type in _TUNNEL_MODULES:
         needed[_TUNNEL_MODULES[config.tunnel_type]] = f"tunnelType={config.tunnel_type}"
-    for name in _ENCRYPTION_MODULES.get(settings.encryption, ()):
-        needed[name] = f"trafficEncryptionMode={settings.encryption}"
+    if settings.encryption == "ipsec":
+        needed |= dict.fromkeys(("xfrm_user", "esp4"), "trafficEncryptionMode=ipsec")
     return needed
 
 
@@ -51,10 +51,12 @@ def ports(settings: Settings, links: Collection[str] = ()) -> dict[tuple[str, in
     """
     config = settings.config
     needed = {("TCP", config.api_port): "agent.apiPort"}
-    if any(map(settings.gates.enabled, ("Egress", "ServiceExternalIP"))) and _has_tunnel(settings):
-        needed |= {(protocol, config.cluster_port or 10351): "clusterPort" for protocol in _SOCKET_TYPES}
-    if _has_kernel_tunnel(settings) and config.tunnel_type in _TUNNEL_PORTS:
-        port = config.tunnel_port or _TUNNEL_PORTS[config.tunnel_type]
+    if any(map(settings.gates.enabled, ("Egress", "ServiceExternalIP"))) and settings.traffic_mode.tunnels:
+        needed |= {
+            (protocol, config.cluster_port or GOSSIP_PORT): "clusterPort" for protocol in _SOCKET_TYPES
+        }
+    if _has_kernel_tunnel(settings) and config.tunnel_type in ("geneve", "vxlan"):
+        port = config.tunnel_port or TUNNEL_PORTS[config.tunnel_type]
         if f"{config.tunnel_type[:5]}_sys_{port}" not in links:
             needed["UDP", port] = "tunnelPort"
     if settings.encryption == "wireguard" and WIREGUARD_LINK not in links:
@@ -76,9 +78,5 @@ def is_in_use(protocol: str, port: int) -> bool:
     return False
 
 
-def _has_tunnel(settings: Settings) -> bool:
-    return settings.traffic_mode.value in ("encap", "hybrid")
-
-
 def _has_kernel_tunnel(settings: Settings) -> bool:
-    return _has_tunnel(settings) and settings.config.ovs_datapath_type == "system"
+    return settings.traffic_mode.tunnels and settings.config.ovs_datapath_type == "system"

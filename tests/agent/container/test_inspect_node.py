@@ -37,10 +37,11 @@ def test_only_other_pod_networks_are_reported(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("settings", "modules", "udp_ports"),
     [
-        ("", {"veth", "geneve"}, {6081, 10351}),
-        ("{tunnelType: vxlan, tunnelPort: 8472}", {"veth", "vxlan"}, {8472, 10351}),
+        ("", {"veth"}, {6081, 10351}),
+        ("tunnelType: gre", {"veth", "ip_gre"}, {10351}),
+        ("{tunnelType: vxlan, tunnelPort: 8472}", {"veth"}, {8472, 10351}),
         ("ovsDatapathType: netdev", {"veth", "tun"}, {10351}),
-        ("trafficEncryptionMode: wireGuard", {"veth", "geneve", "wireguard"}, {6081, 10351, 51820}),
+        ("trafficEncryptionMode: wireGuard", {"veth"}, {6081, 10351, 51820}),
         ("trafficEncapMode: networkPolicyOnly", set(), set()),
     ],
 )
@@ -67,13 +68,13 @@ def test_report_names_foreign_ports_devices_and_missing_modules(
     tmp_path: Path, installed: str, ports: list[str]
 ) -> None:
     (modules := tmp_path / "lib/modules" / os.uname().release).mkdir(parents=True)
-    (modules / "modules.builtin").write_text("kernel/drivers/net/veth.ko\n")
+    (modules / "modules.builtin").write_text("kernel/drivers/net/tun.ko\n")
     subprocess.run(["depmod", "-b", tmp_path], check=True, capture_output=True)
     flags = [f"--host={tmp_path}", f"--output={tmp_path}/report", f"--installed={installed}"]
     subprocess.run(["unshare", "--net", sys.executable, "-c", BUSY_NODE, *flags], check=True)
     report = json.loads((tmp_path / "report").read_text())
     assert report["otherDevices"] == {"Flannel": "flannel.1"}
-    assert report["missing"][0].startswith("tunnelType=geneve needs the kernel module geneve")
+    assert report["missing"][0].startswith("the Pod network needs the kernel module veth")
     assert [each.split()[2] for each in report["missing"] if "is in use" in each] == ports
     assert "the CNI directories" in report["unchecked"][0]
 
