@@ -20,6 +20,7 @@ linux_only = re.compile("memfd_|pidfd_|eventfd|epoll|sched_.etaff|AF_NETLINK|AF_
 for module in (os, select, signal, socket):
     for name in filter(linux_only.match, dir(module)):
         delattr(module, name)
+os.process_cpu_count = os.cpu_count  # as in Python 3.13 without sched_getaffinity
 sys.modules.update(dict.fromkeys(sys.argv[1:]))
 for path in pathlib.Path("antctl").rglob("[a-z]*.py"):
     importlib.import_module(".".join(path.with_suffix("").parts))
