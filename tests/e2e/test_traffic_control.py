@@ -25,7 +25,7 @@ from tests.docs.reader import LabReader
 from tests.e2e.layer7lab import HTTP, PATIENCE, answered, connect, enforce, policy
 from tests.e2e.policysets import Manifest
 from tests.e2e.test_layer7 import PUBLIC, World, client, world  # noqa: F401
-from tests.e2e.test_restarts import wait_until_flows_settle
+from tests.e2e.test_restarts import kill_and_wait, wait_until_flows_settle
 from tests.e2e.trafficlab import NODE, packet_socket, receiving, segment, suricata, tunnel_end, veth
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
@@ -463,6 +463,26 @@ async def test_a_redirected_connection_is_logged_once(bed: Bed) -> None:
 def test_the_example_of_the_docs(lab: Lab, tmp_path: Path) -> None:
     printed = LabReader(tmp_path, lab).follow("traffic-control.md")
     assert re.search(r"RX: .*\n +[1-9]", printed)
+
+
+async def test_tap_devices_have_no_checksum_offload_after_an_ovs_restart(bed: Bed) -> None:
+    """OVS 3.5 turns it on at each start."""
+
+    def run(*command: str) -> str:
+        return bed.lab.run_on_node(NODE, command).stdout
+
+    await bed.apply("a", TAP)
+    await bed.realized()
+    taps = run("ovs-vsctl", "--bare", "--columns=name", "find", "Interface", "type=internal").split()
+    taps.remove("br-phy")  # the lab's stand-in for a physical interface
+    assert {"antrea-gw0", "antrea-underlay", "tc-tap"} <= set(taps)
+    kill_and_wait(bed.lab, f"{NODE}/ovs-vswitchd")
+    await eventually(lambda: bed.get("a", "b", timeout=1), "the flows are back", timeout=120)
+    await eventually(
+        lambda: [tap for tap in taps if "tx-checksumming: off" not in run("ethtool", "-k", tap)], equals=[]
+    )
+    with inside(str(bed.lab.node_netns(NODE))):
+        socket.create_connection((bed.pods["b"].ips[0], HTTP), PATIENCE).close()
 
 
 async def test_a_restarted_agent_changes_no_flow(bed: Bed) -> None:

@@ -103,6 +103,9 @@ class Ports:
         await self._attach(spec)
         if self._links.get(name) != index:
             self._links[name] = await host.run(functools.partial(_configure, name, self._agent.node.mtu))
+        elif spec.type == "internal" and self._agent.node.userspace_datapath:
+            # The tap device outlives vswitchd, and OVS 3.5 turns its offload on at each start.
+            await host.run(lambda _: disable_checksum_offload(name))
 
     async def _attach(self, spec: PortSpec) -> None:
         bridge = self._bridge
