@@ -17,6 +17,7 @@ VIRTUAL_NODE_IP = {4: ipaddress.ip_address("169.254.0.252"), 6: ipaddress.ip_add
 EGRESS_MARKS = range(1, 256)  # each identifies one local Egress IP between Open vSwitch and the host
 
 EGRESS_REPLY_MAC = "aa:bb:cc:dd:ee:f1"  # hybrid mode: OVS tunnels the packets that the host sends to it
+EGRESS_TABLES = range(101, 121)  # routing tables, one for each separate subnet
 EGRESS_LINK = "antrea-egress0"
 VLAN_LINK = re.compile(r"antrea-ext\.[0-9]+")
 IPVS_LINK = "kube-ipvs0"  # kube-proxy assigns the addresses of all Services to it, on every Node

@@ -34,6 +34,7 @@ class FirewallController:
         self._firewall = Firewall(
             Path("/", settings.config.host_proc_path_prefix),
             asymmetric_ipv6=indirect and node.ipv6 and any(ip.version == 6 for ip in node.transport_ips),
+            egress=node.egress,
         )
         self._rules = ReconcileLoop("firewall", self._reconcile, backoff=Backoff(0.5, 10), cooldown=POLL / 2)
         self._checks = ReconcileLoop("firewall-check", self._check, at_start=False, resync=MAX_CHECK_PAUSE)

@@ -7,6 +7,7 @@ A packet must pass every table, so a rule in one of the agent's own tables canno
     firewalld    adds a zone and policies over D-Bus
     nftables     reads other programs' tables over netlink
     verdicts     decides whether a chain drops a packet
+    reverse_path finds the filters that drop Egress replies
     reconciler   combines them
 
 All functions block, and act on the calling thread's network namespace.

@@ -1,7 +1,11 @@
 """Accept Antrea's traffic in firewalld, over D-Bus.
 
 firewalld creates zones and policies only from its permanent configuration, so the first call reloads it once.
-They are empty there: devices and ports are runtime settings, which each reload removes.
+The zone's devices are runtime settings, which each reload removes. The ports are permanent too, because
+firewalld loads permanent rules in one transaction, but adds runtime rules slowly, one at a time.
+
+Do not put the Nodes in an IP set: with nft 1.1.3, firewalld writes a named set that crashes every nft 1.0
+on the host, such as the one in kube-proxy's image.
 """
 
 from __future__ import annotations
@@ -66,7 +70,13 @@ class Firewalld:
 
     def accept(self, allowed: Allowed) -> bool:
         """Update the zone and the policies, and return whether they changed."""
+        if allowed.nodes is None and HOST_POLICY not in self._call("policy.getPolicies"):
+            return False  # wait for the Nodes, so that the reload installs their rules
+        policy = _host_policy(allowed)
         self._create()
+        self._store(policy)
+        if _POLICIES.keys() - self._call("policy.getPolicies"):
+            self._reload()
         # Pods keep the access to the host that they would have without a zone of their own.
         default = self._get("zone", self._call("getDefaultZone"))
         zone = {key: default.get(key, []) for key in _ACCESS}
@@ -75,21 +85,11 @@ class Firewalld:
         zone["interfaces"] = [  # except those that the administrator has assigned to a zone
             name for name in allowed.devices if self._call("zone.getZoneOfInterface", name) in ("", ZONE)
         ]
-        public = [port for port in allowed.ports if not port.nodes_only]
-        policy: dict[str, Any] = {
-            "ports": [(str(port.number), port.protocol) for port in public if port.number],
-            "protocols": [port.protocol for port in public if not port.number],
-        }
-        if allowed.nodes is not None:
-            policy["rich_rules"] = [
-                f'rule family="ipv{cidr.version}" source address="{cidr}" '
-                + (f'port port="{number}" protocol="{name}"' if number else f'protocol value="{name}"')
-                + " accept"
-                for name, number, nodes_only in allowed.ports
-                if nodes_only
-                for cidr in allowed.nodes
-            ]
-        return self._set("zone", ZONE, zone) | self._set("policy", HOST_POLICY, policy)
+        changed = self._set("zone", ZONE, zone)
+        # firewalld removes rules before it adds any, which would cut Nodes off when their subnets merge.
+        rules = {*self._get("policy", HOST_POLICY).get("rich_rules", ()), *policy.get("rich_rules", ())}
+        changed |= self._set("policy", HOST_POLICY, {"rich_rules": sorted(rules)})
+        return changed | self._set("policy", HOST_POLICY, policy)
 
     def remove(self) -> bool:
         """Empty the zone and the policies, which disappear at the next reload. Return if any was in use."""
@@ -103,10 +103,11 @@ class Firewalld:
                 self._call(f"config.{kind.lower()}.remove", path=self._call(f"config.get{kind}ByName", name))
         return changed
 
-    def has_strict_ipv6_rpfilter(self) -> bool:
+    def ipv6_rpfilter(self) -> str:
         address = DBusAddress(_CONFIG, _NAME, "org.freedesktop.DBus.Properties")
         values = self._send(address, "GetAll", f"{_NAME}.config")
-        return values.get("IPv6_rpfilter2", values["IPv6_rpfilter"])[1] in ("yes", "strict")
+        mode: str = values.get("IPv6_rpfilter2", values["IPv6_rpfilter"])[1]
+        return "strict" if mode == "yes" else mode
 
     def _create(self) -> None:
         if ZONE not in self._call("config.getZoneNames"):
@@ -117,8 +118,13 @@ class Firewalld:
             self._call(
                 "config.addPolicy", name, {**zones, "target": ("s", target), "priority": ("i", _PRIORITY)}
             )
-        if _POLICIES.keys() - self._call("policy.getPolicies"):
-            self._reload()
+
+    def _store(self, policy: Mapping[str, Any]) -> None:
+        """Update the permanent settings of the host policy."""
+        path = self._call("config.getPolicyByName", HOST_POLICY)
+        present = _values(self._call("config.policy.getSettings", path=path))
+        if changes := _changes(present, policy):
+            self._call("config.policy.update", changes, path=path)
 
     def _reload(self) -> None:
         """Reload, and restore the runtime settings of zones and policies: one may keep SSH open."""
@@ -133,19 +139,11 @@ class Firewalld:
         return [(kind, name) for kind, method in methods.items() for name in self._call(method)]
 
     def _get(self, kind: str, name: str) -> dict[str, Any]:
-        return {key: value for key, (_, value) in self._call(f"{kind}.get{_METHODS[kind]}", name).items()}
+        return _values(self._call(f"{kind}.get{_METHODS[kind]}", name))
 
     def _set(self, kind: str, name: str, settings: Mapping[str, Any]) -> bool:
         """Change the runtime settings that differ, and return whether there were any."""
-        present = self._get(kind, name)
-        changes = {
-            key: (_LISTS.get(key, "b"), value)
-            for key, value in settings.items()
-            if (
-                set(value) != set(present.get(key, ())) if key in _LISTS else value != present.get(key, False)
-            )
-        }
-        if changes:
+        if changes := _changes(self._get(kind, name), settings):
             self._call(f"{kind}.set{_METHODS[kind]}", name, changes)
         return bool(changes)
 
@@ -160,3 +158,34 @@ class Firewalld:
         message.header.flags |= MessageFlag.no_auto_start  # a stopped firewalld must stay stopped
         reply = unwrap_msg(self._connection.send_and_get_reply(message, timeout=TIMEOUT))
         return reply[0] if reply else None
+
+
+def _host_policy(allowed: Allowed) -> dict[str, Any]:
+    public = [port for port in allowed.ports if not port.nodes_only]
+    policy: dict[str, Any] = {
+        "ports": [(str(port.number), port.protocol) for port in public if port.number],
+        "protocols": [port.protocol for port in public if not port.number],
+    }
+    if allowed.nodes is not None:
+        policy["rich_rules"] = [
+            f'rule family="ipv{cidr.version}" source address="{cidr}" '
+            + (f'port port="{number}" protocol="{name}"' if number else f'protocol value="{name}"')
+            + " accept"
+            for name, number, nodes_only in allowed.ports
+            if nodes_only
+            for cidr in allowed.nodes
+        ]
+    return policy
+
+
+def _values(variants: Mapping[str, tuple[str, Any]]) -> dict[str, Any]:
+    return {key: value for key, (_, value) in variants.items()}
+
+
+def _changes(present: Mapping[str, Any], settings: Mapping[str, Any]) -> dict[str, tuple[str, Any]]:
+    """Return the settings that differ, as D-Bus variants."""
+    return {
+        key: (_LISTS.get(key, "b"), value)
+        for key, value in settings.items()
+        if (set(value) != set(present.get(key, ())) if key in _LISTS else value != present.get(key, False))
+    }

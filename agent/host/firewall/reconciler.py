@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from agent.host.firewall import nftables
+from agent.host.firewall import nftables, reverse_path
 from agent.host.firewall.allowed import Allowed
 from agent.host.firewall.iptables import BACKENDS, Backend, FilterTable
 from agent.host.firewall.verdicts import Packet
@@ -17,13 +17,14 @@ _FIREWALLD = ("inet", "firewalld")
 
 
 class Firewall:
-    def __init__(self, host: Path, *, asymmetric_ipv6: bool = False) -> None:
+    def __init__(self, host: Path, *, asymmetric_ipv6: bool = False, egress: bool = False) -> None:
         """``host`` contains the host's /proc. ``asymmetric_ipv6``: IPv6 tunnel packets arrive on a device
-        that the route to their source does not use.
+        that the route to their source does not use. ``egress``: the Egress routing tables are the agent's.
         """
         self._host = host
         self._asymmetric_ipv6 = asymmetric_ipv6
-        self._strict_ipv6 = False
+        self._egress = egress
+        self._ipv6_rpfilter = "no"
         self._accepting = False
         self._tables: dict[Backend, FilterTable] = {}
         self._firewalld_state: object = None  # for which firewalld was last reconciled
@@ -76,7 +77,7 @@ class Firewall:
 
     def _reconcile_firewalld(self, allowed: Allowed | None) -> None:
         if not nftables.has_table(*_FIREWALLD):
-            self._strict_ipv6, self._firewalld_state = False, None
+            self._ipv6_rpfilter, self._firewalld_state = "no", None
             return
         from agent.host.firewall import firewalld  # most hosts do not need the D-Bus library
 
@@ -86,7 +87,7 @@ class Firewall:
             return
         self._firewalld_state = None
         with firewalld.connect(self._host) as daemon:
-            self._strict_ipv6 = self._asymmetric_ipv6 and daemon.has_strict_ipv6_rpfilter()
+            self._ipv6_rpfilter = daemon.ipv6_rpfilter()
             if daemon.remove() if allowed is None else daemon.accept(allowed):
                 logger.info("Updated Antrea's zone and policies in firewalld")
             else:
@@ -111,11 +112,10 @@ class Firewall:
                     yield _describe("firewalld", packet, setting)
                 else:
                     yield _describe(f"The nftables chain {' '.join(chain[:3])}", packet, "")
-        if self._strict_ipv6:
-            yield (
-                "firewalld's reverse path filter drops IPv6 tunnel packets. "
-                "Set IPv6_rpfilter=no in /etc/firewalld/firewalld.conf, and reload firewalld."
-            )
+        if self._asymmetric_ipv6 and self._ipv6_rpfilter == "strict":
+            yield f"firewalld's reverse path filter drops IPv6 tunnel packets. {reverse_path.IPV6_REMEDY}"
+        if self._egress:
+            yield from reverse_path.egress_problems(self._ipv6_rpfilter in ("strict", "strict-forward"))
 
 
 def _describe(subject: str, packet: Packet, alternative: str) -> str:

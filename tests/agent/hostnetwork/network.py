@@ -17,6 +17,7 @@ from tests.support.podnet import inside
 
 POD, GATEWAY = ("10.77.1.2", "fd00:1::2"), ("10.77.1.1", "fd00:1::1")
 NODE, PEER, STRANGER = ((f"192.0.2.{n}", f"fd00:2::{n}") for n in (1, 2, 3))
+REMOTE = ("203.0.113.1", "2001:db8::1")
 ALLOWED = Allowed(
     versions=(4, 6),
     devices=("antrea-gw0",),
@@ -84,6 +85,20 @@ class Network:
                     client.path, self.node.path, address, port, source=source, expected=expected
                 )
                 assert result == expected, (source, port)
+
+
+def add_egress_subnet(net: Network) -> None:
+    """Route the Pod through eth0 as an Egress subnet does. The Node's default route uses another device."""
+    shell(net.node, "ip link add eth1 up type veth peer name eth2; ip link set eth2 up")
+    for ip, gateway, remote in zip(("ip -4", "ip -6"), PEER, REMOTE, strict=True):
+        shell(net.outside, f"{ip} addr add {remote} dev lo")
+        shell(
+            net.node,
+            f"{ip} route add default dev eth1; {ip} route add default via {gateway} table 101; "
+            f"{ip} rule add fwmark 1 table 101",
+        )
+    mark = 'type filter hook prerouting priority 100; iifname "antrea-gw0" meta mark set 1;'
+    net.node.run("nft", f"table inet antrea-marks {{ chain marks {{ {mark} }}; }}")
 
 
 def _configure(namespace: Namespace, device: str, *addresses: tuple[str, str]) -> None:

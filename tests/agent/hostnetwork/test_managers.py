@@ -11,13 +11,17 @@ import shlex
 import shutil
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import replace
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
 
+from agent.host.firewall.allowed import MAX_NODE_CIDRS, covering_cidrs
 from agent.host.firewall.reconciler import Firewall
-from tests.agent.hostnetwork.network import NODE, PEER, Network, connects
+from tests.agent.hostnetwork.network import ALLOWED, NODE, PEER, REMOTE, Network, add_egress_subnet, connects
 from tests.support.ovs import run
 from tests.support.waiting import wait_until
 
@@ -160,3 +164,48 @@ def test_firewalld(net: Network, machine: Machine, tmp_path: Path) -> None:
         assert "IPv6_rpfilter=no" in net.reconcile()[0]
         machine.run("rm /run/dbus/system_bus_socket")
         assert net.reconcile(None)[0].startswith("Cannot configure firewalld")
+
+
+def test_firewalld_stays_open_to_nodes_after_a_reload_and_during_a_join(
+    net: Network, machine: Machine
+) -> None:
+    def reconcile(count: int) -> list[str]:
+        nodes = covering_cidrs([ip_address(PEER[0]) + 2 * n for n in range(count)])
+        return net.reconcile(replace(ALLOWED, nodes=nodes))
+
+    def is_open() -> bool:
+        return connects(net.outside.path, net.node.path, NODE[0], 10351, source=PEER[0])
+
+    with machine.firewalld(), ThreadPoolExecutor(1) as pool:
+        assert net.reconcile(replace(ALLOWED, nodes=None))[0].startswith("firewalld drops")
+        assert reconcile(MAX_NODE_CIDRS) == []
+        machine.run("firewall-cmd --reload")
+        assert is_open()
+        assert reconcile(MAX_NODE_CIDRS) == []
+        assert "set " not in net.node.run("nft", "list sets")  # it could crash an older nft
+        joining = pool.submit(reconcile, MAX_NODE_CIDRS + 1)  # replaces every subnet
+        wait_until(lambda: not is_open() or joining.done(), timeout=120)
+        assert joining.done()
+        assert joining.result() == []
+        assert is_open()
+        assert reconcile(0)[0].startswith("firewalld drops tunnel packets")
+        assert not is_open()
+        machine.run("firewall-cmd --reload")
+        assert not is_open()
+
+
+def test_firewalld_filter_that_drops_egress_replies_is_reported(
+    net: Network, machine: Machine, tmp_path: Path
+) -> None:
+    net.firewall = Firewall(tmp_path, egress=True)
+    net.node.run("sysctl", "net.ipv4.conf.eth0.rp_filter=2")
+    with machine.firewalld():
+        assert_repaired(net)
+        add_egress_subnet(net)
+        assert not connects(net.pod.path, net.outside.path, REMOTE[1], expected=False)
+        [problem] = net.reconcile()
+        assert f"Egress replies from beyond the gateway {PEER[1]}. Set IPv6_rpfilter=no" in problem
+        machine.run("sed -i s/^IPv6_rpfilter=.*/IPv6_rpfilter=no/ /etc/firewalld/firewalld.conf")
+        machine.run("firewall-cmd --reload")
+        assert net.reconcile() == []
+        assert connects(net.pod.path, net.outside.path, REMOTE[1])

@@ -28,11 +28,12 @@ from agent.host.gateway import FAMILY
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.net.model import NodeConfig
+from agent.net.wellknown import EGRESS_TABLES
 from runtime import log
 
 logger = log.get(__name__)
 
-TABLES = range(101, 121)
+TABLES = EGRESS_TABLES
 _SCOPE_LINK = 253
 _TO_TABLE = 1  # FR_ACT_TO_TBL
 # Rule selectors that the agent uses, and those that foreign rules may use.
