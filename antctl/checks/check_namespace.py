@@ -64,10 +64,10 @@ class CheckNamespace:
         self.say(f"Creating Namespace {self.name}")
         # The checks of Nodes use their network and files, which Pod security would refuse by default.
         level = "restricted" if self.restricted else "privileged"
-        labels = {**_LABELS, "pod-security.kubernetes.io/enforce": level}
+        metadata = {"name": self.name, "labels": labels(level)}
         made = False
         try:
-            self._ask("POST", "/api/v1/namespaces", {"metadata": {"name": self.name, "labels": labels}})
+            self._ask("POST", "/api/v1/namespaces", {"metadata": metadata})
             made = True
             account = f"/api/v1/namespaces/{self.name}/serviceaccounts/default"
             self._until(lambda: self._there(account), "Kubernetes makes the ServiceAccount of the Namespace")
@@ -206,6 +206,11 @@ class CheckNamespace:
         if answer.status >= 400:
             raise CommandError(status_message(answer))
         return dict(decode(answer.body))
+
+
+def labels(level: str) -> dict[str, str]:
+    """Return the labels of a temporary Namespace with this Pod Security level."""
+    return {**_LABELS, "pod-security.kubernetes.io/enforce": level}
 
 
 def _is_ready(pod: Object) -> bool:

@@ -49,7 +49,9 @@ def build(spec: Spec, mode: Mode) -> click.Command:
     metavar="DIR",
     help="the Nodes' directory of CNI plugins, or auto; repeatable",
 )
-@click.option("--cni-conf-dir", default="", metavar="DIR", help="that of CNI configurations, or auto")
+@click.option(
+    "--cni-conf-dir", default="", metavar="DIR", help="the Nodes' directory of CNI configurations, or auto"
+)
 @click.option("--platform", type=_PLATFORMS, help="use this platform's settings; default: detected")
 @click.option("--dry-run", is_flag=True, help="print one manifest for kubectl apply, and change nothing")
 @click.option("--skip-node-checks", is_flag=True, help="do not run a checking Pod on each Node")

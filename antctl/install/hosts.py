@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
@@ -18,6 +19,19 @@ HOSTS = "antrea.io/hosts"  # an annotation of the ConfigMap, which antctl uninst
 AUTO = "auto"
 BIN_DIR, CONF_DIR = "/opt/cni/bin", "/etc/cni/net.d"
 _BIN_VOLUME, _CONF_VOLUME, _EXTRA = "host-cni-bin", "host-cni-conf", "-extra-"
+_MAX_PATH = 1024
+# All Nodes mount and write a detected directory, so one Node's report may select only one of these.
+_KNOWN_BIN_DIR = re.compile(
+    r"/opt/cni/[\w-]{1,64}|/usr/(local/)?lib(exec)?/cni|/var/lib/cni/bin"
+    r"|/var/lib/rancher/k3s/data/(cni|current/bin)|" + "|".join(map(re.escape, platforms.BIN_DIRS.values())),
+    re.ASCII,
+)
+_KNOWN_CONF_DIRS = (
+    CONF_DIR,
+    "/etc/kubernetes/cni/net.d",
+    "/var/lib/rancher/k3s/agent/etc/cni/net.d",
+    *platforms.CONF_DIRS.values(),
+)
 
 
 class Hosts(msgspec.Struct, rename="camel", omit_defaults=True):
@@ -37,7 +51,9 @@ class Hosts(msgspec.Struct, rename="camel", omit_defaults=True):
         stored = annotation(existing[CONFIG], HOSTS) if CONFIG in existing else ""
         try:
             hosts = msgspec.json.decode(stored or "{}", type=cls)
-        except msgspec.DecodeError as error:
+            for path in (*hosts.bin_dirs, hosts.effective_conf_dir):
+                _directory(path, "its value")
+        except (msgspec.DecodeError, RecursionError, CommandError) as error:
             raise CommandError(
                 f"the annotation {HOSTS} of the ConfigMap antrea-config is invalid ({error}): remove it"
             ) from error
@@ -62,24 +78,42 @@ class Hosts(msgspec.Struct, rename="camel", omit_defaults=True):
 
     def detect(self, reports: Mapping[str, Object]) -> None:
         """Use the directories that the Nodes' runtimes report. Earlier ones stay, for Nodes that are down."""
+        if not self.bin_dirs_are_set:
+            self._detect_bin_dirs(reports)
+        if reports and not self.conf_dir_is_set:
+            self._detect_conf_dir(reports)
+
+    def _detect_bin_dirs(self, reports: Mapping[str, Object]) -> None:
+        found, unknown = list(self.bin_dirs), []
+        for node, report in sorted(reports.items()):
+            searched = [_reported(path, node) for path in report.get("binDirs") or ()]
+            searched = searched or self.effective_bin_dirs
+            if set(searched).isdisjoint(found):
+                known = [path for path in searched if _KNOWN_BIN_DIR.fullmatch(path)]
+                found.append(BIN_DIR if BIN_DIR in known else (known or searched)[0])
+                if not known:
+                    unknown.append(f"{searched[0]} on {node}")
+        if unknown:
+            raise _needs_confirmation(abbreviate(unknown), "--cni-bin-dir", found)
+        self.bin_dirs = found
+
+    def _detect_conf_dir(self, reports: Mapping[str, Object]) -> None:
         conf_dirs = defaultdict(list)
         for node, report in sorted(reports.items()):
-            searched = [_reported(path, node) for path in report.get("binDirs") or self._default_bin_dirs]
-            if not report.get("binDirs") and self.conf_dir and self.bin_dirs:
-                continue  # keep what is installed
-            if not self.bin_dirs_are_set and set(searched).isdisjoint(self.bin_dirs):
-                self.bin_dirs.append(BIN_DIR if BIN_DIR in searched else searched[0])
             if "confDir" in report:
                 conf_dirs[_reported(report["confDir"], node)].append(node)
-        if self.conf_dir_is_set or not conf_dirs:
-            return
+            else:
+                conf_dirs[self.effective_conf_dir].append(f"{node} (assumed)")
         if len(conf_dirs) > 1:
             found = "; ".join(f"{path} on {abbreviate(nodes)}" for path, nodes in conf_dirs.items())
             raise CommandError(
                 f"the container runtimes read CNI configurations from different directories: {found}. "
                 "Configure the same one on all Nodes, or link them to one and name it with --cni-conf-dir."
             )
-        [self.conf_dir] = conf_dirs
+        [(path, nodes)] = conf_dirs.items()
+        if path not in (self.conf_dir, *_KNOWN_CONF_DIRS):
+            raise _needs_confirmation(f"{path} on {abbreviate(nodes)}", "--cni-conf-dir", [path])
+        self.conf_dir = path
 
     @property
     def _default_bin_dirs(self) -> list[str]:
@@ -130,6 +164,14 @@ def _is_bin_volume(name: str) -> bool:
     return name.partition(_EXTRA)[0] == _BIN_VOLUME
 
 
+def _needs_confirmation(found: str, flag: str, paths: Sequence[str]) -> CommandError:
+    flags = " ".join(f"{flag} {shlex.quote(path)}" for path in paths)
+    return CommandError(
+        f"a container runtime reports an unusual CNI directory: {found}. Nothing was changed. "
+        f"If Antrea should write to it on every Node, add: {flags}"
+    )
+
+
 def _reported(path: str, node: str) -> str:
     """Replace the revision in a path of MicroK8s or k3s with the link that follows their upgrades."""
     revision = r"(?<=^/var/snap/microk8s/)x?\d+(?=/)|(?<=/k3s/data/)[0-9a-f]{64}(?=/)"
@@ -138,6 +180,9 @@ def _reported(path: str, node: str) -> str:
 
 def _directory(text: str, source: str) -> str:
     path = PurePosixPath(text)
-    if not path.is_absolute() or not path.name or ".." in path.parts or not text.isprintable():
+    is_plain = text.isprintable() and text == text.strip() and len(text) <= _MAX_PATH
+    if not path.is_absolute() or not path.name or ".." in path.parts or not is_plain:
         raise CommandError(f"{source}: {text[:100]!r} is not a CNI directory: use an absolute path below /")
-    return str(path)
+    if ",/" in text or ":/" in text:
+        raise CommandError(f"{source}: {text[:100]!r} is a list: use an absolute path, one for each flag")
+    return "/" + str(path).lstrip("/")

@@ -12,6 +12,7 @@ from antctl.install import (
     connectivity,
     existing,
     handover,
+    leftovers,
     manifests,
     plan,
     platforms,
@@ -71,6 +72,8 @@ def install(session: Session, options: Options, progress: Progress) -> str:
         hosts.platform = platforms.detect(kube.get("/version")["gitVersion"], kube.linux_nodes())
     joins_cloud = AGENT not in current and platforms.has_cloud_network(kube, hosts.platform)
     settings = _settings(options, current, progress, hosts.platform if joins_cloud else "")
+    if not options.dry_run:
+        leftovers.delete(kube, progress)
     _check_and_choose(kube, image, settings, hosts, current, options, progress)
     objects = plan.build(
         image,

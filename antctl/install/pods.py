@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from antctl.install.kube import CORE, Kube, Object, condition, name_of, poll
 from runtime.interrupts import ending_in_order
 
+RUN_LABEL = "antrea.io/node-command"
 IMAGE_ERRORS = ("ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
 # Our programs print "NAME: error", which log records of their shutdown may follow.
 _FATAL_ERROR = re.compile(r"(?ms)^(?:antrea-[\w-]+|install_cni|start_\w+): (.*?)(?=^[IWEF]\d{4} |\Z)")
@@ -83,7 +84,7 @@ class NodeCommand:
     def run(self, kube: Kube, nodes: Sequence[str], timeout: float) -> NodeResults:
         """Run the command on all Nodes concurrently, then delete its Pods. Raises CommandError."""
         run_id = secrets.token_hex(4)
-        selector = f"antrea.io/node-command={run_id}"
+        selector = f"{RUN_LABEL}={run_id}"
         pods: list[Object] = []
 
         def all_finished() -> bool:
@@ -94,7 +95,7 @@ class NodeCommand:
             try:
                 for index, node in enumerate(nodes):
                     name = f"antrea-{self.command[0].replace('_', '-')}-{run_id}-{index}"
-                    metadata = {"name": name, "labels": {"antrea.io/node-command": run_id}}
+                    metadata = {"name": name, "labels": {RUN_LABEL: run_id}}
                     kube.create(f"{CORE}/pods", {"metadata": metadata, "spec": self._spec(node)})
                 poll(all_finished, timeout)
             finally:

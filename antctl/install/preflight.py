@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections import defaultdict
 from contextlib import suppress
+from typing import TypedDict
 
+import msgspec
 import yaml
 
 from antctl.checks.cluster import OLDEST
@@ -38,6 +39,30 @@ _GKE_FILES = ("10-containerd-net.conflist", "10-gke-ptp.conflist")
 
 Reports = dict[str, Object]
 """The output of agent/container/inspect_node.py, by Node."""
+
+
+class _EarlierReport(TypedDict):
+    """The keys that every released image reports."""
+
+    kernelDatapath: bool
+    servicesWork: bool
+    otherPlugins: dict[str, str]
+
+
+class _Report(_EarlierReport, total=False):
+    otherDevices: dict[str, str]
+    version: str
+    binDirs: list[str]
+    confDir: str
+    missing: list[str]
+    unchecked: list[str]
+
+
+def parse_report(text: str) -> Object:
+    try:
+        return {"unchecked": ["CNI directories, kernel and ports"], **msgspec.json.decode(text, type=_Report)}
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise CommandError(f"unexpected output {text[:100]!r} ({error})") from error
 
 
 def check_version(kube: Kube) -> tuple[int, int]:
@@ -171,10 +196,9 @@ def inspect_nodes(
     reports = {}
     for node, output in results.outputs.items():
         try:
-            # An earlier image does not report these.
-            reports[node] = {"unchecked": ["CNI directories, kernel and ports"]} | json.loads(output)
-        except (ValueError, TypeError):
-            results.errors[node] = f"unexpected output {output[:100]!r}"
+            reports[node] = parse_report(output)
+        except CommandError as error:
+            results.errors[node] = str(error)
     if results.errors:
         raise CommandError(
             f"the check failed on {abbreviate(list(results.errors))}: {next(iter(results.errors.values()))}. "

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import json
 from collections.abc import Mapping
 from difflib import get_close_matches
 from typing import Any
@@ -19,6 +20,8 @@ from runtime.errors import ConfigurationError
 from runtime.features import GATES, GROUPS, REMOVED
 
 FILES = {"agent": "antrea-agent.conf", "controller": "antrea-controller.conf"}
+_CONFLIST = "antrea-cni.conflist"
+_REMEDY = "Correct it with: kubectl -n kube-system edit configmap antrea-config"
 # These identify one process, or must match the manifests' mounts and probes. --set does not change them.
 FIXED_KEYS = frozenset({
     "antreaClientConnection", "antreaNamespace", "apiAddress", "clientConnection", "cniDataDir", "cniSocket",
@@ -139,6 +142,8 @@ class Settings:
     def validate(self) -> None:
         """Reject files with which a daemon would not start, or which contradict each other."""
         agent, controller = self._parsed()
+        if not self.chained:
+            _check_conflist(self._texts[_CONFLIST])
         if agent.encryption == "ipsec" and agent.config.ipsec.certificates and not self.signs_certificates:
             raise CommandError("ipsec.authenticationMode=cert needs --set featureGates.IPsecCertAuth=true")
         port = controller.config.api_port
@@ -173,11 +178,17 @@ class Settings:
 
 
 def _parse(text: str, name: str) -> Object:
-    remedy = "Correct it with: kubectl -n kube-system edit configmap antrea-config"
     try:
         values = userfiles.document(text, name) or {}
     except userfiles.UserFileError as error:
-        raise CommandError(f"{error}. {remedy}") from error
+        raise CommandError(f"{error}. {_REMEDY}") from error
     if not isinstance(values, dict):
-        raise CommandError(f"{name} is not a mapping of keys to values. {remedy}")
+        raise CommandError(f"{name} is not a mapping of keys to values. {_REMEDY}")
     return values
+
+
+def _check_conflist(text: str) -> None:
+    try:
+        json.loads(text.encode())
+    except (ValueError, RecursionError) as error:
+        raise CommandError(f"{_CONFLIST} is not valid JSON: {error}. {_REMEDY}") from error

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from antctl.errors import CommandError
-from antctl.install import existing, handover, manifests, preflight
+from antctl.install import existing, handover, leftovers, manifests, preflight
 from antctl.install.hosts import HOSTS, Hosts, host_paths
 from antctl.install.kube import (
     AGENT,
@@ -95,6 +95,7 @@ class Uninstaller:
         reachable = {name_of(node) for node in nodes if not is_unreachable(node)}
         if CONFIG in self._existing:  # for a repeated run, which finds no agents
             kube.patch(CONFIG, {"metadata": {"annotations": {HOSTS: self._hosts.to_json()}}})
+        leftovers.delete(kube, self._progress)
         self._progress("Deleting webhooks and APIServices")
         for path, obj in self._objects.items():
             if obj["kind"] in _FIRST:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
 
 from antctl.errors import CommandError
 from antctl.install import connectivity, manifests, plan, platforms, preflight
-from antctl.install.hosts import Hosts, host_paths
+from antctl.install.hosts import HOSTS, Hosts, host_paths
 from antctl.install.kube import AGENT, CONFIG, CONTROLLER, WORKLOADS, Object
 from antctl.install.pods import diagnose
 from antctl.install.settings import Settings
@@ -49,6 +50,7 @@ def test_platform_is_detected_from_version_and_nodes(version: str, member: Objec
         ("", [DEBIAN, {}], ["/usr/lib/cni", "/opt/cni/bin"]),
         ("", [{"binDirs": ["/usr/libexec/cni", "/opt/cni/bin/"]}], ["/opt/cni/bin"]),
         ("", [{"binDirs": ["/var/snap/microk8s/8148/opt/cni/bin"]}], [platforms.BIN_DIRS["microk8s"]]),
+        ("", [{"binDirs": ["/usr/bin", "//usr/lib/cni"]}], ["/usr/lib/cni"]),
         ("gke", [{}], ["/home/kubernetes/bin"]),
     ],
 )
@@ -77,7 +79,7 @@ def test_flags_survive_upgrades_until_set_to_auto() -> None:
     assert (detected.bin_dirs[-1], detected.conf_dir) == ("/usr/lib/cni", "/etc/cni/net.d")
 
 
-@pytest.mark.parametrize("path", ["cni", "/", "/a/..", "/a\nb", ""])
+@pytest.mark.parametrize("path", ["cni", "/", "/a/..", "/a\nb", "", "/a ", "/a,/b", "/a:/b"])
 def test_invalid_directory_is_refused(path: str) -> None:
     with pytest.raises(CommandError, match="use an absolute path"):
         Hosts().override([path], "")
@@ -143,3 +145,41 @@ def test_address_outside_the_pod_cidr_fails_the_installation() -> None:
     connectivity.check_addresses(node(podCIDRs=["fd00::/64", "10.88.0.0/24"]), pod)
     with pytest.raises(CommandError, match="another CNI plugin started it"):
         connectivity.check_addresses(node(podCIDRs=["10.244.0.0/24"]), pod)
+
+
+@pytest.mark.parametrize("path", ["/etc", "/usr/bin", "/opt/cni/bin/antrea", "/etc/cron.d/cni"])
+def test_unusual_directory_needs_the_administrators_flag(path: str) -> None:
+    report = {"binDirs": [path], "confDir": path}
+    with pytest.raises(CommandError, match=f"on b.*--cni-bin-dir /opt/cni/bin --cni-bin-dir {path}$"):
+        Hosts().detect({"a": STANDARD, "b": report})
+    with pytest.raises(CommandError, match=f"--cni-conf-dir {path}$"):
+        Hosts().detect({"b": {"confDir": path}})
+    (confirmed := Hosts()).override([path], path)
+    for hosts in (confirmed, Hosts(bin_dirs=[path], conf_dir=path)):
+        hosts.detect({"a": {}, "b": report})
+        assert list(hosts.mounts().values()) == [path, path]
+
+
+def test_one_report_does_not_move_the_configuration_of_other_nodes() -> None:
+    with pytest.raises(CommandError, match=r"net\.d on a \(assumed\)"):
+        Hosts().detect({"a": {}, "b": {"confDir": platforms.CONF_DIRS["microk8s"]}})
+
+
+@pytest.mark.parametrize("damage", [{"binDirs": [1]}, {"confDir": None}, {"kernelDatapath": "false"}])
+def test_malformed_report_is_refused(damage: Object) -> None:
+    earlier = {"kernelDatapath": True, "servicesWork": True, "otherPlugins": {}}
+    assert preflight.parse_report(json.dumps(earlier | {"newerKey": 1}))["unchecked"]
+    for text in (json.dumps(earlier | damage), "{}", "[]", ""):
+        with pytest.raises(CommandError, match="unexpected output"):
+            preflight.parse_report(text)
+
+
+def test_damaged_annotation_is_refused() -> None:
+    for text in ('{"binDirs": ["/"]}', '{"confDir": "a"}', "[]", '{"a":' + "[" * 100_000):
+        with pytest.raises(CommandError, match="remove it"):
+            Hosts.read({CONFIG: {"metadata": {"annotations": {HOSTS: text}}}})
+
+
+def test_cni_configuration_that_would_stop_the_agents_is_refused() -> None:
+    with pytest.raises(CommandError, match="conflist is not valid JSON"):
+        Settings({"antrea-cni.conflist": '{"name": "antrea",}'}).validate()

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
+from antctl.checks import check_namespace
 from antctl.install import handover, plan, platforms, preflight, versions
 from antctl.install.hosts import Hosts
 from antctl.install.kube import (
@@ -28,6 +29,7 @@ from antctl.install.kube import (
     containers,
     path_of,
 )
+from antctl.install.pods import RUN_LABEL
 from antctl.install.settings import Settings
 from antctl.main import run
 from antctl.mode import current
@@ -158,6 +160,22 @@ def test_upgrades_keep_settings_and_uninstall_keeps_policies(
     assert remaining(cluster) == ["clusternetworkpolicies.crd.antrea.io"]
     assert kube.get(f"{policies}/mine")
     assert kube.get(f"{CORE}/secrets/antrea-ipsec")
+
+
+@pytest.mark.parametrize("command", [f"{INSTALL} --image one:1", "uninstall -y"])
+def test_temporary_objects_of_a_killed_run_are_deleted(antctl: Antctl, kube: Kube, command: str) -> None:
+    def exists(level: str) -> bool:
+        return kube.get(f"/api/v1/namespaces/{level}").get("status", {}).get("phase") == "Active"
+
+    for level in ("restricted", "privileged"):
+        metadata = {"name": level, "labels": check_namespace.labels(level)}
+        kube.create("/api/v1/namespaces", {"metadata": metadata})
+    wait_until(lambda: kube.get(f"{CORE}/serviceaccounts/default"))
+    spec = {"containers": [{"name": "main", "image": "one:1"}]}
+    kube.create(f"{CORE}/pods", {"metadata": {"name": "left", "labels": {RUN_LABEL: "1"}}, "spec": spec})
+    antctl(command)
+    assert not kube.get(f"{CORE}/pods/left")
+    assert (exists("restricted"), exists("privileged")) == (False, True)
 
 
 def test_install_stops_before_changing_an_unsuitable_cluster(
