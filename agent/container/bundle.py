@@ -15,7 +15,7 @@ import struct
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 LOADER = "ld.so"
@@ -74,16 +74,21 @@ def _modules(python: Path) -> tuple[Path, list[Path]]:
     return library, [Path(line) for line in done.stdout.splitlines()]
 
 
-def write(directory: Path, programs: Mapping[str, Path]) -> None:
+def write(directory: Path, programs: Mapping[str, Path], keep: Collection[str] = ()) -> None:
     """Create or replace the interpreter bundle in ``directory``, and compile ``programs`` into it.
 
     A running plugin keeps its open files. If one starts during the swap and fails, kubelet retries. Raises
-    BundleError and OSError.
+    BundleError and OSError. The files named in ``keep`` are carried over from the previous bundle.
     """
     python = interpreter()
     loader, libraries = _libraries(python)
     library, modules = _modules(python)
     directory.parent.mkdir(parents=True, exist_ok=True)
+    old = directory.with_name(f".{directory.name}.old")
+    if old.exists() and not directory.exists():  # an earlier run was killed during the swap
+        os.rename(old, directory)
+    for leftover in directory.parent.glob(f".{directory.name}.*"):
+        shutil.rmtree(leftover, ignore_errors=True)
     aside = Path(tempfile.mkdtemp(prefix=f".{directory.name}.", dir=directory.parent))
     try:
         aside.chmod(0o755)
@@ -104,8 +109,9 @@ def write(directory: Path, programs: Mapping[str, Path]) -> None:
                 str(source), str(aside / name), name, doraise=True,
                 invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH,
             )  # fmt: skip
-        old = directory.with_name(f".{directory.name}.old")
-        shutil.rmtree(old, ignore_errors=True)
+        for name in keep:
+            if (directory / name).is_file():
+                shutil.copy(directory / name, aside / name)
         if directory.exists():
             os.rename(directory, old)
         os.rename(aside, directory)

@@ -39,6 +39,7 @@ def remove_files(host: Path) -> None:
         *(host / CONFIGURATIONS / name for name in (CONFLIST, CHAINED, *OLDER)),
         *(directory / PLUGIN for directory in bin_directories(host)),
         *(path for directory in bin_directories(host) for path in directory.glob(f"{BUNDLE}*")),
+        *(path for directory in bin_directories(host) for path in directory.glob(f".{BUNDLE}.*")),
         *(host / "var/run/antrea").glob("*"),
     ]
     for path in paths:

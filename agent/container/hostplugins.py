@@ -10,7 +10,7 @@ import errno
 import hashlib
 import json
 import subprocess
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 from runtime.files import replace_file
@@ -23,13 +23,20 @@ class MissingPlugin(Exception):
 
 
 def install(
-    names: Collection[str], source: Path, directory: Path, ours: Mapping[str, str], version: str
+    names: Collection[str],
+    source: Path,
+    directory: Path,
+    ours: Mapping[str, str],
+    version: str,
+    record: Callable[[dict[str, str]], None] | None = None,
 ) -> tuple[dict[str, str], list[str]]:
     """Copy plugins from ``source`` to ``directory``, keeping the host's own plugins.
 
     ``ours`` holds the digests of plugins that an earlier image installed. ``version`` is the required CNI
     version, or empty. Returns the new digests and a message for each of the host's own plugins. Raises
     MissingPlugin, OSError.
+
+    Before each copy, ``record`` gets the value of ``ours`` for the next run, in case this one is interrupted.
     """
     installed: dict[str, str] = {}
     remarks = []
@@ -49,13 +56,16 @@ def install(
         content = (source / name).read_bytes()
         # A power failure can leave only the beginning of our own file.
         truncated = present is not None and present != content and content.startswith(present)
-        if present is not None and not truncated and _digest(present) != ours.get(name):
+        if present is not None and not truncated and _digest(present) not in ours.values():
             problem = diagnose_plugin(path, version)
             warning = f", but it {problem}: upgrade or delete it" if problem else ""
             remarks.append(f"{path} is the host's own and stays{warning}")
             continue
-        replace_file(path, content, 0o755)
         installed[name] = _digest(content)
+        if record:
+            previous = {} if present is None else {f"{name}.previous": _digest(present)}
+            record({**ours, **installed, **previous})
+        replace_file(path, content, 0o755)
     return installed, remarks
 
 

@@ -106,8 +106,15 @@ def encode(report: dict[str, Any]) -> str:
 # antctl uses the environment, which an earlier image ignores.
 @click.command("inspect_node", context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--settings", envvar="ANTREA_SETTINGS", default="", help="the text of antrea-agent.conf")
-@click.option("--installed", envvar="ANTREA_INSTALLED_SETTINGS", default="", help="that of a running agent")
-@click.option("--conf-dir", envvar="CNI_CONF_DIR", default=f"/{CONFIGURATIONS}", help="if it is not detected")
+@click.option(
+    "--installed", envvar="ANTREA_INSTALLED_SETTINGS", default="", help="the running agent's settings"
+)
+@click.option(
+    "--conf-dir",
+    envvar="CNI_CONF_DIR",
+    default=f"/{CONFIGURATIONS}",
+    help="the CNI configuration directory, if it is not detected",
+)
 @click.option("--host", default=str(HOST), show_default=True, help="where the host's root is mounted")
 @click.option("--output", default="/dev/termination-log", show_default=True)
 def main(settings: str, installed: str, conf_dir: str, host: str, output: str) -> None:

@@ -6,6 +6,7 @@ last, because the container runtime then considers the Node's network ready.
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import shutil
@@ -18,6 +19,7 @@ import click
 from agent.container import bundle, hostplugins, launcher
 from agent.core.cni import plugin
 from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories
+from runtime import userfiles
 from runtime.files import replace_file
 
 PLUGIN = "antrea"
@@ -28,6 +30,11 @@ OTHERS = ("loopback", "portmap", "bandwidth")
 AGENT_RAN = "flow-round.json"  # in the run directory, which a reboot empties
 RUN_MODE = 0o750
 PROGRAM = "antrea-cni.pyc"  # in the bundle: the plugin proper
+_DIGESTS = "installed.json"  # in the bundle: the standard plugins that images installed
+_REMEDIES: dict[int | None, str] = {
+    errno.ENOSPC: ". Free some space on the Node.",
+    errno.EROFS: ". The CNI directories must be writable on every Node (docs/install.md#cni-directories).",
+}
 
 
 class InstallError(Exception):
@@ -36,7 +43,7 @@ class InstallError(Exception):
 
 def install_plugin(directory: Path) -> None:
     """Install the antrea plugin's bundle and launcher. Raises bundle.BundleError, OSError."""
-    bundle.write(directory / BUNDLE, {PROGRAM: Path(plugin.__file__)})
+    bundle.write(directory / BUNDLE, {PROGRAM: Path(plugin.__file__)}, keep=[_DIGESTS])
     start = [*bundle.START, PROGRAM]
     script = f'#!/bin/sh\ncd "${{0%/*}}/{BUNDLE}" && exec ./{" ".join(start)}\n'
     replace_file(directory / PLUGIN, launcher.executable(BUNDLE, start) or script.encode(), 0o755)
@@ -44,17 +51,21 @@ def install_plugin(directory: Path) -> None:
 
 def install_plugins(source: Path, directory: Path, skip: set[str], version: str) -> None:
     """Install antrea and the standard CNI plugins. Raises MissingPlugin, BundleError, OSError."""
-    memory = directory / BUNDLE / "installed.json"  # digests of the plugins that images installed
+    install_plugin(directory)
+    memory = directory / BUNDLE / _DIGESTS
+
+    def record(digests: dict[str, str]) -> None:
+        replace_file(memory, json.dumps(digests).encode(), 0o644)
+
     try:
         before = dict(json.loads(memory.read_bytes()))
     except (FileNotFoundError, ValueError, TypeError, RecursionError):
         before = {}
     others = [name for name in OTHERS if name not in skip]
-    installed, remarks = hostplugins.install(others, source, directory, before, version)
+    installed, remarks = hostplugins.install(others, source, directory, before, version, record)
     for remark in remarks:
         click.echo(remark)
-    install_plugin(directory)
-    replace_file(memory, json.dumps(installed).encode(), 0o644)
+    record(installed)
 
 
 def load_module(name: str) -> str | None:
@@ -101,8 +112,16 @@ def command(host: str, conflist: str, plugins: str, chained: bool, when_ready: b
     """
     try:
         _install(Path(host), None if chained else Path(conflist), Path(plugins), Path(run_dir), when_ready)
-    except (InstallError, hostplugins.MissingPlugin, bundle.BundleError, OSError, ValueError) as error:
-        click.echo(f"install_cni: {error}", err=True)
+    except (
+        InstallError,
+        hostplugins.MissingPlugin,
+        bundle.BundleError,
+        userfiles.UserFileError,
+        OSError,
+        ValueError,
+    ) as error:
+        remedy = _REMEDIES.get(error.errno, "") if isinstance(error, OSError) else ""
+        click.echo(f"install_cni: {error}{remedy}", err=True)
         return 1
     return 0
 
@@ -114,7 +133,12 @@ def file_mode() -> int:
 
 def cni_version(conflist: Path) -> str:
     """Return a configuration's cniVersion, or an empty string. Raises OSError, ValueError."""
-    document = json.loads(conflist.read_bytes())
+    try:
+        document = json.loads(conflist.read_bytes())
+    except (ValueError, RecursionError) as error:
+        raise ValueError(
+            f"{conflist} is not valid JSON ({error}): correct it in the ConfigMap antrea-config"
+        ) from error
     return str(document.get("cniVersion") or "") if isinstance(document, dict) else ""
 
 
@@ -137,7 +161,7 @@ def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path, wh
     (run_dir / CONFLIST).unlink(missing_ok=True)
     target = (run_dir if when_ready else configurations) / CONFLIST
     if conflist is not None:
-        replace_file(target, conflist.read_bytes(), mode)
+        replace_file(target, userfiles.read(conflist).encode(), mode)  # runtimes reject a BOM
     if when_ready and not (run_dir / AGENT_RAN).exists():
         (configurations / CONFLIST).unlink(missing_ok=True)  # left from before a reboot
     # Runtimes use the first file by name, so remove those of other traffic modes.

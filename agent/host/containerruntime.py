@@ -10,7 +10,10 @@ import http.client
 import json
 import socket
 import struct
+import threading
 import tomllib
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
@@ -50,24 +53,28 @@ class ContainerRuntime:
         """Raises RuntimeQueryError."""
         query = _query_containerd if self.name == CONTAINERD else _query_cri_o
         try:
-            with socket.socket(socket.AF_UNIX) as connection:
+            with socket.socket(socket.AF_UNIX) as connection, _time_limit(connection):
                 connection.settimeout(_TIMEOUT)
                 connection.connect(str(resolve_in_root(self.root, self.socket_path)))
                 bin_dirs, conf_dir = msgspec.convert(query(connection), tuple[list[str], str])
-            if not bin_dirs or not all(path.startswith("/") for path in (*bin_dirs, conf_dir)):
+            paths = (*bin_dirs, conf_dir)
+            if not bin_dirs or not all(path.startswith("/") and path.isprintable() for path in paths):
                 raise ValueError("they are not absolute paths")
         except (
             OSError,
             ValueError,
             LookupError,
             TypeError,
+            RecursionError,
             DecodeError,
             msgspec.ValidationError,
             h2.exceptions.H2Error,
             http.client.HTTPException,
         ) as error:
+            reason = f"its response has no {error}" if isinstance(error, KeyError) else str(error)[:200]
+            reason = reason if reason.isprintable() else "its response is malformed"
             raise RuntimeQueryError(
-                f"{self.name} at {self.socket_path} did not report its CNI directories: {error}"
+                f"{self.name} at {self.socket_path} did not report its CNI directories: {reason}"
             ) from error
         return CNIDirectories([str(Path(path)) for path in bin_dirs], str(Path(conf_dir)))
 
@@ -89,6 +96,27 @@ def find(proc: Path, root: Path | None = None) -> ContainerRuntime | None:
     if "conmon" in name:
         return ContainerRuntime(CRI_O, "/var/run/crio/crio.sock", root or parent / "root")
     return None
+
+
+@contextmanager
+def _time_limit(connection: socket.socket) -> Iterator[None]:
+    """Limit the whole exchange. A socket's own timeout starts again with every byte."""
+    expired = threading.Event()
+
+    def expire() -> None:
+        expired.set()
+        with suppress(OSError):
+            connection.shutdown(socket.SHUT_RDWR)
+
+    timer = threading.Timer(_TIMEOUT, expire)
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        timer.join()
+        if expired.is_set():
+            raise TimeoutError("timed out")
 
 
 def _query_containerd(connection: socket.socket) -> tuple[object, object]:

@@ -15,20 +15,35 @@ logger = log.get(__name__)
 
 CONDITION = "CNIPluginReady"
 PERIOD = 5.0  # seconds
+_UNREADABLE = "an unreadable configuration"
 
 
-def configurations(root: Path, directory: str) -> Iterator[tuple[str, list[str]]]:
-    """Yield the name and the plugins of each CNI configuration, in the order in which runtimes read them."""
+def configurations(root: Path, directory: str, strict: bool = False) -> Iterator[tuple[str, list[str]]]:
+    """Yield the name and the plugins of each CNI configuration, in the order in which runtimes read them.
+
+    With ``strict``, a file with a BOM or in UTF-16 is unreadable, as it is for the runtimes.
+    """
     for entry in sorted(resolve_in_root(root, directory).glob("*")):
-        path = resolve_in_root(root, f"{directory}/{entry.name}")
-        if entry.suffix not in (".conf", ".conflist", ".json") or not path.is_file():
+        if entry.suffix not in (".conf", ".conflist", ".json"):
             continue
         try:
+            if not (path := resolve_in_root(root, f"{directory}/{entry.name}")).is_file():
+                continue
             document = json.loads(userfiles.read(path))
+            if strict:
+                json.loads(path.read_text("utf-8", "replace"))
             plugins = [each["type"] or "an unnamed plugin" for each in document.get("plugins", [document])]
-        except (userfiles.UserFileError, ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        except (
+            userfiles.UserFileError,
+            OSError,
+            ValueError,
+            LookupError,
+            TypeError,
+            AttributeError,
+            RecursionError,
+        ):
             plugins = []
-        yield entry.name, [str(name)[:60] for name in plugins] or ["an unreadable configuration"]
+        yield entry.name, [str(name)[:60] for name in plugins] or [_UNREADABLE]
 
 
 def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
@@ -40,7 +55,12 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
             f"Run antctl install --cni-bin-dir auto, or set the Helm value cni.hostBinPath to {bin_dirs[0]}. "
             "If that is set already, restart the agent's Pod."
         )
-    found = list(configurations(root, conf_dir))
+    found = list(configurations(root, conf_dir, strict=True))
+    if found and found[0][1] == [_UNREADABLE]:
+        return (
+            f"{conf_dir}/{found[0][0]}, which {runtime.name} reads first, is not a valid CNI configuration. "
+            "Remove it, or correct it and save it as JSON in UTF-8 without a byte order mark."
+        )
     if not any("antrea" in plugins for _, plugins in found):
         return (
             f"{runtime.name} reads CNI configurations from {conf_dir}, which has none for Antrea. "

@@ -7,6 +7,7 @@ import socketserver
 import tempfile
 import threading
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -82,3 +83,32 @@ def test_links_are_resolved_inside_the_hosts_root(host: Path) -> None:
     assert resolve_in_root(host, "/var/absolute/file") == host / "conf/file"
     with pytest.raises(OSError, match="symbolic links"):
         resolve_in_root(host, "/loop")
+
+
+@pytest.mark.parametrize(
+    "answer", [b"a=" + b"[" * 9999, CRI_O.replace(b"conf", rb"\u0000")], ids=["nested", "nul"]
+)
+def test_garbage_does_not_crash_the_check(host: Path, answer: bytes) -> None:
+    assert checked(host, answer).condition()["reason"] == "NotChecked"
+
+
+def test_endless_response_times_out(host: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            with suppress(OSError):
+                while self.request.recv(1000):
+                    self.request.sendall(b"\0\0\0\4\0\0\0\0\0")  # an HTTP/2 SETTINGS frame
+
+    monkeypatch.setattr(containerruntime, "_TIMEOUT", 0.1)
+    with socketserver.UnixStreamServer(str(host / "socket"), Handler) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        with pytest.raises(containerruntime.RuntimeQueryError, match="timed out"):
+            containerruntime.ContainerRuntime("containerd", "/socket", host).cni_directories()
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_configuration_that_runtimes_cannot_decode_is_named(host: Path, encoding: str) -> None:
+    (host / "second/antrea").touch()
+    (host / "conf/loop.conf").symlink_to("loop.conf")
+    (host / "conf/10-antrea.conf").write_text('{"type": "antrea"}', encoding)
+    assert "10-antrea.conf, which CRI-O reads first" in checked(host, CRI_O).condition()["message"]

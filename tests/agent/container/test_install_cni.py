@@ -189,3 +189,26 @@ def test_a_file_mode_that_is_none_is_refused(host: Path) -> None:
     done = install(host, CONFIG_FILE_MODE="rw")
     assert done.returncode == 1
     assert done.stderr.startswith("install_cni: ")
+
+
+def test_interrupted_runs_leave_nothing_and_their_plugins_are_upgraded(host: Path) -> None:
+    binaries = host / "opt/cni/bin"
+    (host / "plugins/bandwidth").unlink()  # stops the run after portmap
+    assert install(host).returncode == 1
+    (binaries / "antrea.d").rename(binaries / ".antrea.d.old")  # killed during the swap
+    (binaries / ".antrea.d.partial").mkdir()
+    (host / "plugins/portmap").write_text("a newer image's")
+    assert install(host, SKIP_CNI_BINARIES="bandwidth").returncode == 0
+    assert (binaries / "portmap").read_text() == "a newer image's"
+    assert not list(binaries.glob(".*"))
+    (binaries / ".antrea.d.partial").mkdir()
+    remove_files(host)
+    assert not list(binaries.glob(".*"))
+
+
+def test_configuration_loses_its_byte_order_mark_and_must_be_json(host: Path) -> None:
+    (edited := host / "edited").write_text(CONFLIST.read_text(), "utf-8-sig")
+    assert install(host, "--conflist", str(edited)).returncode == 0
+    edited.write_text("{,}")
+    assert f"{edited} is not valid JSON" in install(host, "--conflist", str(edited)).stderr
+    assert (host / "etc/cni/net.d/10-antrea.conflist").read_bytes() == CONFLIST.read_bytes()
