@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from textwrap import indent
@@ -12,6 +13,8 @@ import yaml
 
 from runtime import yamltext, yamlwriting
 from runtime.yamltext import YAMLError
+
+_UNSAFE = re.compile(r"[\x7f-\x9f\u2028\u2029\ufffe\uffff]")  # YAML rejects or folds these; JSON does not
 
 
 def with_value(text: str, path: Sequence[str], value: object) -> str:
@@ -54,15 +57,16 @@ def _edit(text: str, mapping: Any, path: Sequence[str], value: object) -> str:
 
 def _add_lines(text: str, after: int, column: int, entry: object) -> str:
     """Insert an entry below the line that contains the position ``after``."""
-    position = text.find("\n", after) + 1 or len(text)
+    newline = next((each for each in ("\r\n", "\n", "\r") if each in text), "\n")
+    position = text.find(newline[-1], after) + 1 or len(text)
     lines = indent(yamlwriting.dump(entry), " " * column)
-    if position and text[position - 1] != "\n":
+    if position and text[position - 1] != newline[-1]:
         lines = "\n" + lines
-    return text[:position] + (lines.replace("\n", "\r\n") if "\r\n" in text else lines) + text[position:]
+    return text[:position] + lines.replace("\n", newline) + text[position:]
 
 
 def _inline(value: object) -> str:
-    return json.dumps(value, ensure_ascii=False)
+    return _UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", json.dumps(value, ensure_ascii=False))
 
 
 def _is_block(node: yaml.Node) -> bool:

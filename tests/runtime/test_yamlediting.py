@@ -17,6 +17,7 @@ from runtime.yamlediting import with_value
         ("a:\r\n  c:\r\n", "a:\r\n  c:\r\n  b: 2\r\n"),
         ("a: # none\nc: 1", 'a: {"b": 2} # none\nc: 1'),
         ("a: {c: 1}", 'a: {"b": 2, c: 1}'),
+        ("a:\r  c: 1\rd: 1\r", "a:\r  c: 1\r  b: 2\rd: 1\r"),
         ("{}", '{"a": {"b": 2}}'),
         ("a:\n  b:\n  - 1\n# c\nc: 1", "a:\n  b: 2\n# c\nc: 1"),
         ("a:\n  b: |\n    text\n  c: 1", "a:\n  b: 2\n  c: 1"),
@@ -27,7 +28,9 @@ def test_layout_and_comments_stay(before: str, after: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "a: 1", "{}"])
-@pytest.mark.parametrize("value", ["y", "1e5", "x\nb: 1", "# '\"🙂", "", None, [{"b": ["None"]}]])
+@pytest.mark.parametrize(
+    "value", ["y", "1e5", "a\x85\x7f", "x\nb: 1", "# '\"🙂", "", None, [{"b": ["None"]}]]
+)
 def test_value_keeps_its_type(text: str, value: object) -> None:
     assert yamltext.single(with_value(text, ["a"], value)) == {"a": value}
 
