@@ -15,9 +15,11 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
+from lab.addressing import routers
 from lab.handle import Lab
 from lab.nodes import netns
 from lab.nodes.kubelet.config import CNI_PATH, KubeletConfig, read
@@ -42,7 +44,10 @@ FAMILIES = (4, 6)
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with running_lab("chain", nodes=2, family="dual", traffic_mode="networkPolicyOnly") as made:
+    with (
+        patch.dict(os.environ, ANTREA_CLOUD_EKS="true"),
+        running_lab("chain", nodes=2, family="dual", traffic_mode="networkPolicyOnly") as made,
+    ):
         list_messages(made, "node-1")
         yield made
 
@@ -96,6 +101,31 @@ def connects(lab: Lab, node: str, address: str) -> bool:
         except TimeoutError:
             return False
     return True
+
+
+async def test_on_eks_connections_that_leave_the_vpc_use_the_main_routing_table(arena: Arena) -> None:
+    pod, router = pod_on(arena, "node-2"), routers(0, "dual")[0].partition("/")[0]
+    outside = str(netns.path_of(arena.lab.directory.control_netns))
+
+    def run(script: str) -> None:
+        arena.lab.run_on_node("node-2", ["sh", "-ec", script]).check_returncode()
+
+    # The second rule stands for a secondary interface, from which the VPC would drop the packets.
+    run(f"""ip rule add priority 1024 fwmark 0x80/0x80 table main
+        ip rule add priority 1536 from {pod.ip(4)} to {router} prohibit""")
+    try:
+        with pytest.raises(OSError, match=r"No route|timed out"):
+            seen_by(outside, router, pod)
+        run(f"""nat="iptables-nft -t nat"; $nat -N AWS-SNAT-CHAIN-0
+            $nat -A AWS-SNAT-CHAIN-0 -d 10.77.0.0/16 -j RETURN
+            $nat -A AWS-SNAT-CHAIN-0 -j SNAT --to-source {pod.ip(4)}
+            $nat -A POSTROUTING -s {pod.ip(4)} -j AWS-SNAT-CHAIN-0
+            nft delete table ip antrea-eks""")  # the agent restores it, and reads the plugin's rules at once
+        await eventually(
+            lambda: seen_by(outside, router, pod), timeout=30, ignoring=(OSError,), in_thread=True
+        )
+    finally:
+        run("ip rule del priority 1536; ip rule del priority 1024; iptables-nft -t nat -F POSTROUTING")
 
 
 async def test_a_restarted_agent_sends_nothing_and_connections_live_on(arena: Arena) -> None:
