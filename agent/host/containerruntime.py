@@ -48,6 +48,13 @@ class ContainerRuntime:
     name: str
     socket_path: str  # on the host
     root: Path  # the host's root directory, as this process reaches it
+    process: Path = Path("/proc/self")  # the directory in /proc of a process that the runtime has started
+
+    def search_path(self) -> str:
+        """Return the PATH that CNI plugins inherit. k3s puts its own iptables there. Raises OSError."""
+        variables = (self.process / "environ").read_text(errors="replace").split("\0")
+        found = (each.removeprefix("PATH=") for each in variables if each.startswith("PATH="))
+        return next(found, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
 
     def cni_directories(self) -> CNIDirectories:
         """Raises RuntimeQueryError."""
@@ -92,9 +99,9 @@ def find(proc: Path, root: Path | None = None) -> ContainerRuntime | None:
         return None
     name, flags = Path(program).name, dict(pairwise(arguments))
     if name.startswith("containerd-shim") and flags.get("-namespace") == "k8s.io" and "-address" in flags:
-        return ContainerRuntime(CONTAINERD, flags["-address"], root or parent / "root")
+        return ContainerRuntime(CONTAINERD, flags["-address"], root or parent / "root", parent)
     if "conmon" in name:
-        return ContainerRuntime(CRI_O, "/var/run/crio/crio.sock", root or parent / "root")
+        return ContainerRuntime(CRI_O, "/var/run/crio/crio.sock", root or parent / "root", parent)
     return None
 
 

@@ -1,14 +1,17 @@
-"""The agent feature for the host's firewall and EKS, and their condition HostNetworkReady."""
+"""The agent feature for the host's firewall, host ports and EKS, and their condition HostNetworkReady."""
 
 from __future__ import annotations
 
 import asyncio
 import os
+from pathlib import Path
 
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.features.hostnetwork import eks
 from agent.features.hostnetwork.firewall import FirewallController
+from agent.features.hostnetwork.hostports import HostPorts
+from agent.host import containerruntime
 from agent.host.firewall import nftables
 from agent.host.nft import Table
 from runtime import log
@@ -33,6 +36,9 @@ class HostNetwork(Feature):
     def start(self, supervisor: Supervisor) -> None:
         self._firewall.start(supervisor)
         supervisor.start("eks", self._marks.loop.run if self._marks else _remove_marks)
+        proc = Path("/", self.agent.settings.config.host_proc_path_prefix, "proc")
+        if runtime := containerruntime.find(proc):
+            supervisor.start("host-ports", HostPorts(runtime, self.agent.interfaces, self._report).loop.run)
 
     def _report(self, reporter: str, problems: list[str]) -> None:
         if not self._problems:  # a Node without a firewall has no such condition
