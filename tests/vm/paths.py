@@ -10,7 +10,8 @@ from tests.vm.cluster import OUTSIDE, GuestCluster
 # Arguments: busybox, then destinations. A denied connection runs into the timeout.
 PROBE = """busybox=$1; shift
 for to; do
-    echo "$to $($busybox timeout 10 $busybox wget -Y off -qO- "http://$to/cgi-bin/who" 2>/dev/null || echo closed)" &
+    get="$busybox timeout 10 $busybox wget -Y off -qO- http://$to/cgi-bin/who"
+    echo "$to $($get 2>/dev/null || echo closed)" &
 done; wait"""
 IN_POD = ("/bin/busybox", "sh", "-c", PROBE, "sh", "/bin/busybox")
 
