@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
+import re
 import socket
 from collections.abc import Iterator
 from ipaddress import ip_address
@@ -293,8 +294,7 @@ STEPS = st.one_of(
 def test_after_any_history(steps: list[tuple[str, Any]]) -> None:
     """Who is selected has a port of its own, as far as there are any, and keeps it; the filter agrees."""
 
-    async def scenario() -> None:
-        world = World()
+    async def scenario(world: World) -> None:
         await world.begin()
         pods: set[str] = set()
         services: dict[str, list[int]] = {"all": [], "one": []}
@@ -326,10 +326,12 @@ def test_after_any_history(steps: list[tuple[str, Any]]) -> None:
             assert len(now) == min(len(wanted), len(PORTS))
             assert len(set(now.values())) == len(now)
             assert all(now[key] == number for key, number in before.items() if key in wanted)
-            for (pod, port), number in now.items():
-                assert f"{number} : 10.0.0.{pod} . {port}" in world.host.rules
-            assert world.host.rules.count(" : ") == len(now)
+            elements = [f"{number} : 10.0.0.{pod} . {port}" for (pod, port), number in now.items()]
+            assert sorted(re.findall(r"\d+ : \S+ \. \d+", world.host.rules)) == sorted(elements)
             before = now
-        world.agent._ports.close()
 
-    asyncio.run(scenario())
+    world = World()
+    try:
+        asyncio.run(scenario(world))
+    finally:  # the next example needs the same ports
+        world.agent._ports.close()
