@@ -80,6 +80,8 @@ DIFFERENT: dict[str, tuple[int, str]] = {
     # Rules for any address count in an evaluation, and a Pod reaches itself.
     **{f"{mode}-npe-to-front-lab": (0, r"\nacnp-group-rule <NONE> +\w+ 0 +In +Allow") for mode in "rc"},
     **{f"{mode}-npe-same-pod": (0, r"\n<NONE>") for mode in "rc"},
+    # Upstream has `set` only in the aggregator's Pod.
+    "set-remote": (1, r"^Error: unknown configuration parameter 'a'\."),
     # raw is JSON on one line, not a dump of the program's memory.
     **{f"{mode}-version-raw": (0, r'^\{"controllerVersion":') for mode in "rc"},
 }
@@ -367,6 +369,6 @@ def test_the_counts_that_the_documentation_gives() -> None:
     for case in recorded.feature_gates():
         counts["different" if case["name"] in DIFFERENT else "equal"] += 1
     assert counts == {
-        "equal": 163, "list": 44, "endpoint": 9, "info": 6, "decided": 18, "different": 35,
+        "equal": 162, "list": 44, "endpoint": 9, "info": 6, "decided": 18, "different": 36,
         "proxy": 1, "storage": 4,
     }  # fmt: skip
