@@ -24,6 +24,7 @@ from agent.features.encryption.wireguard.device import DEVICE as WIREGUARD_LINK
 from agent.features.encryption.wireguard.routing import ROUTING_TABLE as WIREGUARD_TABLE
 from agent.features.proxy.hostroutes import PROTOCOL as SERVICE_ROUTES
 from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories
+from agent.host.firewall import firewalld
 from agent.host.firewall.reconciler import Firewall
 from agent.host.nft_netlink import delete_table, list_tables
 from agent.host.routes import PROTOCOL as POD_ROUTES
@@ -120,6 +121,7 @@ def main(host: str, devices: tuple[str, ...]) -> None:
         remove_network_state(devices)
         if errors := Firewall(Path(host)).reconcile(None):
             raise click.ClickException(" ".join(errors))
+        firewalld.remove_files(Path(host))
     except subprocess.CalledProcessError as error:
         raise click.ClickException(f"`{shlex.join(error.cmd)}` failed: {error.stderr.strip()}") from error
     except (OSError, subprocess.SubprocessError) as error:

@@ -64,6 +64,14 @@ def connect(host: Path) -> Iterator[Firewalld]:
         raise OSError(f"D-Bus request failed: {str(error)[:300] or 'timed out'}") from error
 
 
+def remove_files(host: Path) -> None:
+    """Delete the permanent settings, which a stopped firewalld would load again. Raises OSError."""
+    # The zone goes last: firewalld refuses a configuration in which a policy names a missing zone.
+    for name in (*(f"policies/{each}" for each in _POLICIES), f"zones/{ZONE}"):
+        for suffix in (".xml", ".xml.old"):
+            (host / "proc/1/root/etc/firewalld" / f"{name}{suffix}").unlink(missing_ok=True)
+
+
 class Firewalld:
     def __init__(self, connection: DBusConnection) -> None:
         self._connection = connection

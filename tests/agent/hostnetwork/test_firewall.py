@@ -75,6 +75,17 @@ def test_clean_node_removes_the_chains(net: Network, tmp_path: Path) -> None:
     assert "ANTREA" not in iptables(net, "nft", "-S") + iptables(net, "legacy", "-S")
 
 
+def test_clean_node_removes_the_settings_of_a_stopped_firewalld(net: Network, tmp_path: Path) -> None:
+    others = ["policies/antrea-mine.xml", "zones/public.xml"]
+    own = ["policies/antrea-to-host.xml", "zones/antrea.xml", "zones/antrea.xml.old"]
+    directory = tmp_path / "proc/1/root/etc/firewalld"
+    for name in others + own:
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).touch()
+    net.node.run(command("clean_node"), f"--host={tmp_path}", "--device=br-int")
+    assert sorted(str(path.relative_to(directory)) for path in directory.glob("*/*")) == others
+
+
 def test_missing_program_is_reported(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     shell(net.node, "iptables-nft -P FORWARD DROP; iptables-legacy -w -P FORWARD DROP")
     monkeypatch.setattr("shutil.which", lambda *_, **__: None)
