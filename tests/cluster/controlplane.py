@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from ipaddress import ip_network
 from pathlib import Path
 
+from tests.cluster import variant
 from tests.cluster.machine import Machine
 from tests.kubernetes import binaries
 from tests.kubernetes.keys import Keys
@@ -20,12 +21,21 @@ SERVER_NAMES = (
 )  # fmt: skip
 
 
+def ipv6_of(address: str) -> str:
+    """Return the IPv6 address that the machine with this IPv4 address has in a dual-stack cluster."""
+    return "fd00:{}:{}:{}::{}".format(*address.split("."))
+
+
 class ControlPlane:
-    def __init__(self, directory: Path, index: int = 0) -> None:
+    def __init__(self, directory: Path, index: int = 0, node_grace_period: str = "50s") -> None:
         """Clusters with different ``index`` values have disjoint address ranges."""
         self.network = ip_network(f"172.30.{index}.0/24")
         self.pods = ip_network(f"10.{10 + index}.0.0/16")
         self.services = ip_network(f"10.{96 + index}.0.0/16")
+        self.pod_cidrs, self.service_cidrs = str(self.pods), str(self.services)  # as flags take them
+        if variant.DUAL_STACK:
+            self.pod_cidrs += f",fd00:10:{10 + index}::/56"
+            self.service_cidrs += f",fd00:10:{96 + index}::/112"
         self.address, self.dns_address = str(self.network[1]), str(self.services[10])
         names = (self.address, str(self.services[1]), *SERVER_NAMES)
         self.keys = Keys(directory / "keys", f"https://{self.address}:6443", names)
@@ -40,10 +50,13 @@ class ControlPlane:
             """,
             self.address,
         )
+        if variant.DUAL_STACK:
+            script = 'ip addr add "$1/64" dev nodes nodad; sysctl -qw net.ipv6.conf.all.forwarding=1'
+            self.machine.shell(script, ipv6_of(self.address))
         self._start_storage()
         self._start_apiserver()
         self.machine.wait_for_success(*self.command("get", "--raw", "/readyz"))
-        self._start_controllers()
+        self._start_controllers(node_grace_period)
 
     def _start_storage(self) -> None:
         self.machine.spawn(
@@ -58,7 +71,7 @@ class ControlPlane:
         flags = {
             "etcd-servers": ETCD,
             "advertise-address": self.address,
-            "service-cluster-ip-range": str(self.services),
+            "service-cluster-ip-range": self.service_cidrs,
             "tls-cert-file": keys / "server.crt",
             "tls-private-key-file": keys / "server.key",
             "client-ca-file": keys / "ca.crt",
@@ -82,7 +95,7 @@ class ControlPlane:
         }
         self._start("kube-apiserver", flags)
 
-    def _start_controllers(self) -> None:
+    def _start_controllers(self, node_grace_period: str) -> None:
         keys = self.keys.directory
         as_admin = {
             "kubeconfig": self.admin,
@@ -96,9 +109,10 @@ class ControlPlane:
             "root-ca-file": keys / "ca.crt",
             "cluster-signing-cert-file": keys / "ca.crt",
             "cluster-signing-key-file": keys / "ca.key",
+            "node-monitor-grace-period": node_grace_period,
             "allocate-node-cidrs": "true",
-            "cluster-cidr": str(self.pods),
-            "service-cluster-ip-range": str(self.services),
+            "cluster-cidr": self.pod_cidrs,
+            "service-cluster-ip-range": self.service_cidrs,
         }
         self._start("kube-controller-manager", as_admin | flags)
         self._start("kube-scheduler", as_admin)
@@ -147,3 +161,6 @@ class ControlPlane:
             """,
             address, self.address,
         )  # fmt: skip
+        if variant.DUAL_STACK:
+            script = 'ip addr add "$1/64" dev eth0 nodad; ip route add ::/0 via "$2"'
+            node.shell(script, ipv6_of(address), ipv6_of(self.address))

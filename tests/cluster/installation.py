@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from agent.container.install_cni import has_datapath
+from tests.cluster import variant
 from tests.cluster.controlplane import ADDRESS, ControlPlane
 from tests.cluster.node import Node
 from tests.deploy import helm
@@ -14,15 +15,14 @@ from tests.deploy.image import NAME
 from tests.docs.pages import code
 
 MANIFESTS = Path(__file__).with_name("manifests")
-# There is no kube-proxy, so agents and controller take the API server's own address.
 API = f"https://{ADDRESS}:6443"
 REPOSITORY, _, TAG = NAME.rpartition(":")
 VALUES: dict[str, Any] = {
     "image": {"repository": REPOSITORY, "tag": TAG},
     "ovs": {"datapathType": "netdev"},
-    "kubeAPIServerOverride": API,
-    "antreaProxy": {"proxyAll": True},
 }
+if not variant.KUBE_PROXY:
+    VALUES |= {"kubeAPIServerOverride": API, "antreaProxy": {"proxyAll": True}}
 
 
 def follow(heading: str, plane: ControlPlane, directory: Path, **values: Any) -> str:
@@ -57,8 +57,9 @@ def install(
     dns = (MANIFESTS / "dns.yaml").read_text().replace("10.96.0.10", plane.dns_address)
     plane.kubectl("apply", "-f", "-", input=dns)
     for node in nodes:
-        pods = plane.kubectl("get", "node", node.name, "-o", "jsonpath={.spec.podCIDR}")
+        pods = plane.kubectl("get", "node", node.name, "-o", "jsonpath={.spec.podCIDRs[*]}").split()
         # kube-apiserver is on no node, and is asked to reach Pods all the same.
-        plane.machine.run("ip", "route", "replace", pods, "via", node.address)
+        for cidr, address in zip(pods, node.addresses, strict=True):
+            plane.machine.run("ip", "route", "replace", cidr, "via", address)
     # antctl has waited for its own workloads.
     plane.kubectl("-n", "kube-system", "rollout", "status", "--timeout=600s", "deployment/coredns")

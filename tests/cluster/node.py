@@ -6,8 +6,8 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.cluster import cgroups, images, imagestore
-from tests.cluster.controlplane import ControlPlane
+from tests.cluster import cgroups, images, imagestore, variant
+from tests.cluster.controlplane import ControlPlane, ipv6_of
 from tests.cluster.machine import Machine
 from tests.kubernetes import binaries
 
@@ -24,6 +24,7 @@ version = 2
 class Node:
     def __init__(self, name: str, address: str, control_plane: ControlPlane, directory: Path) -> None:
         self.name, self.address = name, address
+        self.addresses = [address, ipv6_of(address)] if variant.DUAL_STACK else [address]
         self._plane = control_plane
         self.machine = Machine(name, directory)
         control_plane.connect(self.machine, address)
@@ -40,8 +41,21 @@ class Node:
         kubeconfig = keys.user(directory / "kubeconfig", f"system:node:{self.name}", ["system:nodes"])
         self.machine.spawn(
             "kubelet", binaries.require("kubelet"), f"--config={configuration}", f"--kubeconfig={kubeconfig}",
-            f"--hostname-override={self.name}", f"--node-ip={self.address}",
+            f"--hostname-override={self.name}", f"--node-ip={','.join(self.addresses)}",
         )  # fmt: skip
+        if variant.KUBE_PROXY:
+            self._start_kube_proxy()
+
+    def _start_kube_proxy(self) -> None:
+        """Return once it forwards. Its conntrack limit is off, because that belongs to the whole host."""
+        plane = self._plane
+        kubeconfig = plane.keys.user(self.machine.directory / "kube-proxy.conf", "system:kube-proxy")
+        self.machine.spawn(
+            "kube-proxy", binaries.require("kube-proxy"), f"--kubeconfig={kubeconfig}",
+            f"--cluster-cidr={plane.pod_cidrs}", "--conntrack-max-per-core=0",
+        )  # fmt: skip
+        through_service = (f"--server=https://{plane.services[1]}", "--request-timeout=2s")
+        self.machine.wait_for_success(*plane.command(*through_service, "get", "--raw", "/readyz"))
 
     def _configuration(self) -> dict[str, object]:
         keys = self._plane.keys

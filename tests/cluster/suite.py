@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.cluster import programs
+from tests.cluster import programs, variant
 from tests.cluster.cluster import Cluster
 
 HOURS = 6
@@ -21,7 +21,8 @@ IMPOSSIBLE = "|".join(
     (
         r"\[Disruptive\]", "SCTPConnectivity", "Internet connection", "nameserver Forward", "evicted pods",
         "KubeProxy", "kube-proxy urls", "IPerf2",
-        r"\[Feature:(LoadBalancer|IPv6DualStack|PerformanceDNS|OffByDefault)\]",
+        r"\[Feature:(LoadBalancer|PerformanceDNS|OffByDefault)\]",
+        *(() if variant.DUAL_STACK else ("IPv6DualStack",)),
     )
 )  # fmt: skip
 LABELS = r" \[sig-[a-z-]+(, [^\]]*)?\]$"  # which a report puts behind the title

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 
+from tests.cluster import variant
 from tests.cluster.cluster import Cluster
 from tests.cluster.controlplane import ADDRESS
 from tests.cluster.installation import API
@@ -16,9 +17,11 @@ pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800)]
 
 def test_install_has_chosen_the_settings_that_these_nodes_need(cluster: Cluster) -> None:
     files = json.loads(cluster.kubectl("-n", "kube-system", "get", "cm/antrea-config", "-o", "json"))["data"]
-    expected = {"ovsDatapathType: netdev", "  proxyAll: true", f"kubeAPIServerOverride: {API}"}
-    assert expected <= set(files["antrea-agent.conf"].splitlines())
-    assert f"kubeAPIServerOverride: {API}" in files["antrea-controller.conf"]
+    agent, controller = (files[f"antrea-{name}.conf"].splitlines() for name in ("agent", "controller"))
+    assert "ovsDatapathType: netdev" in agent
+    override = f"kubeAPIServerOverride: {API}"
+    replaces_kube_proxy = {"  proxyAll: true" in agent, override in agent, override in controller}
+    assert replaces_kube_proxy == {not variant.KUBE_PROXY}
     assert "inspect-node" not in cluster.kubectl("get", "pods", "-A")
 
 

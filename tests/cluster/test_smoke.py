@@ -23,24 +23,29 @@ done
 """
 
 
+def _at(ip: str, port: int) -> str:
+    return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
+
+
 def test_pods_reach_pods_services_and_node_ports_from_each_node(cluster: Cluster) -> None:
     cluster.kubectl("apply", "-f", MANIFESTS / "web.yaml")
     cluster.kubectl("-n", "web", "rollout", "status", "--timeout=300s", "daemonset/web")
     pods = json.loads(cluster.kubectl("-n", "web", "get", "pods", "-o", "json"))["items"]
-    names = {pod["metadata"]["name"]: f"{pod['status']['podIP']}:8080" for pod in pods}
+    owners = {_at(ip["ip"], 8080): pod["metadata"]["name"] for pod in pods for ip in pod["status"]["podIPs"]}
+    names = set(owners.values())
+    node_ports = [_at(address, 30080) for node in cluster.nodes for address in node.addresses]
+    assert len(owners) == len(node_ports)
     assert {pod["spec"]["nodeName"] for pod in pods} == {node.name for node in cluster.nodes}
 
-    service = cluster.kubectl("-n", "web", "get", "service", "web", "-o", "jsonpath={.spec.clusterIP}")
+    service = cluster.kubectl("-n", "web", "get", "service", "web", "-o", "jsonpath={.spec.clusterIPs[*]}")
     # The cluster's DNS hears of a new Service a moment later than the agents.
     known = f"until getent hosts {NAME}; do sleep 0.2; done"
     cluster.kubectl("-n", "web", "exec", next(iter(names)), "--", "timeout", "60", "sh", "-c", known)
-    shared = [service, NAME, *(f"{node.address}:30080" for node in cluster.nodes)]
+    shared = [*(_at(ip, 80) for ip in service.split()), NAME, *node_ports]
     for name in names:
-        answers = cluster.kubectl(
-            "-n", "web", "exec", name, "--", "sh", "-c", ASK, "sh", *names.values(), *shared
-        )
+        answers = cluster.kubectl("-n", "web", "exec", name, "--", "sh", "-c", ASK, "sh", *owners, *shared)
         answered = dict(line.split(" ", 1) for line in answers.splitlines())
-        assert {to: answered[to] for to in names.values()} == {to: pod for pod, to in names.items()}
+        assert {to: answered[to] for to in owners} == owners
         assert {to for to in shared if answered[to] not in names} == set(), answers
 
 

@@ -205,7 +205,7 @@ class Bed:
             "KUBECONFIG": str(plane.admin),
             "CONTROL_PLANE_NODE": self._cluster.nodes[0].name,
             "CONTROL_PLANE_FLAGS": json.dumps(
-                [f"--cluster-cidr={plane.pods}", f"--service-cluster-ip-range={plane.services}"]
+                [f"--cluster-cidr={plane.pod_cidrs}", f"--service-cluster-ip-range={plane.service_cidrs}"]
             ),
         }
         enter = ["nsenter", "--target", str(plane.machine.pid), "--net", "--"]

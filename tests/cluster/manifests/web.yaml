@@ -23,5 +23,6 @@ kind: Service
 metadata: {name: web, namespace: web}
 spec:
   type: NodePort
+  ipFamilyPolicy: PreferDualStack
   selector: {app: web}
   ports: [{name: http, port: 80, targetPort: 8080, nodePort: 30080}]
