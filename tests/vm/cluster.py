@@ -73,7 +73,7 @@ def running() -> Iterator[GuestCluster]:
     container_images = disks.container_images()
     with place() as directory:
         antctl = wheel.install(directory / "wheel")
-        plane = ControlPlane(directory)
+        plane = ControlPlane(directory, node_grace_period="1h")  # a busy guest's heartbeats are late
         try:
             guests = [Guest(number, *each, plane) for number, each in enumerate(GUESTS, 1)]
             cluster = GuestCluster(directory, plane, guests, antctl)

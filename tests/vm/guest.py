@@ -30,6 +30,14 @@ Restart=always
 [Install]
 WantedBy=multi-user.target
 """
+# QEMU's -icount makes the guest's clock count instructions, so that kubelet's probes and all other timeouts
+# hold on a slow or busy host. Certificates and heartbeats need the real date, which the hardware clock has.
+DATE_UNIT = """\
+[Service]
+ExecStart=/bin/busybox sh -c 'while :; do hwclock --hctosys --utc; sleep 5; done'
+[Install]
+WantedBy=multi-user.target
+"""
 # The only change to the package's configuration, as in the Kubernetes documentation.
 SYSTEMD_CGROUPS = """
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
@@ -69,13 +77,14 @@ class Guest:
         host.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.directory / "ssh")
         units = {
             "disable": [NETWORK_MANAGER, NETWORKD, "firewalld"],
-            "enable": ["kubelet", self.network_manager],
+            "enable": ["date", "kubelet", self.network_manager],
             "mask": UNUSED_UNITS,
         }
         disks.write_system(system, self.release, self._files(root), units)
         host.shell('ip tuntap add "$1" mode tap; ip link set "$1" master nodes up', self.name)
         host.spawn(
             self.name, "qemu-system-x86_64", "-accel", "tcg,tb-size=1024", "-cpu", "Nehalem", "-m", "2560",
+            "-icount", "shift=0", "-rtc", "clock=host",
             "-nodefaults", "-display", "none", "-serial", "stdio", "-device", "virtio-rng-pci",
             "-kernel", root / "vmlinuz", "-initrd", root / "initrd.img", "-append", KERNEL_ARGUMENTS,
             "-drive", f"file={system},format=raw,if=virtio,cache=unsafe",
@@ -108,9 +117,7 @@ class Guest:
             "etc/resolv.conf": "",
             "etc/fstab": "/dev/vda / ext4 defaults 0 0\n/dev/vdb /var/lib/containerd ext4 defaults 0 0\n",
             "etc/sysctl.d/k8s.conf": "net.ipv4.ip_forward=1\n",
-            "etc/systemd/system.conf.d/slow.conf": (
-                f"[Manager]\nDefaultTimeoutStartSec={TIMEOUT}\nDefaultDeviceTimeoutSec={TIMEOUT}\n"
-            ),
+            "etc/systemd/system/date.service": DATE_UNIT,
             "root/.ssh/authorized_keys": (self.directory / "ssh.pub").read_text(),
             network_file: network.format(mac=self.mac, address=self.address, router=self.plane.address),
             containerd: (root / containerd).read_text() + SYSTEMD_CGROUPS,
@@ -147,3 +154,9 @@ class Guest:
                 return False
 
         wait_until(has_booted, lambda: self.plane.machine.log(self.name), timeout=TIMEOUT, interval=3)
+
+    def reboot(self) -> None:
+        """Reset the machine without stopping its services, and wait for kubelet."""
+        previous_id = self.boot_id()
+        self.shell("sync; (sleep 1; systemctl reboot --force --force) >/dev/null 2>&1 &")
+        self.wait_for_boot(previous_id)
