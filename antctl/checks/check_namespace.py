@@ -33,8 +33,21 @@ _RESTRICTED = {
     "capabilities": {"drop": ["ALL"]},
     "seccompProfile": {"type": "RuntimeDefault"},
 }
+_TCP_SERVER = """
+import socket, sys
+dual = socket.has_dualstack_ipv6()
+family = socket.AF_INET6 if dual else socket.AF_INET
+server = socket.create_server(("", int(sys.argv[1])), family=family, dualstack_ipv6=dual)
+while True:
+    server.accept()[0].close()
+"""
 
 Object = dict[str, Any]
+
+
+def tcp_server(port: int) -> list[str]:
+    """Return a command that accepts and closes connections in each IP family."""
+    return ["python3", "-c", _TCP_SERVER, str(port)]
 
 
 @dataclass(frozen=True, slots=True)

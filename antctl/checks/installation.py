@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from antctl.checks.check_namespace import CheckNamespace, Object
+from antctl.checks.check_namespace import CheckNamespace, Object, tcp_server
 from antctl.checks.results import Check, Unclear
 from antctl.errors import CommandError
 from antctl.lookup import fetch
@@ -19,7 +19,7 @@ CLIENT, SAME, OTHER = "test-client", "echo-same-node", "echo-other-node"
 REACHED_WITHIN, SILENT_FOR = 10.0, 3.0  # seconds: a Service takes a moment; what is denied stays silent
 POLICIES = "/apis/networking.k8s.io/v1"
 
-SERVER = ["python3", "-m", "http.server", str(PORT)]
+SERVER = tcp_server(PORT)
 # Tries hosts for some seconds; fails for those that it should reach and does not, or the other way round.
 PROBE = f"""
 import socket, sys, time

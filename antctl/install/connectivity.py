@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
-from antctl.checks.check_namespace import CheckNamespace
+from antctl.checks.check_namespace import CheckNamespace, tcp_server
 from antctl.errors import CommandError
 from antctl.install.kube import AGENT, CORE, Kube, Object, Progress, abbreviate, name_of
 
@@ -16,14 +16,6 @@ _UNREACHED = 3  # the client's exit status
 _COMPUTED = "/apis/controlplane.antrea.io/v1beta2"
 _NODE_KIND = ("osImage", "kernelVersion", "containerRuntimeVersion", "architecture")
 
-_SERVER = f"""
-import socket
-dual = socket.has_dualstack_ipv6()
-family = socket.AF_INET6 if dual else socket.AF_INET
-server = socket.create_server(("", {_PORT}), family=family, dualstack_ipv6=dual)
-while True:
-    server.accept()[0].close()
-"""
 _CLIENT = f"""
 import os, socket, sys, time
 api = os.environ["KUBERNETES_SERVICE_HOST"], os.environ["KUBERNETES_SERVICE_PORT"]
@@ -67,7 +59,7 @@ def verify(kube: Kube, image: str, chained: bool, timeout: float, progress: Prog
             "imagePullSecrets": list(_copy_pull_secrets(kube, namespace)),
         }
         servers = [
-            namespace.serve(f"server-{i}", ["python3", "-c", _SERVER], _PORT, nodeName=name, **spec)
+            namespace.serve(f"server-{i}", tcp_server(_PORT), _PORT, nodeName=name, **spec)
             for i, name in enumerate(names)
         ]
         if not chained:
