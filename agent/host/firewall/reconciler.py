@@ -103,25 +103,29 @@ class Firewall:
         for backend, table in tables.items():
             if not backend.legacy:
                 checked |= {(nftables.family_of(backend.version), "filter", name) for name in table.policies}
-            for packet in packets:
-                if packet.source.version == backend.version and table.drops(packet):
-                    yield _describe(f"The {backend.program} chain {packet.hook.upper()}", packet, setting)
+            dropped = [p for p in packets if p.source.version == backend.version and table.drops(p)]
+            for hook in {packet.hook for packet in dropped}:
+                subject = f"The {backend.program} chain {hook.upper()}"
+                yield _describe(subject, [packet for packet in dropped if packet.hook == hook], setting)
         for chain in nftables.base_chains():
-            for packet in filter(chain.drops, () if chain[:3] in checked else packets):
-                if chain[:2] == _FIREWALLD:
-                    yield _describe("firewalld", packet, setting)
-                else:
-                    yield _describe(f"The nftables chain {' '.join(chain[:3])}", packet, "")
+            if chain[:3] in checked or not (dropped := list(filter(chain.drops, packets))):
+                continue
+            if chain[:2] == _FIREWALLD:
+                yield _describe("firewalld", dropped, setting)
+            else:
+                yield _describe(f"The nftables chain {' '.join(chain[:3])}", dropped, "")
         if self._asymmetric_ipv6 and self._ipv6_rpfilter == "strict":
             yield f"firewalld's reverse path filter drops IPv6 tunnel packets. {reverse_path.IPV6_REMEDY}"
         if self._egress:
             yield from reverse_path.egress_problems(self._ipv6_rpfilter in ("strict", "strict-forward"))
 
 
-def _describe(subject: str, packet: Packet, alternative: str) -> str:
-    if packet.hook == "forward":
-        traffic, remedy = "Pod traffic", f"forwarded packets from and to {packet.device}"
+def _describe(subject: str, packets: Sequence[Packet], alternative: str) -> str:
+    """Return one message for the packets that a chain drops. They have the same hook."""
+    if packets[0].hook == "forward":
+        devices = " and ".join(sorted({packet.device for packet in packets}))
+        traffic, remedy = "Pod traffic", f"forwarded packets from and to {devices}"
     else:
-        port = f" port {packet.port}" if packet.port else ""
-        traffic, remedy = "tunnel packets", f"{packet.protocol.upper()}{port} from the other Nodes"
+        ports = {each.protocol.upper() + (f" port {each.port}" if each.port else "") for each in packets}
+        traffic, remedy = "tunnel packets", f"{' and '.join(sorted(ports))} from the other Nodes"
     return f"{subject} drops {traffic}. Make it accept {remedy}{alternative}."

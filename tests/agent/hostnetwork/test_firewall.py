@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from agent.host.firewall.reconciler import Firewall
-from tests.agent.hostnetwork.network import ALLOWED, PEER, Network, connects, shell
+from tests.agent.hostnetwork.network import ALLOWED, FROM_PODS, PEER, Network, connects, shell
 from tests.support.lab import command
+from tests.support.podnet import inside
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.lab
@@ -84,6 +85,14 @@ def test_clean_node_removes_the_settings_of_a_stopped_firewalld(net: Network, tm
         (directory / name).touch()
     net.node.run(command("clean_node"), f"--host={tmp_path}", "--device=br-int")
     assert sorted(str(path.relative_to(directory)) for path in directory.glob("*/*")) == others
+
+
+def test_chain_that_drops_on_two_devices_is_reported_once(net: Network) -> None:
+    net.node.run("nft", "table inet mine { chain a { type filter hook forward priority 0; policy drop; }; }")
+    packets = [*FROM_PODS, FROM_PODS[0]._replace(device="antrea-underlay")]
+    with inside(net.node.path):
+        (message,) = net.firewall.check(packets)
+    assert message.endswith("from and to antrea-gw0 and antrea-underlay.")
 
 
 def test_missing_program_is_reported(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
