@@ -145,7 +145,10 @@ def api_services(kube: Kube) -> Component:
             problems.append(Problem(name, "the APIService is missing", REINSTALL))
         elif (available := condition(found[name], "Available")).get("status") != "True":
             service = "{namespace}/{name}".format(**found[name]["spec"]["service"])
-            remedy = f"Check that the Service {service} has ready Pods that kube-apiserver can reach."
+            remedy = (
+                f"Check that the Service {service} has ready Pods, and that no firewall blocks "
+                "kube-apiserver (docs/install.md#firewall-ports)."
+            )
             problems.append(Problem(name, available.get("message") or "it is not available", remedy))
     return Component(f"{len(names) - len(problems)}/{len(names)} available", problems)
 

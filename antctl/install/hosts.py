@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
 
 import msgspec
@@ -82,6 +82,22 @@ class Hosts(msgspec.Struct, rename="camel", omit_defaults=True):
             self._detect_bin_dirs(reports)
         if reports and not self.conf_dir_is_set:
             self._detect_conf_dir(reports)
+
+    def warnings(self, reports: Mapping[str, Object]) -> Iterator[str]:
+        """Describe each flag that names a directory which some Nodes' runtimes do not report."""
+        nodes = defaultdict(list)
+        for node, report in sorted(reports.items()):
+            searched = {_unversioned(path) for path in report.get("binDirs") or ()}
+            if self.bin_dirs_are_set and searched and searched.isdisjoint(self.bin_dirs):
+                nodes["--cni-bin-dir", min(searched)].append(node)
+            conf_dir = _unversioned(report.get("confDir", self.conf_dir))
+            if self.conf_dir_is_set and conf_dir != self.conf_dir:
+                nodes["--cni-conf-dir", conf_dir].append(node)
+        for (flag, path), names in nodes.items():
+            yield (
+                f"the container runtime of {abbreviate(names)} uses {path[:100]!r}, which {flag} omits. "
+                f"Unless the directories are linked, run antctl install {flag} {AUTO}."
+            )
 
     def _detect_bin_dirs(self, reports: Mapping[str, Object]) -> None:
         found, unknown = list(self.bin_dirs), []
@@ -173,9 +189,13 @@ def _needs_confirmation(found: str, flag: str, paths: Sequence[str]) -> CommandE
 
 
 def _reported(path: str, node: str) -> str:
+    return _directory(_unversioned(path), f"the container runtime of {node}")
+
+
+def _unversioned(path: str) -> str:
     """Replace the revision in a path of MicroK8s or k3s with the link that follows their upgrades."""
     revision = r"(?<=^/var/snap/microk8s/)x?\d+(?=/)|(?<=/k3s/data/)[0-9a-f]{64}(?=/)"
-    return _directory(re.sub(revision, "current", path), f"the container runtime of {node}")
+    return re.sub(revision, "current", path).removesuffix("/") or path
 
 
 def _directory(text: str, source: str) -> str:

@@ -21,7 +21,7 @@ from antctl.install import (
     versions,
 )
 from antctl.install.hosts import Hosts
-from antctl.install.kube import AGENT, CONFIG, Kube, Progress
+from antctl.install.kube import AGENT, CONFIG, Kube, Progress, abbreviate
 from antctl.install.settings import Settings
 from antctl.session import Session
 from client import kubeconfigfile
@@ -86,15 +86,23 @@ def install(session: Session, options: Options, progress: Progress) -> str:
     if options.dry_run:
         return manifests.to_yaml(objects.values())
 
+    older_pods = [] if AGENT in current else preflight.running_pods(kube)
     progress(
         f"{'Upgrading to' if AGENT in current else 'Installing'} {image}: applying {len(objects)} objects"
     )
-    plan.apply(kube, objects, current)
-    if options.no_wait:
-        return "Applied, but not checked. To follow the rollout, run: antctl status --wait 10m\n"
-    if not settings.userspace:
-        handover.finish(kube, options.wait, progress)
-    return _verify(kube, image, settings, options, progress)
+    try:
+        plan.apply(kube, objects, current)
+        if options.no_wait:
+            return "Applied, but not checked. To follow the rollout, run: antctl status --wait 10m\n"
+        if not settings.userspace:
+            handover.finish(kube, options.wait, progress)
+        return _verify(kube, image, settings, options, progress)
+    finally:  # also after a failure, because the next run is an upgrade
+        if older_pods:
+            progress(
+                "Warning: Pods that started before the installation have no network, or bypass policies. "
+                f"Recreate {abbreviate(older_pods)}."
+            )
 
 
 def _verify(kube: Kube, image: str, settings: Settings, options: Options, progress: Progress) -> str:
@@ -196,9 +204,10 @@ def _check_and_choose(
     if becomes_primary:
         preflight.check_cni_files(reports, hosts.platform, hosts.effective_conf_dir)
     hosts.detect(reports)
-    progress(
-        f"Using the CNI directories {', '.join(hosts.effective_bin_dirs)} and {hosts.effective_conf_dir}"
-    )
+    bin_dirs = " and ".join(hosts.effective_bin_dirs)
+    progress(f"Using {bin_dirs} for CNI plugins, and {hosts.effective_conf_dir} for their configuration")
+    for warning in hosts.warnings(reports):
+        progress(f"Warning: {warning}")
     preflight.choose_datapath(settings, reports, progress, is_new)
     if is_new:
         preflight.choose_service_proxy(kube, settings, reports, progress)

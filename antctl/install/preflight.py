@@ -119,6 +119,12 @@ def check_pod_cidrs(kube: Kube) -> None:
         )
 
 
+def running_pods(kube: Kube) -> list[str]:
+    """Return the Pods that use a Pod network, as NAMESPACE/NAME."""
+    pods = kube.items("/api/v1/pods", fieldSelector="status.phase=Running")
+    return [f"{p['metadata']['namespace']}/{name_of(p)}" for p in pods if not p["spec"].get("hostNetwork")]
+
+
 def check_cni_files(reports: Reports, platform: str = "", conf_dir: str = CONF_DIR) -> None:
     """Check that no Node has another plugin's configuration or network devices."""
     files, devices = defaultdict(list), defaultdict(list)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Callable
 from functools import partial
 
@@ -25,6 +27,7 @@ from antctl.output.terminal import wrapped
 from antctl.transport import TransportError
 
 SHOWN = 3  # problems per component
+EXPLAIN_AFTER = 30.0  # seconds without progress
 
 Report = dict[str, Component]
 
@@ -71,10 +74,10 @@ def is_healthy(report: Report) -> bool:
 def wait(kube: Kube, timeout: float, progress: Progress, policies: bool = True) -> Report:
     """Return the first healthy report, or the last one after ``timeout`` seconds. Raises CommandError."""
     report: Report = {}
-    last_line = ""
+    last_line, explain_at = "", math.inf
 
     def check() -> bool:
-        nonlocal report, last_line
+        nonlocal report, last_line, explain_at
         try:
             report = collect(kube, policies)
         except TransportError:  # the API server may be restarting
@@ -82,6 +85,10 @@ def wait(kube: Kube, timeout: float, progress: Progress, policies: bool = True) 
         line = "; ".join(f"{name} ({each.summary})" for name, each in report.items() if each.problems)
         if line and line != last_line:
             progress(f"Waiting for {line}")
+            explain_at = time.monotonic() + EXPLAIN_AFTER
+        if line and time.monotonic() >= explain_at:
+            progress(_describe(next(each.problems[0] for each in report.values() if each.problems)))
+            explain_at = math.inf
         last_line = line
         return is_healthy(report)
 
@@ -95,9 +102,12 @@ def to_text(report: Report, command: str = "antctl status") -> str:
     for component in report.values():
         if component.problems:
             lines.append("")
-        for problem in component.problems[:SHOWN]:
-            reason = "".join(c if c.isprintable() else " " for c in problem.reason[:1000])
-            lines += [wrapped(f"{problem.subject}: {reason}"), f"  Next: {problem.remedy}"]
+        lines += map(_describe, component.problems[:SHOWN])
         if (more := len(component.problems) - SHOWN) > 0:
             lines.append(f"... and {more} more: {command} -o yaml")
     return "\n".join(lines) + "\n"
+
+
+def _describe(problem: Problem) -> str:
+    reason = "".join(c if c.isprintable() else " " for c in problem.reason[:1000])
+    return wrapped(f"{problem.subject}: {reason}") + f"\n  Next: {problem.remedy}"

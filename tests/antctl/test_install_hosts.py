@@ -160,6 +160,16 @@ def test_unusual_directory_needs_the_administrators_flag(path: str) -> None:
         assert list(hosts.mounts().values()) == [path, path]
 
 
+def test_flags_that_differ_from_a_runtime_cause_warnings() -> None:
+    (hosts := Hosts()).override(["/usr/lib/cni"], "/conf")
+    reports = {"a": STANDARD, "b": DEBIAN | {"confDir": "/conf/"}, "c": {}}
+    assert [each.partition(" omits")[0] for each in hosts.warnings(reports)] == [
+        "the container runtime of a uses '/opt/cni/bin', which --cni-bin-dir",
+        "the container runtime of a uses '/etc/cni/net.d', which --cni-conf-dir",
+    ]
+    assert list(Hosts().warnings(reports)) == []
+
+
 def test_one_report_does_not_move_the_configuration_of_other_nodes() -> None:
     with pytest.raises(CommandError, match=r"net\.d on a \(assumed\)"):
         Hosts().detect({"a": {}, "b": {"confDir": platforms.CONF_DIRS["microk8s"]}})

@@ -178,6 +178,22 @@ def test_temporary_objects_of_a_killed_run_are_deleted(antctl: Antctl, kube: Kub
     assert (exists("restricted"), exists("privileged")) == (False, True)
 
 
+def test_new_installation_names_older_pods_and_explains_a_long_wait(
+    antctl: Antctl, kube: Kube, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("antctl.install.status.EXPLAIN_AFTER", 0)
+    wait_until(lambda: kube.get(f"{CORE}/serviceaccounts/default"))
+    for name, phase in (("dns", "Running"), ("host", "Running"), ("new", "Pending")):
+        spec = {"containers": [{"name": "main", "image": "one:1"}], "hostNetwork": name == "host"}
+        kube.create(f"{CORE}/pods", {"metadata": {"name": name}, "spec": spec})
+        kube.patch(f"{CORE}/pods/{name}/status", {"status": {"phase": phase}})
+    command = "install --skip-node-checks --image one:1 --wait 1s"
+    output = antctl(command, fails=True)
+    assert "Recreate kube-system/dns.\n" in output
+    assert "Next: " in output.partition("Waiting for")[2].partition("Recreate")[0]
+    assert "Recreate" not in antctl(command, fails=True)
+
+
 def test_install_stops_before_changing_an_unsuitable_cluster(
     cluster: Cluster, antctl: Antctl, kube: Kube
 ) -> None:
