@@ -17,6 +17,7 @@ from typing import Any
 import click
 
 from agent.container.install_cni import BUNDLE, CHAINED, OLDER, PLUGIN
+from agent.container.links import KERNEL_DATAPATH, USERSPACE_DATAPATH, is_ovs_port, list_links
 from agent.features.egress.hostips.routes import TABLES as EGRESS_TABLES
 from agent.features.egress.replies import ROUTING_TABLE as EGRESS_REPLY_TABLE
 from agent.features.encryption.ipsec import xfrm
@@ -30,7 +31,6 @@ from agent.host.nft_netlink import delete_table, list_tables
 from agent.host.routes import PROTOCOL as POD_ROUTES
 from agent.net.wellknown import EGRESS_LINK, SECONDARY_BRIDGE_ALIAS
 
-_KERNEL_DATAPATH, _USERSPACE_DATAPATH = "ovs-system", "ovs-netdev"
 _OVS_TUNNELS = ("genev_sys_", "vxlan_sys_", "gre_sys", "ip6gre_sys")
 
 
@@ -53,26 +53,29 @@ def remove_files(host: Path) -> None:
 def remove_network_state(devices: Collection[str]) -> None:
     """Delete routes, devices and nftables tables. Raises OSError or SubprocessError.
 
-    ``devices`` are the configured names of the gateway and the bridge.
+    ``devices`` are the configured names of the gateway and the bridge. A device of the host that has such
+    a name stays.
     """
-    links = _links()
+    links = list_links()
     _remove_routes(links)
     own = {
         name
         for name, link in links.items()
-        if name.startswith("antrea-") or name in devices or link.get("ifalias") == SECONDARY_BRIDGE_ALIAS
+        if name.startswith("antrea-")
+        or (name in devices and is_ovs_port(name, links))
+        or link.get("ifalias") == SECONDARY_BRIDGE_ALIAS
     }
     # The alias of a veth names the uplink that the agent has made promiscuous for it.
     for uplink in {links[name].get("ifalias") for name in own} & links.keys():
         _run("ip", "link", "set", "dev", uplink, "promisc", "off")
     kinds = {links[name].get("linkinfo", {}).get("info_kind") for name in own}
     if "openvswitch" in kinds:
-        _run("ovs-dpctl", "del-dp", _KERNEL_DATAPATH)  # its internal ports cannot be deleted as links
+        _run("ovs-dpctl", "del-dp", KERNEL_DATAPATH)  # its internal ports cannot be deleted as links
         own |= {name for name in links if name.startswith(_OVS_TUNNELS)}  # they hold the tunnel's UDP port
     if "tun" in kinds:
-        own.add(_USERSPACE_DATAPATH)
-    for name in own:
-        if name in _links():  # a veth disappears with its peer
+        own.add(USERSPACE_DATAPATH)
+    for name in sorted(own, key=lambda name: name == USERSPACE_DATAPATH):  # a repeated run needs that one
+        if name in list_links():  # a veth disappears with its peer
             _run("ip", "link", "delete", "dev", name)
     # Last, so that no packet is forwarded without policies or encryption.
     for family, name in list_tables():
@@ -97,10 +100,6 @@ def _remove_routes(links: Collection[str]) -> None:
                 )
         for table in tables & {route.get("table") for route in _ip(family, "route", "show", "table", "all")}:
             _run("ip", family, "route", "flush", "table", table)
-
-
-def _links() -> dict[str, Any]:
-    return {link["ifname"]: link for link in _ip("-details", "link")}
 
 
 def _ip(*arguments: str) -> Any:

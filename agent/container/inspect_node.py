@@ -10,6 +10,7 @@ import asyncio
 import json
 import os
 import socket
+import subprocess
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ import click
 from agent import config
 from agent.container import prerequisites
 from agent.container.install_cni import PLUGIN, has_datapath
+from agent.container.links import is_ovs_port, list_links
 from agent.core.cni.runtimecheck import configurations
 from agent.core.nodes import requirements
 from agent.host import containerruntime
@@ -90,6 +92,14 @@ def _inspect_ports(settings: config.Settings, installed: str, report: dict[str, 
             report["missing"].append(f"{protocol} port {port} is in use: free it, or change {key}")
 
 
+def _inspect_device_names(settings: config.Settings, report: dict[str, Any]) -> None:
+    links = list_links()
+    names = {"hostGateway": settings.config.host_gateway, "ovsBridge": settings.config.ovs_bridge}
+    for key, name in names.items():
+        if name in links and not is_ovs_port(name, links):
+            report["missing"].append(f"{key} names the existing device {name}: choose an unused name")
+
+
 def _links() -> list[str]:
     return [name for _, name in socket.if_nameindex()]
 
@@ -131,6 +141,7 @@ def main(settings: str, installed: str, conf_dir: str, host: str, output: str) -
         _inspect_cni(Path(host), conf_dir, report)
         _inspect_kernel(Path(host), parsed, report)
         _inspect_ports(parsed, installed, report)
+        _inspect_device_names(parsed, report)
         Path(output).write_text(encode(report))
-    except (ConfigurationError, OSError) as error:
+    except (ConfigurationError, OSError, subprocess.SubprocessError) as error:
         raise click.ClickException(str(error)) from error

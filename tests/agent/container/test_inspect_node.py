@@ -55,7 +55,7 @@ def test_requirements_follow_the_settings(settings: str, modules: set[str], udp_
 BUSY_NODE = """
 import socket, subprocess
 from agent.container.inspect_node import main
-subprocess.run("ip link add flannel.1 type veth".split(), check=True)
+subprocess.run("ip link add flannel.1 type veth peer name br-int".split(), check=True)
 api, tunnel = socket.create_server(("", 10350)), socket.socket(type=socket.SOCK_DGRAM)
 tunnel.bind(("", 6081))
 main()
@@ -76,6 +76,7 @@ def test_report_names_foreign_ports_devices_and_missing_modules(
     assert report["otherDevices"] == {"Flannel": "flannel.1"}
     assert report["missing"][0].startswith("the Pod network needs the kernel module veth")
     assert [each.split()[2] for each in report["missing"] if "is in use" in each] == ports
+    assert report["missing"][-1].startswith("ovsBridge names the existing device br-int")
     assert "the CNI directories" in report["unchecked"][0]
 
 

@@ -76,6 +76,15 @@ def test_clean_node_removes_the_chains(net: Network, tmp_path: Path) -> None:
     assert "ANTREA" not in iptables(net, "nft", "-S") + iptables(net, "legacy", "-S")
 
 
+def test_clean_node_keeps_the_hosts_devices_that_the_settings_name(net: Network, tmp_path: Path) -> None:
+    shell(net.node, "ip link add mgmt0 type bridge; ip tuntap add vpn0 mode tun")
+    shell(net.node, "ip tuntap add ovs-netdev mode tap; ip tuntap add gw0 mode tap")
+    names = {"eth0", "mgmt0", "vpn0", "gw0"}
+    net.node.run(command("clean_node"), f"--host={tmp_path}", *(f"--device={name}" for name in names))
+    links = shell(net.node, "ip -brief link")
+    assert {name for name in names | {"ovs-netdev"} if name in links} == names - {"gw0"}
+
+
 def test_clean_node_removes_the_settings_of_a_stopped_firewalld(net: Network, tmp_path: Path) -> None:
     others = ["policies/antrea-mine.xml", "zones/public.xml"]
     own = ["policies/antrea-to-host.xml", "zones/antrea.xml", "zones/antrea.xml.old"]
