@@ -1,9 +1,10 @@
-"""Check that the container runtime will call Antrea's plugin for new Pods."""
+"""Check that the container runtime will call Antrea's plugin, and that new Pods can be recorded."""
 
 from __future__ import annotations
 
 import asyncio
 import json
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -62,6 +63,8 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
             "Remove it, or correct it and save it as JSON in UTF-8 without a byte order mark."
         )
     if not any("antrea" in plugins for _, plugins in found):
+        if _is_full(resolve_in_root(root, conf_dir)):
+            return f"The file system of {conf_dir} is full, so it has no CNI configuration. Free some space."
         return (
             f"{runtime.name} reads CNI configurations from {conf_dir}, which has none for Antrea. "
             f"Run antctl install --cni-conf-dir auto, or set the Helm value cni.hostConfPath to {conf_dir}. "
@@ -76,11 +79,19 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
     return ""
 
 
+def _is_full(directory: Path) -> bool:
+    if not directory.exists():
+        return False
+    usage = os.statvfs(directory)  # a total of 0 means that there is no limit
+    return usage.f_blocks > usage.f_bfree == 0 or usage.f_files > usage.f_ffree == 0
+
+
 class RuntimeCheck:
     """Provides the AntreaAgentInfo condition CNIPluginReady."""
 
-    def __init__(self, runtime: ContainerRuntime) -> None:
+    def __init__(self, runtime: ContainerRuntime, run_dir: Path) -> None:
         self._runtime = runtime
+        self._run_dir = run_dir
         self._cached: tuple[int, CNIDirectories] | None = None
         self._state = {"status": "Unknown", "message": "The CNI directories have not been checked yet."}
 
@@ -96,7 +107,13 @@ class RuntimeCheck:
         """Update the condition. Blocks."""
         state = {"status": "True"}
         try:
-            if problem := diagnose(self._runtime, self._directories()):
+            if _is_full(self._run_dir):
+                problem = (
+                    f"The file system of {self._run_dir} is full, so the agent cannot store the addresses "
+                    "of new Pods or changes of policies. Free some space."
+                )
+                state = {"status": "False", "reason": "DiskFull", "message": problem}
+            elif problem := diagnose(self._runtime, self._directories()):
                 state = {"status": "False", "reason": "PluginNotUsed", "message": problem}
         except (RuntimeQueryError, OSError) as error:
             state |= {"reason": "NotChecked", "message": f"Cannot check the CNI directories: {error}"}

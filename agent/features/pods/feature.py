@@ -106,7 +106,7 @@ class Pods(Feature):
             published = Path("/", settings.config.host_proc_path_prefix, CONFIGURATIONS, CONFLIST)
             supervisor.start("conflist", lambda: publish_while_well(staged, published, self._problem))
         if runtime := containerruntime.find(Path("/", settings.config.host_proc_path_prefix, "proc")):
-            check = RuntimeCheck(runtime)
+            check = RuntimeCheck(runtime, settings.run_dir)
             self.agent.conditions.append(check.condition)
             supervisor.start("container-runtime", check.run, OnCrash.RESTART)
 

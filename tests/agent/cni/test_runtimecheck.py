@@ -15,6 +15,7 @@ import pytest
 from agent.core.cni.runtimecheck import RuntimeCheck
 from agent.host import containerruntime
 from agent.host.files import resolve_in_root
+from tests.support.smalldisk import small_disk
 
 CRI_O = b'[crio.network]\nnetwork_dir = "/conf/"\nplugin_dirs = ["/first/", "/second/"]\n'
 
@@ -41,7 +42,7 @@ def checked(host: Path, answer: bytes) -> RuntimeCheck:
             if self.request.recv(1000).startswith(b"GET /config "):
                 self.request.sendall(b"HTTP/1.1 200 OK\r\n\r\n" + answer)
 
-    check = RuntimeCheck(find(host, "/usr/libexec/crio/conmon -b"))
+    check = RuntimeCheck(find(host, "/usr/libexec/crio/conmon -b"), host / "run/antrea")
     with socketserver.UnixStreamServer(str(host / "run/crio/crio.sock"), Handler) as server:
         (thread := threading.Thread(target=server.handle_request, daemon=True)).start()
         check.check()
@@ -70,6 +71,22 @@ def test_condition_names_each_fault_until_it_is_repaired(host: Path) -> None:
     assert "uses /conf/07-other.conflist (ptp)" in after_writing("conf/07-other.conflist", "ptp")
     assert not after_writing("conf/05-antrea.conflist", "ptp", "antrea")
     assert not after_writing("conf/00-multus.conf", "multus-shim")
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize("directory", ["conf", "run/antrea"])
+def test_full_file_system_is_named_until_it_has_space(host: Path, directory: str) -> None:
+    (host / "second/antrea").touch()
+    with small_disk(host / directory) as disk:
+        check = checked(host, CRI_O)
+        disk.fill()
+        check.check()
+        assert check.condition()["status"] == "False"
+        assert f"/{directory} is full" in check.condition()["message"]
+        disk.empty()
+        (host / "conf/10-antrea.conf").write_text('{"type": "antrea"}')
+        check.check()
+        assert check.condition()["status"] == "True"
 
 
 @pytest.mark.parametrize("answer", [b"", b"\xff", b"crio = 1", CRI_O.replace(b'"/conf/"', b"1")])
