@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+import time
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -20,6 +21,9 @@ import msgspec
 from agent.host.files import resolve_in_root
 from agent.host.firewall import nftables
 from agent.host.firewall.iptables import BACKENDS
+from runtime import log
+
+logger = log.get(__name__)
 
 CACHE = "/var/lib/cni/results"
 TIMEOUT = 60.0  # seconds
@@ -71,9 +75,16 @@ def cached_calls(root: Path, container_ids: Collection[str]) -> dict[str, Call |
     for path in resolve_in_root(root, CACHE).glob("*-eth0") if container_ids else ():
         if (container_id := path.name.split("-")[-2]) in container_ids:
             # The runtime may be writing or deleting the file.
-            with suppress(FileNotFoundError, msgspec.DecodeError, LookupError, TypeError):
-                entry = msgspec.json.decode(path.read_bytes(), type=_CacheEntry)
-                calls[container_id] = calls.get(container_id) or _call(container_id, entry)
+            with suppress(FileNotFoundError):
+                try:
+                    entry = msgspec.json.decode(path.read_bytes(), type=_CacheEntry)
+                    calls[container_id] = calls.get(container_id) or _call(container_id, entry)
+                except (msgspec.DecodeError, LookupError, TypeError):
+                    if time.time() - path.stat().st_mtime > TIMEOUT:
+                        calls.setdefault(container_id, None)
+                        logger.warning(
+                            "%s/%s is damaged: if its Pod has host ports, recreate the Pod", CACHE, path.name
+                        )
     return calls
 
 

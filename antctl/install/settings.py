@@ -189,6 +189,11 @@ def _parse(text: str, name: str) -> Object:
 
 def _check_conflist(text: str) -> None:
     try:
-        json.loads(text.encode())
+        document = json.loads(text.encode())
     except (ValueError, RecursionError) as error:
         raise CommandError(f"{_CONFLIST} is not valid JSON: {error}. {_REMEDY}") from error
+    plugins = document.get("plugins") if isinstance(document, dict) else None
+    if not isinstance(plugins, list) or not any(
+        isinstance(each, dict) and each.get("type") == "antrea" for each in plugins
+    ):
+        raise CommandError(f'{_CONFLIST} has no plugin with the type "antrea". {_REMEDY}')

@@ -193,3 +193,6 @@ def test_damaged_annotation_is_refused() -> None:
 def test_cni_configuration_that_would_stop_the_agents_is_refused() -> None:
     with pytest.raises(CommandError, match="conflist is not valid JSON"):
         Settings({"antrea-cni.conflist": '{"name": "antrea",}'}).validate()
+    for text in ("[]", "{}", '{"plugins": [1, {"type": "ptp"}]}'):
+        with pytest.raises(CommandError, match='no plugin with the type "antrea"'):
+            Settings({"antrea-cni.conflist": text}).validate()

@@ -95,6 +95,13 @@ def test_partly_written_cache_entry_is_read_again(net, restore, cache_file):
         assert is_forwarded(net) == expected
 
 
+def test_damaged_cache_entry_is_logged_once(restore, cache_file, caplog):
+    cache_file.write_bytes(b"")
+    os.utime(cache_file, (0, 0))
+    assert restore(PODS) == restore(PODS) == []
+    assert caplog.text.count(f"{cache_file} is damaged") == 1
+
+
 def test_host_ip_of_another_family_needs_no_rules(cache_file):
     cache_file.write_bytes(cache_entry(NODE[1]))
     assert portmap.cached_calls(Path("/"), PODS) == {ID: None}
