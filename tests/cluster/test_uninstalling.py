@@ -106,7 +106,7 @@ def test_make_kind_upgrades_to_a_new_image_with_flows(cluster: Cluster) -> None:
     )
     print(done.stderr, done.stdout)
     assert done.returncode == 0
-    assert "CNI directories /opt/cni/bin, /opt/cni/other and" in done.stderr
+    assert "Using /opt/cni/bin and /opt/cni/other for CNI plugins" in done.stderr
     assert "They reached each other and the Kubernetes API" in done.stdout
 
     report = cluster.antctl("status", "--wait=5m").stdout

@@ -173,7 +173,8 @@ class Bed:
         """Remove the objects and settings that the previous test left, and add those that ``test`` needs."""
         cluster, config = self._cluster, dict(self._config)
         agent = yaml.safe_load(config["antrea-agent.conf"])
-        agent["antreaProxy"]["defaultLoadBalancerMode"] = "nat"  # the default, but the suite reads the key
+        # This is the default, but the suite reads the key.
+        agent.setdefault("antreaProxy", {})["defaultLoadBalancerMode"] = "nat"
         if test.startswith("TestFlow"):
             agent |= FLOW_SETTINGS
         config["antrea-agent.conf"] = yaml.safe_dump(agent)
