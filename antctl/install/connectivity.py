@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
 from antctl.checks.check_namespace import CheckNamespace, tcp_server
 from antctl.errors import CommandError
+from antctl.explain import question
 from antctl.install.kube import AGENT, CORE, Kube, Object, Progress, abbreviate, name_of
 
 MAX_NODES = 5
@@ -16,25 +18,27 @@ _UNREACHED = 3  # the client's exit status
 _COMPUTED = "/apis/controlplane.antrea.io/v1beta2"
 _NODE_KIND = ("osImage", "kernelVersion", "containerRuntimeVersion", "architecture")
 
+# Prints the address, the port and the error of each connection that fails.
 _CLIENT = f"""
 import os, socket, sys, time
-api = os.environ["KUBERNETES_SERVICE_HOST"], os.environ["KUBERNETES_SERVICE_PORT"]
-left = {{(ip, {_PORT}): sys.argv[1] for ip in sys.argv[2:]}} | {{api: "the Kubernetes API"}}
+left = [(ip, {_PORT}) for ip in sys.argv[1:]]
+left.append((os.environ["KUBERNETES_SERVICE_HOST"], os.environ["KUBERNETES_SERVICE_PORT"]))
 deadline = time.monotonic() + {_CONNECT_TIMEOUT}
 while time.monotonic() < deadline:
-    errors = []
-    for address, name in list(left.items()):
+    errors = {{}}
+    for address in left:
         try:
             socket.create_connection(address, 5).close()
-            del left[address]
         except OSError as error:
-            errors.append(f"{{name}} at {{address[0]}} ({{error}})")
-    if not left:
+            errors[address] = error
+    if not (left := list(errors)):
         sys.exit()
     time.sleep(0.5)
-print(" or ".join(errors))
+for address, error in errors.items():
+    print(*address, error)
 sys.exit({_UNREACHED})
 """
+_FAILURE = re.compile(r"^(\S+) (\d+) (.+)$", re.MULTILINE)
 
 
 def sample(nodes: list[Object]) -> list[Object]:
@@ -87,24 +91,40 @@ def check_addresses(node: Object, pod: Object) -> None:
 
 def _connect(kube: Kube, namespace: CheckNamespace, servers: list[Object], spec: Object) -> str:
     """Connect from each server's Node to the previous server and to the Kubernetes API."""
+    unchecked = ""
     for index, server in enumerate(servers):
         node, peer = server["spec"]["nodeName"], servers[index - 1]
-        command = ["python3", "-c", _CLIENT, f"a Pod on {peer['spec']['nodeName']}", *_addresses(peer)]
-        ended = namespace.run("client", command, nodeName=node, **spec)
-        if ended.status == _UNREACHED:
-            problem = f"a Pod on {node} cannot reach {ended.output}"
-            if policies := _denying_policies(kube, namespace.name):
-                return (
-                    f"Not checked: connections, because your policies restrict the test Pods "
-                    f"({abbreviate(policies)}): {problem}."
-                )
-            raise CommandError(
-                f"{problem}. Check kube-proxy, and the firewalls on and between the Nodes "
-                "(docs/install.md#firewall-ports)"
-            )
-        if ended.status:
+        # The client gets the server's labels, so the same policies apply to both.
+        command = ["python3", "-c", _CLIENT, *_addresses(peer)]
+        ended = namespace.run(name_of(server), command, nodeName=node, **spec)
+        if not ended.status:
+            continue
+        if ended.status != _UNREACHED or not (failures := _FAILURE.findall(ended.output)):
             raise CommandError(f"the test Pod on {node} exited with status {ended.status}: {ended.output}")
-    return "They reached each other and the Kubernetes API."
+        policies = _denying_policies(kube, namespace.name)
+        broken, denied = list[str](), list[str]()
+        for ip, port, error in failures:
+            target = (
+                f"a Pod on {peer['spec']['nodeName']}" if ip in _addresses(peer) else "the Kubernetes API"
+            )
+            is_allowed = not policies or _policies_allow(kube, server, ip, int(port))
+            (broken if is_allowed else denied).append(f"{target} at {ip} ({error})")
+        if broken:
+            raise CommandError(
+                f"a Pod on {node} cannot reach {' or '.join(broken)}. Check kube-proxy, and the firewalls "
+                "on and between the Nodes (docs/install.md#firewall-ports)"
+            )
+        unchecked = unchecked or (
+            f"Not checked: connections, because your policies restrict the test Pods "
+            f"({abbreviate(policies)}): a Pod on {node} cannot reach {' or '.join(denied)}."
+        )
+    return unchecked or "They reached each other and the Kubernetes API."
+
+
+def _policies_allow(kube: Kube, pod: Object, ip: str, port: int) -> bool:
+    source = {"pod": {"namespace": pod["metadata"]["namespace"], "name": name_of(pod)}}
+    review = question.ask(kube.session, {"source": source, "destination": {"ip": ip}, "port": port})
+    return bool(review["status"]["verdict"] == "Allowed")
 
 
 def _addresses(pod: Object) -> list[str]:

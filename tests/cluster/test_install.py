@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 
@@ -42,28 +44,55 @@ kind: ClusterNetworkPolicy
 metadata: {name: default-deny}
 spec: {priority: 1, tier: baseline, appliedTo: [{podSelector: {}}], ingress: [{action: Drop}]}
 """
+DENY_API = """
+apiVersion: crd.antrea.io/v1beta1
+kind: ClusterNetworkPolicy
+metadata: {name: deny-api}
+spec:
+  priority: 1
+  appliedTo: [{namespaceSelector: {matchLabels: {pod-security.kubernetes.io/enforce: restricted}}}]
+  egress: [{action: Reject, ports: [{protocol: TCP, port: 6443}]}]
+"""
 BLOCK_TUNNEL = """
 table inet blocked { chain out { type filter hook postrouting priority 0; udp dport 6081 drop; }; }
 """
 
 
-@pytest.mark.soak
-def test_upgrade_under_default_deny_succeeds_and_says_what_it_did_not_check(cluster: Cluster) -> None:
-    cluster.kubectl("apply", "-f", "-", input=DEFAULT_DENY)
+@contextmanager
+def applied(cluster: Cluster, manifest: str) -> Iterator[None]:
+    cluster.kubectl("apply", "-f", "-", input=manifest)
     try:
-        output = cluster.antctl("install").stdout
+        yield
     finally:
-        cluster.kubectl("delete", "-f", "-", input=DEFAULT_DENY)
-    assert "Not checked: connections, because your policies restrict the test Pods (default-deny)" in output
+        cluster.kubectl("delete", "-f", "-", input=manifest)
 
 
-@pytest.mark.soak
-def test_blocked_tunnel_port_fails_the_installation(cluster: Cluster) -> None:
+def install_with_blocked_tunnel(cluster: Cluster) -> str:
     machine = cluster.nodes[0].machine
     machine.run("nft", "-f", "-", input=BLOCK_TUNNEL)
     try:
         done = cluster.antctl("install", check=False)
     finally:
         machine.run("nft", "delete table inet blocked")
-    assert done.returncode == 1
-    assert "a Pod on node-1 cannot reach a Pod on node-2" in done.stderr
+    assert done.returncode == 1, done.stdout
+    return done.stderr
+
+
+@pytest.mark.soak
+def test_upgrade_under_default_deny_succeeds_and_says_what_it_did_not_check(cluster: Cluster) -> None:
+    with applied(cluster, DEFAULT_DENY):
+        output = cluster.antctl("install").stdout
+    assert "Not checked: connections, because your policies restrict the test Pods (default-deny)" in output
+
+
+@pytest.mark.soak
+def test_blocked_tunnel_port_fails_the_installation(cluster: Cluster) -> None:
+    assert "a Pod on node-1 cannot reach a Pod on node-2" in install_with_blocked_tunnel(cluster)
+
+
+@pytest.mark.soak
+def test_policy_excuses_only_the_connections_that_it_denies(cluster: Cluster) -> None:
+    with applied(cluster, DENY_API):
+        error = install_with_blocked_tunnel(cluster)
+    assert "a Pod on node-1 cannot reach a Pod on node-2" in error
+    assert "the Kubernetes API at" not in error
