@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+from pyroute2 import IPRoute
 
 from agent import config
 from agent.container import prerequisites
@@ -25,6 +26,7 @@ from agent.core.cni.runtimecheck import configurations
 from agent.core.nodes import requirements
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS
+from agent.host.transport import MissingPrerequisite, find_transport
 from runtime.errors import ConfigurationError
 from runtime.version import VERSION
 
@@ -100,6 +102,16 @@ def _inspect_device_names(settings: config.Settings, report: dict[str, Any]) -> 
             report["missing"].append(f"{key} names the existing device {name}: choose an unused name")
 
 
+def _inspect_transport(settings: config.Settings, report: dict[str, Any]) -> None:
+    name, subnets = settings.config.transport_interface, settings.transport_subnets
+    if name or subnets:
+        try:
+            with IPRoute() as netlink:
+                find_transport(netlink, name, (), settings.config.host_gateway, subnets)
+        except MissingPrerequisite as error:
+            report["missing"].append(f"{error} Change the setting, or configure the device.")
+
+
 def _links() -> list[str]:
     return [name for _, name in socket.if_nameindex()]
 
@@ -142,6 +154,7 @@ def main(settings: str, installed: str, conf_dir: str, host: str, output: str) -
         _inspect_kernel(Path(host), parsed, report)
         _inspect_ports(parsed, installed, report)
         _inspect_device_names(parsed, report)
+        _inspect_transport(parsed, report)
         Path(output).write_text(encode(report))
     except (ConfigurationError, OSError, subprocess.SubprocessError) as error:
         raise click.ClickException(str(error)) from error

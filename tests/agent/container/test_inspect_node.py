@@ -56,6 +56,7 @@ BUSY_NODE = """
 import socket, subprocess
 from agent.container.inspect_node import main
 subprocess.run("ip link add flannel.1 type veth peer name br-int".split(), check=True)
+subprocess.run("ip link set lo up".split(), check=True)
 api, tunnel = socket.create_server(("", 10350)), socket.socket(type=socket.SOCK_DGRAM)
 tunnel.bind(("", 6081))
 main()
@@ -78,6 +79,23 @@ def test_report_names_foreign_ports_devices_and_missing_modules(
     assert [each.split()[2] for each in report["missing"] if "is in use" in each] == ports
     assert report["missing"][-1].startswith("ovsBridge names the existing device br-int")
     assert "the CNI directories" in report["unchecked"][0]
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize(
+    ("setting", "is_missing"),
+    [
+        ("transportInterface: lo", False),
+        ("transportInterface: eth9", True),
+        ("transportInterfaceCIDRs: [127.0.0.0/8]", False),
+        ("transportInterfaceCIDRs: [192.0.2.0/24]", True),
+    ],
+)
+def test_report_names_a_missing_transport_device(tmp_path: Path, setting: str, is_missing: bool) -> None:
+    flags = [f"--host={tmp_path}", f"--output={tmp_path}/report", f"--settings={setting}"]
+    subprocess.run(["unshare", "--net", sys.executable, "-c", BUSY_NODE, *flags], check=True)
+    missing = json.loads((tmp_path / "report").read_text())["missing"]
+    assert any("transportInterface" in each for each in missing) == is_missing
 
 
 def test_long_report_fits_in_a_termination_message_with_all_findings() -> None:
