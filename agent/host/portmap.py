@@ -79,7 +79,7 @@ def cached_calls(root: Path, container_ids: Collection[str]) -> dict[str, Call |
                 try:
                     entry = msgspec.json.decode(path.read_bytes(), type=_CacheEntry)
                     calls[container_id] = calls.get(container_id) or _call(container_id, entry)
-                except (msgspec.DecodeError, LookupError, TypeError):
+                except (msgspec.DecodeError, LookupError, TypeError, AttributeError, RecursionError):
                     if time.time() - path.stat().st_mtime > TIMEOUT:
                         calls.setdefault(container_id, None)
                         logger.warning(

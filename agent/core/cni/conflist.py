@@ -43,4 +43,12 @@ async def publish_while_well(staged: Path, published: Path, problem: Callable[[]
 
 
 def _publish(staged: Path, published: Path) -> None:
-    replace_file(published, staged.read_bytes(), stat.S_IMODE(staged.stat().st_mode))
+    wanted = _content_and_mode(staged)
+    with contextlib.suppress(OSError):
+        if _content_and_mode(published) == wanted:  # so a restart needs no free space
+            return
+    replace_file(published, *wanted)
+
+
+def _content_and_mode(path: Path) -> tuple[bytes, int]:
+    return path.read_bytes(), stat.S_IMODE(path.stat().st_mode)

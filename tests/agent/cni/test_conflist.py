@@ -62,3 +62,10 @@ async def test_failed_write_leaves_no_temporary_file(tmp_path):
     with pytest.raises(IsADirectoryError):
         await conflist.publish_while_well(node.staged, node.published, lambda: None)
     assert set(tmp_path.iterdir()) == {node.staged, node.published}
+
+
+async def test_identical_conflist_is_not_written_again(node):
+    node.published.hardlink_to(node.staged)
+    node.problem = None
+    await sleep_until(1.1)
+    assert node.published.samefile(node.staged)

@@ -95,8 +95,14 @@ def test_partly_written_cache_entry_is_read_again(net, restore, cache_file):
         assert is_forwarded(net) == expected
 
 
-def test_damaged_cache_entry_is_logged_once(restore, cache_file, caplog):
-    cache_file.write_bytes(b"")
+NULL_MAPPING = (
+    b'{"config":"e30=","ifName":"eth0","result":{"ips":[]},"capabilityArgs":{"portMappings":[null]}}'
+)
+
+
+@pytest.mark.parametrize("content", [b"", NULL_MAPPING, b'{"a":' * 99_999], ids=["empty", "null", "nested"])
+def test_damaged_cache_entry_is_logged_once(restore, cache_file, caplog, content):
+    cache_file.write_bytes(content)
     os.utime(cache_file, (0, 0))
     assert restore(PODS) == restore(PODS) == []
     assert caplog.text.count(f"{cache_file} is damaged") == 1
