@@ -12,6 +12,7 @@ from runtime.interrupts import ending_in_order
 
 RUN_LABEL = "antrea.io/node-command"
 IMAGE_ERRORS = ("ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
+_KILLED = 137  # the exit status after SIGKILL
 # Our programs print "NAME: error", which log records of their shutdown may follow.
 _FATAL_ERROR = re.compile(r"(?ms)^(?:antrea-[\w-]+|install_cni|start_\w+): (.*?)(?=^[IWEF]\d{4} |\Z)")
 
@@ -53,6 +54,8 @@ def _last_error(container: Object) -> str:
         return ""
     if ended.get("reason") == "OOMKilled":
         return "it ran out of memory"
+    if ended["exitCode"] == _KILLED:
+        return "it received SIGKILL"
     text = ended.get("message", "").strip()
     found = _FATAL_ERROR.search(text)
     return " ".join((found[1] if found else text.rpartition("\n")[2]).split())

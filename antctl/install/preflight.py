@@ -208,8 +208,9 @@ def inspect_nodes(
     if results.errors:
         raise CommandError(
             f"the check failed on {abbreviate(list(results.errors))}: {next(iter(results.errors.values()))}. "
-            "Nothing was changed. Use an image of this antctl's version that the Nodes can pull, "
-            "or add --skip-node-checks."
+            "Nothing was changed. Use an image of this antctl's version that the Nodes can pull. "
+            "For other causes, run kubectl -n kube-system get events. To omit the check, "
+            "add --skip-node-checks."
         )
     return reports
 

@@ -12,6 +12,7 @@ from agent import config as agent_config
 from antctl.errors import CommandError
 from antctl.install import manifests
 from antctl.install.kube import CONFIG, Object
+from apis.cni import network_problem
 from controller import config as controller_config
 from runtime import configkeys, userfiles, yamlwriting
 from runtime.config import Section
@@ -170,6 +171,8 @@ class Settings:
 
     def data(self) -> dict[str, str]:
         """Return the ConfigMap's data. A file without changes keeps its text, including comments."""
+        for name in FILES.values():
+            _parse(self._texts[name], name, strict=True)  # a rewrite would drop one of two equal keys
         return self._texts | {
             name: yamlwriting.dump({k: v for k, v in values.items() if v not in (None, {})})
             for component, name in FILES.items()
@@ -177,9 +180,9 @@ class Settings:
         }
 
 
-def _parse(text: str, name: str) -> Object:
+def _parse(text: str, name: str, strict: bool = False) -> Object:
     try:
-        values = userfiles.document(text, name) or {}
+        values = userfiles.document(text, name, strict=strict) or {}
     except userfiles.UserFileError as error:
         raise CommandError(f"{error}. {_REMEDY}") from error
     if not isinstance(values, dict):
@@ -197,3 +200,5 @@ def _check_conflist(text: str) -> None:
         isinstance(each, dict) and each.get("type") == "antrea" for each in plugins
     ):
         raise CommandError(f'{_CONFLIST} has no plugin with the type "antrea". {_REMEDY}')
+    if problem := network_problem(document):
+        raise CommandError(f"{_CONFLIST} {problem}. {_REMEDY}")

@@ -62,7 +62,7 @@ def read(kube: Kube, namespace: str) -> Object:
 def _parse(config_map: Object) -> Object:
     text = config_map.get("data", {}).get(manifests.CONFIG_FILE, "")
     try:
-        values = msgspec.convert(userfiles.document(text, manifests.CONFIG_FILE) or {}, Object)
+        values = msgspec.convert(userfiles.document(text, manifests.CONFIG_FILE, strict=True) or {}, Object)
     except (userfiles.UserFileError, msgspec.ValidationError) as error:
         raise CommandError(f"ConfigMap {manifests.CONFIG_MAP} is invalid: {error}") from error
     return {key: value for key, value in values.items() if value not in (None, {})}

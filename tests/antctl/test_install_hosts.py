@@ -196,3 +196,33 @@ def test_cni_configuration_that_would_stop_the_agents_is_refused() -> None:
     for text in ("[]", "{}", '{"plugins": [1, {"type": "ptp"}]}'):
         with pytest.raises(CommandError, match='no plugin with the type "antrea"'):
             Settings({"antrea-cni.conflist": text}).validate()
+
+
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        ({"name": None}, 'no "name"'),
+        ({"cniVersion": 0.3}, "cniVersion 0.3, but"),
+        ({"plugins": [{"type": "antrea"}, {}]}, 'without a "type"'),
+    ],
+)
+def test_cni_configuration_that_would_stop_new_pods_is_refused(change: Object, message: str) -> None:
+    network = {"name": "antrea", "plugins": [{"type": "antrea"}]} | change
+    with pytest.raises(CommandError, match=message):
+        Settings({"antrea-cni.conflist": json.dumps(network)}).validate()
+
+
+def test_set_does_not_drop_one_of_two_equal_keys() -> None:
+    settings = Settings(
+        {"antrea-agent.conf": "featureGates: {BGPPolicy: true}\nfeatureGates: {Egress: true}"}
+    )
+    settings.assign("defaultMTU=1400")
+    with pytest.raises(CommandError, match=r"featureGates.*edit configmap"):
+        settings.validate()
+
+
+def test_status_does_not_blame_the_last_log_line_of_a_killed_agent() -> None:
+    state = {"terminated": {"exitCode": 137, "message": "I1230 10:00:00 Starting"}}
+    status = {"containerStatuses": [{"name": "antrea-agent", "state": state}]}
+    reason, _ = diagnose({"metadata": {"name": "a", "namespace": "b"}, "status": status})
+    assert reason.endswith("has stopped: it received SIGKILL")

@@ -19,8 +19,8 @@ from agent.core.cni.errors import (
     UNSUPPORTED_FIELD,
     CNIError,
 )
+from apis.cni import SUPPORTED_VERSIONS
 
-SUPPORTED_VERSIONS = ("0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
 _DEFAULT_VERSION = "0.1.0"  # CNI specification: a configuration without cniVersion
 _SINCE = {"CHECK": "0.4.0", "GC": "1.1.0", "STATUS": "1.1.0"}
 

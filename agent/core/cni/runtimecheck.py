@@ -10,6 +10,7 @@ from pathlib import Path
 
 from agent.host.containerruntime import CNIDirectories, ContainerRuntime, RuntimeQueryError
 from agent.host.files import resolve_in_root
+from apis.cni import network_problem
 from runtime import log, userfiles
 
 logger = log.get(__name__)
@@ -48,9 +49,16 @@ def configurations(root: Path, directory: str, strict: bool = False) -> Iterator
 
 
 def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
-    """Return the cause and remedy if new Pods would not use Antrea, or an empty string. Raises OSError."""
+    """Return the cause and remedy if new Pods would not start with Antrea, or an empty string.
+
+    Raises OSError, or ValueError if a file changes during the check.
+    """
     root, conf_dir, bin_dirs = runtime.root, directories.conf_dir, directories.bin_dirs
-    if not any(resolve_in_root(root, f"{path}/antrea").is_file() for path in bin_dirs):
+
+    def is_installed(plugin: str) -> bool:
+        return any(resolve_in_root(root, f"{path}/{plugin}").is_file() for path in bin_dirs)
+
+    if not is_installed("antrea"):
         return (
             f"{runtime.name} looks for CNI plugins in {', '.join(bin_dirs)}, where antrea is not installed. "
             f"Run antctl install --cni-bin-dir auto, or set the Helm value cni.hostBinPath to {bin_dirs[0]}. "
@@ -75,6 +83,17 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
         return (
             f"{runtime.name} uses {conf_dir}/{name} ({plugins[0]}), which comes before Antrea's "
             "configuration. Remove that plugin and its file, and recreate the Pods that it has started."
+        )
+    name, plugins = next(each for each in found if "antrea" in each[1])
+    if problem := network_problem(json.loads(resolve_in_root(root, f"{conf_dir}/{name}").read_bytes())):
+        return (
+            f"{conf_dir}/{name} {problem}. Correct it in the ConfigMap antrea-config, or with chaining in "
+            "the primary plugin's file, and restart the agent's Pod."
+        )
+    if missing := [each for each in plugins if not is_installed(each)]:
+        return (
+            f"{conf_dir}/{name} needs the plugin {missing[0]}, which is not in {', '.join(bin_dirs)}. "
+            "Install it there. For portmap or bandwidth, restart the agent's Pod."
         )
     return ""
 
@@ -115,7 +134,7 @@ class RuntimeCheck:
                 state = {"status": "False", "reason": "DiskFull", "message": problem}
             elif problem := diagnose(self._runtime, self._directories()):
                 state = {"status": "False", "reason": "PluginNotUsed", "message": problem}
-        except (RuntimeQueryError, OSError) as error:
+        except (RuntimeQueryError, OSError, ValueError) as error:
             state |= {"reason": "NotChecked", "message": f"Cannot check the CNI directories: {error}"}
         if state != self._state:
             logger.info("%s", state.get("message", f"{self._runtime.name} uses Antrea's CNI plugin"))

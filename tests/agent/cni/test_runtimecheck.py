@@ -60,16 +60,19 @@ def test_parent_process_names_the_runtimes_socket(host: Path) -> None:
 def test_condition_names_each_fault_until_it_is_repaired(host: Path) -> None:
     check = checked(host, CRI_O)
 
-    def after_writing(path: str, *plugins: str) -> str:
-        (host / path).write_text(json.dumps({"plugins": [{"type": each} for each in plugins]}))
+    def after_writing(path: str, *plugins: str, **fields: str) -> str:
+        network = {"name": "pods", "plugins": [{"type": each} for each in plugins], **fields}
+        (host / path).write_text(json.dumps(network))
         check.check()
         return check.condition()["message"] if check.condition()["status"] == "False" else ""
 
     assert "CRI-O looks for CNI plugins in /first, /second" in check.condition()["message"]
     assert "cni.hostConfPath to /conf" in after_writing("second/antrea")
+    assert "cniVersion '9.9'" in after_writing("conf/10-antrea.conflist", "antrea", cniVersion="9.9")
     assert not after_writing("conf/10-antrea.conflist", "antrea")
     assert "uses /conf/07-other.conflist (ptp)" in after_writing("conf/07-other.conflist", "ptp")
-    assert not after_writing("conf/05-antrea.conflist", "ptp", "antrea")
+    assert "needs the plugin ptp" in after_writing("conf/05-antrea.conflist", "ptp", "antrea")
+    assert not after_writing("second/ptp")
     assert not after_writing("conf/00-multus.conf", "multus-shim")
 
 
@@ -84,7 +87,7 @@ def test_full_file_system_is_named_until_it_has_space(host: Path, directory: str
         assert check.condition()["status"] == "False"
         assert f"/{directory} is full" in check.condition()["message"]
         disk.empty()
-        (host / "conf/10-antrea.conf").write_text('{"type": "antrea"}')
+        (host / "conf/10-antrea.conf").write_text('{"name": "pods", "type": "antrea"}')
         check.check()
         assert check.condition()["status"] == "True"
 
