@@ -69,6 +69,7 @@ TOLD = {
     "controller/features/ipsec/signer.py": "when certificates begin and end",
     "agent/features/localapi/info.py": "the heartbeat in AntreaAgentInfo",
     "agent/core/api/certificate.py": "the age of a file that an earlier process wrote",
+    "agent/host/portmap.py": "the age of a file that the container runtime wrote",
     "agent/features/localapi/paths.py": "when addresses of domain names end",
     "agent/features/egress/memberlist/client.py": "a number higher than that of the process before",
     "agent/core/packets/audit.py": "the time of a line",
