@@ -38,6 +38,7 @@ class ScriptedApi:
         # A code; bytes that are sent instead of a list; a text: the connection ends within the answer;
         # a float: so many seconds of silence.
         self.list_failures: list[int | str | bytes | float] = []
+        self.list_body_gate: asyncio.Event | None = None  # a JSON list waits for it after the headers
         self.protobuf = False  # lists and errors come so to whoever prefers it
         self.app = web.Application()
         self.app.router.add_get("/api/v1/things", self._things)
@@ -87,7 +88,14 @@ class ScriptedApi:
             things = [message("v1", {"kind": "Pod", **each}) for each in page]
             return web.Response(body=body(things, str(self.version), more), content_type=PROTOBUF)
         metadata = {"resourceVersion": str(self.version), "continue": more}
-        return web.json_response({"metadata": metadata, "items": page})
+        document = {"metadata": metadata, "items": page}
+        if self.list_body_gate is None:
+            return web.json_response(document)
+        response = web.StreamResponse(headers={"Content-Type": "application/json"})
+        await response.prepare(request)
+        await self.list_body_gate.wait()
+        await response.write_eof(json.dumps(document).encode())
+        return response
 
     async def _watch(self, request: web.Request) -> web.StreamResponse:
         script = await self.watch_scripts.get()

@@ -93,15 +93,25 @@ async def test_a_resource_that_several_need_is_followed_once() -> None:
     assert order == ["computed", "told of 5"]
 
 
-async def test_a_resource_that_is_not_there_holds_nothing_up_and_is_found_when_it_comes() -> None:
+async def test_a_resource_installed_later_is_empty_then_unavailable_then_listed() -> None:
     api, table = ScriptedApi(), Sizes()
-    api.list_failures = [404, 404]
+    api.list_failures = [404] * 100
+    api.list_body_gate = asyncio.Event()
     api.objects = [thing("x", 1, 5)]
     async with serving(api) as client:
         running = asyncio.create_task(follow(table, client).run())
-        await eventually(lambda: table.listed, "the absence is known")
-        assert dict(table.objects) in ({}, {("a", "x"): 5})
-        await eventually(lambda: dict(table.objects) == {("a", "x"): 5}, "it is followed in the end")
+        await eventually(lambda: table.listed, "the server has returned 404")
+        assert dict(table.objects) == {}
+
+        api.list_failures.clear()
+        await eventually(lambda: not table.missing, "the list has started")
+        with pytest.raises(StatusError) as caught:
+            table.objects  # noqa: B018
+        assert caught.value.code == 503
+
+        api.list_body_gate.set()
+        await eventually(lambda: table.listed, "the list is complete")
+        assert dict(table.objects) == {("a", "x"): 5}
         running.cancel()
 
 
