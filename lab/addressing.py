@@ -17,11 +17,14 @@ cluster     underlay        Pods           Services       on the link between th
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from ipaddress import ip_interface
 
 MAX_CLUSTERS = 5
 MAX_NODES = 200
 MAX_EXTERNAL_NODES = 20  # their indexes follow those of the nodes
+SPARE_HOSTS = range(MAX_NODES + MAX_EXTERNAL_NODES + 1, 254)  # for nodes that change their address
+SPARE_POD_SUBNETS = range(MAX_NODES + 1, 255)  # for nodes that register again
 CONTROL_ADDRESS = "172.30.0.1"  # the API and the first antrea-controller; further replicas count up
 MAX_CONTROLLERS = 5
 API_PORT = 6443
@@ -57,6 +60,10 @@ def cluster_cidrs(family: str, cluster: int = 1) -> tuple[str, ...]:
     return _of_family(family, f"10.{9 + cluster}.0.0/16", f"fd00:10:{9 + cluster}::/48")
 
 
+def pod_cidrs(number: int, family: str, cluster: int = 1) -> tuple[str, ...]:
+    return _of_family(family, f"10.{9 + cluster}.{number}.0/24", f"fd00:10:{9 + cluster}:{number:x}::/64")
+
+
 def service_cidrs(family: str, cluster: int = 1) -> tuple[str, ...]:
     return _of_family(family, f"10.{95 + cluster}.0.0/16", f"fd00:{95 + cluster}::/108")
 
@@ -84,6 +91,17 @@ class NodeAddresses:
     pod_cidrs: tuple[str, ...]
     subnet: int = 0  # of the underlay
 
+    def with_host(self, number: int) -> NodeAddresses:
+        """Return a copy with this host number in each underlay subnet. Raises ValueError."""
+        subnets = [ip_interface(each).network for each in self.underlay_prefixed]
+        if not all(0 < number < subnet.num_addresses - 1 for subnet in subnets):
+            raise ValueError(f"the underlay has no host number {number}")
+        return replace(
+            self,
+            underlay=tuple(str(subnet[number]) for subnet in subnets),
+            underlay_prefixed=tuple(f"{subnet[number]}/{subnet.prefixlen}" for subnet in subnets),
+        )
+
 
 def node_addresses(index: int, family: str, subnets: int = 1, cluster: int = 1) -> NodeAddresses:
     """Return the addresses of node ``index`` (1…200).
@@ -101,5 +119,5 @@ def node_addresses(index: int, family: str, subnets: int = 1, cluster: int = 1) 
     )
     underlay = ([ipv4] if v4 else []) + ([ipv6] if v6 else [])
     prefixed = ([f"{ipv4}/{16 if subnets == 1 else 24}"] if v4 else []) + ([f"{ipv6}/64"] if v6 else [])
-    cidrs = _of_family(family, f"10.{9 + cluster}.{index}.0/24", f"fd00:10:{9 + cluster}:{index:x}::/64")
+    cidrs = pod_cidrs(index, family, cluster)
     return NodeAddresses(index, f"172.30.1.{index}", tuple(underlay), tuple(prefixed), cidrs, subnet)

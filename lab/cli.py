@@ -349,7 +349,7 @@ def kill(name: str, processes: tuple[str, ...]) -> None:
 
 @main.group()
 def node() -> None:
-    """Add, remove, or power off the nodes of a running lab."""
+    """Add, remove, fail or change the nodes of a running lab."""
 
 
 @node.command("add")
@@ -386,6 +386,36 @@ def node_power_off(name: str, node_name: str) -> None:
 def node_power_on(name: str, node_name: str) -> None:
     """Start a node again, with its pods."""
     existing(name).power_on(node_name, say)
+
+
+@node.command("reboot")
+@cluster_options
+@click.argument("node_name", metavar="NODE")
+@reporting
+def node_reboot(name: str, node_name: str) -> None:
+    """Reboot a node. Its Pods get new sandboxes."""
+    existing(name).reboot(node_name, say)
+
+
+@node.command("change-address")
+@cluster_options
+@click.argument("node_name", metavar="NODE")
+@click.argument("address", required=False)
+@reporting
+def node_change_address(name: str, node_name: str, address: str | None) -> None:
+    """Give a running node another address. The default is a free one."""
+    existing(name).change_address(node_name, address, say)
+
+
+@node.command("reregister")
+@cluster_options
+@click.option("--keep-pods", is_flag=True, help="Register before the node's Pods are garbage-collected.")
+@click.option("--keep-pod-cidr", is_flag=True, help="Register with the same Pod CIDR. NodeIPAM ignores this.")
+@click.argument("node_name", metavar="NODE")
+@reporting
+def node_reregister(name: str, node_name: str, keep_pods: bool, keep_pod_cidr: bool) -> None:
+    """Delete a Node and register it again. It loses its Pods, and gets another Pod CIDR."""
+    existing(name).reregister(node_name, say, keep_pods=keep_pods, keep_pod_cidr=keep_pod_cidr)
 
 
 @main.command("apply")

@@ -256,6 +256,35 @@ class Lab:
     def power_on(self, name: str, say: Say = _silent) -> None:
         self.call("power-on", say, name=name)
 
+    def reboot(self, name: str, say: Say = _silent) -> None:
+        """Reset a node, or boot one that has no power. Returns once its processes are started.
+
+        The node loses its kernel's network state, its run directory with OVSDB and Antrea's Pod addresses,
+        and its sandboxes. The kubelet calls CNI DEL for each, and creates new ones: see ``wait_pods_ready``.
+        """
+        self.call("reboot", say, name=name)
+
+    def change_address(self, name: str, address: str | None = None, say: Say = _silent) -> tuple[str, ...]:
+        """Replace a node's address in each IP family, and return the new ones once its Node reports them.
+
+        ``address`` must be in the node's subnet; the other family gets the same host number. The default is
+        a free address. The agent is not restarted.
+        """
+        return tuple(self.call("change-address", say, name=name, address=address))
+
+    def reregister(
+        self, name: str, say: Say = _silent, *, keep_pods: bool = False, keep_pod_cidr: bool = False
+    ) -> tuple[str, ...]:
+        """Delete a Node object, wait until its kubelet has created another, and return its Pod CIDRs.
+
+        Its Pods are garbage-collected, unless ``keep_pods`` imitates a quick registration. The Pod CIDRs
+        change, except with ``keep_pod_cidr`` or in networkPolicyOnly mode; with NodeIPAM, the controller
+        chooses them. The agent is not restarted.
+        """
+        return tuple(
+            self.call("reregister", say, name=name, keep_pods=keep_pods, keep_pod_cidr=keep_pod_cidr)
+        )
+
     # -- the API -----------------------------------------------------------------------------------
     @property
     def kubeconfig(self) -> Path:

@@ -67,7 +67,8 @@ def port_number(wanted: int | str) -> int:
 def _record(directory: LabDirectory, node: str, uid: str) -> str | None:
     path: Path = directory.node(node).kubelet / "sandboxes" / f"{uid}.json"
     try:
-        return str(netns.path_of(json.loads(path.read_text())["netns"]))
+        namespace = netns.path_of(json.loads(path.read_text())["netns"])
+        return str(namespace) if namespace.exists() else None  # the record survives a reboot
     except (OSError, ValueError, KeyError):
         return None
 

@@ -6,6 +6,7 @@ A namespace is removed only if a journal records both its name and its inode.
 from __future__ import annotations
 
 import ctypes
+import hashlib
 import os
 from pathlib import Path
 
@@ -20,6 +21,11 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 def path_of(name: str) -> Path:
     return DIRECTORY / name
+
+
+def mac_of(name: str, device: str) -> str:
+    """Return the MAC address for a device of a namespace. Like that of hardware, it survives a reboot."""
+    return "02:" + hashlib.sha256(f"{name}/{device}".encode()).digest()[:5].hex(":")
 
 
 def enter(path: str | Path) -> None:
@@ -62,6 +68,11 @@ async def remove(name: str, journal: Journal) -> None:
     if removable(entry):
         await run(["ip", "netns", "del", name], check=False)
     journal.write(Entry("netns", name, gone=True))
+
+
+async def remove_all(journal: Journal) -> None:
+    for _, name in journal.remaining():
+        await remove(name, journal)
 
 
 def removable(entry: Entry) -> bool:

@@ -128,6 +128,7 @@ async def make_underlay_bridge(node: NodeDirectory, namespace: str) -> None:
             *_vsctl(node),
             "--may-exist", "add-br", "br-phy",
             "--", "set", "bridge", "br-phy", "datapath_type=netdev", "fail_mode=standalone",
+            f"other_config:hwaddr={netns.mac_of(namespace, 'br-phy')}",
             "--", "set", "interface", "br-phy", f"mtu_request={UNDERLAY_MTU}",
             "--", "--may-exist", "add-port", "br-phy", "eth0",
         ],

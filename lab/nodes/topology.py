@@ -44,6 +44,11 @@ link set secondary up
             for switch in SWITCHES[:subnets]
         ),
     )
+    # A bridge's MAC address would otherwise change when a node's link comes or goes.
+    bridges = ("mgmt", *SWITCHES[:subnets])
+    await netns.batch(
+        name, "".join(f"link set {each} address {netns.mac_of(name, each)}\n" for each in bridges)
+    )
     sysctls = {"net/ipv4/ip_forward": "1", "net/ipv6/conf/all/forwarding": "1"}
     # Send no ICMP redirects when forwarding a packet out of the bridge it arrived on.
     sysctls |= {f"net/ipv4/conf/{device}/send_redirects": "0" for device in ("all", *SWITCHES[:subnets])}
@@ -98,8 +103,8 @@ link set s{index} master secondary up
         name,
         f"""\
 addr add {addresses.management}/16 dev mgmt0
-link set mgmt0 up
-link set eth0 up
+link set mgmt0 address {netns.mac_of(name, "mgmt0")} up
+link set eth0 address {netns.mac_of(name, "eth0")} up
 """,
     )
     # Enable forwarding, as on a real Node. The agent sets the other sysctls it needs.
@@ -131,9 +136,21 @@ async def plug(control: str, index: int, state: str) -> None:
     await netns.batch(control, "".join(f"link set {link}{index} {state}\n" for link in "mus"))
 
 
+def _underlay_device(datapath: str) -> str:
+    return "br-phy" if datapath == "userspace" else "eth0"
+
+
+async def remove_underlay_addresses(name: str, addresses: NodeAddresses, datapath: str) -> None:
+    """Remove the node's own addresses. The kernel also removes the routes that depend on them."""
+    device = _underlay_device(datapath)
+    await netns.batch(
+        name, "".join(f"addr del {each} dev {device}\n" for each in addresses.underlay_prefixed)
+    )
+
+
 async def address_underlay(name: str, addresses: NodeAddresses, datapath: str) -> None:
     """Put the node's own address on br-phy (which vswitchd has made by now), or on eth0."""
-    device = "br-phy" if datapath == "userspace" else "eth0"
+    device = _underlay_device(datapath)
     commands = f"link set {device} mtu {UNDERLAY_MTU} up\n"
     for address in addresses.underlay_prefixed:
         commands += f"addr replace {address} dev {device}{' nodad' if ':' in address else ''}\n"
@@ -156,3 +173,9 @@ async def connect_router(
         return
     to_pods = zip(addresses.pod_cidrs, addresses.underlay, strict=True)
     await netns.batch(control, "".join(f"route replace {cidr} via {address}\n" for cidr, address in to_pods))
+
+
+async def remove_pod_routes(control: str, addresses: NodeAddresses) -> None:
+    """Remove the router's static routes to a node's Pods, if it has any. Routes from BGP stay."""
+    for cidr in addresses.pod_cidrs:
+        await run(["ip", "-n", control, "route", "del", cidr, "proto", "boot"], check=False)

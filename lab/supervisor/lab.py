@@ -11,6 +11,7 @@ import socket
 import time
 import traceback
 from collections.abc import Callable
+from dataclasses import asdict
 from typing import Any
 
 from client import kubeconfig as kubeconfigs
@@ -19,7 +20,7 @@ from client.resources import AGENT_INFOS, LEASES, NODES, PODS, TIERS
 from client.rest import RestClient
 from lab import bootstrap, gates, ports
 from lab.addressing import MAX_NODES, NodeAddresses, node_addresses
-from lab.directory import LabDirectory
+from lab.directory import LabDirectory, write_atomically
 from lab.errors import LabError
 from lab.journal import Journal
 from lab.nodes import interconnect, netns, ovs, topology
@@ -28,6 +29,7 @@ from lab.processes import TOKEN_VARIABLE, resident_megabytes
 from lab.supervisor import bgp, flows, ipsec, multicluster, plan
 from lab.supervisor.children import Children
 from lab.supervisor.control import Progress, text
+from lab.supervisor.nodechanges import NodeChanges
 from lab.supervisor.outside import Outside
 from lab.supervisor.power import Power
 from runtime.child import Child, ProcessSpec
@@ -46,6 +48,7 @@ class RunningLab:
         self.journal = Journal(directory.journal)
         self.children = Children()
         self.nodes: dict[str, int] = {}  # name → index
+        self.addresses: dict[str, NodeAddresses] = {}  # by node name
         self.machines = [
             ExternalMachine(directory, self.facts, number + 1) for number in range(self.facts.external_nodes)
         ]
@@ -59,14 +62,14 @@ class RunningLab:
         self._client: RestClient | None = None
         self.outside: Outside | None = None
         self._keeping_outside: asyncio.Task[None] | None = None
-        self._joining = asyncio.Lock()  # one node at a time gets its index
+        self.changing_nodes = asyncio.Lock()  # one node at a time joins, leaves or changes
         self._environment = {**os.environ, TOKEN_VARIABLE: self.facts.token}
 
     # -- progress ----------------------------------------------------------------------------------
-    def say(self, text: str) -> None:
+    def say(self, text: str, *clients: Progress) -> None:
         self._steps.append(text)
         print(time.strftime("%H:%M:%S"), text, flush=True)
-        for listener in self._listeners:
+        for listener in (*self._listeners, *clients):
             listener(text)
 
     # -- processes ---------------------------------------------------------------------------------
@@ -124,7 +127,7 @@ class RunningLab:
         self.supervise(plan.api(self.directory, self.facts, self._listen.fileno()))
         names = [f"node-{index}" for index in range(1, nodes + 1)]
         for name in names:
-            self.nodes[name] = self._free_index()
+            self._allocate(name)
         # Switches come up while the API does: neither needs the other.
         switches = asyncio.gather(*(self._make_switch(name) for name in names))
         try:
@@ -235,20 +238,34 @@ class RunningLab:
         return self._client
 
     # -- nodes -------------------------------------------------------------------------------------
-    def _free_index(self) -> int:
+    def _allocate(self, name: str) -> None:
+        """Give a new node the first index that is free, and whose address no other node has taken."""
+        used = {each.underlay for each in self.addresses.values()}
         for index in range(1, MAX_NODES + 1):
-            if index not in self.nodes.values():
-                return index
+            addresses = node_addresses(index, self.facts.family, self.facts.subnets, self.facts.cluster)
+            if index not in self.nodes.values() and addresses.underlay not in used:
+                self.directory.node(name).create()
+                self.set_addresses(name, addresses)
+                return
         raise LabError(f"a lab has at most {MAX_NODES} nodes")
 
-    def _addresses(self, name: str) -> NodeAddresses:
-        return node_addresses(self.nodes[name], self.facts.family, self.facts.subnets, self.facts.cluster)
+    def set_addresses(self, name: str, addresses: NodeAddresses) -> None:
+        write_atomically(self.directory.node(name).path / "node.json", json.dumps(asdict(addresses)))
+        self.nodes[name], self.addresses[name] = addresses.index, addresses
+        if self.outside:
+            self.outside.nodes_changed()
+
+    def require_node(self, name: str) -> str:
+        """Return the name. Raises LabError if the lab has no such node."""
+        if name not in self.nodes:
+            raise LabError(f"the lab has no node {name!r}; it has {', '.join(sorted(self.nodes)) or 'none'}")
+        return name
 
     def _running_nodes(self) -> dict[str, tuple[str, ...]]:
         """Return the underlay addresses of each node whose agent is not stopped."""
         running = [name for name in self.nodes if f"{name}/antrea-agent" in self.children]
         return {
-            name: self._addresses(name).underlay
+            name: self.addresses[name].underlay
             for name in running
             if self.children[f"{name}/antrea-agent"].state != "stopped"
         }
@@ -256,9 +273,7 @@ class RunningLab:
     async def _make_switch(self, name: str) -> None:
         """Set up a node's namespace, links, OVS daemons and underlay IP. It must already have an index."""
         node = self.directory.node(name)
-        addresses = self._addresses(name)
-        node.create()
-        (node.path / "node.json").write_text(json.dumps({"index": addresses.index}))
+        addresses = self.addresses[name]
         self.say(f"{name}: network namespace and Open vSwitch")
         namespace = self.directory.node_netns(name)
         await topology.make_node(
@@ -268,14 +283,19 @@ class RunningLab:
         for spec in plan.open_vswitch(self.directory, self.facts, node):
             self.supervise(spec)
         self.supervise(plan.runtime(self.directory, node))
+        await self.connect_switch(name)
+
+    async def connect_switch(self, name: str) -> None:
+        """Wait for a node's Open vSwitch daemons, and connect the node to the underlay."""
+        node = self.directory.node(name)
         await ovs.initialize(node)
         if self.facts.underlay_datapath == "userspace":
-            await ovs.make_underlay_bridge(node, namespace)
+            await ovs.make_underlay_bridge(node, self.directory.node_netns(name))
         await self.connect_underlay(name)
 
     async def connect_underlay(self, name: str) -> None:
         """Configure the node's addresses and routes, which are lost with br-phy when vswitchd exits."""
-        namespace, addresses = self.directory.node_netns(name), self._addresses(name)
+        namespace, addresses = self.directory.node_netns(name), self.addresses[name]
         await topology.address_underlay(namespace, addresses, self.facts.underlay_datapath)
         await topology.connect_router(
             self.directory.control_netns,
@@ -289,7 +309,7 @@ class RunningLab:
 
     async def _start_node_processes(self, name: str) -> None:
         node = self.directory.node(name)
-        addresses = self._addresses(name)
+        addresses = self.addresses[name]
         await bootstrap.write_agent_kubeconfig(self.client, self.directory, self.facts, node)
         if self.facts.encryption == "ipsec":
             self.supervise(ipsec.daemons(self.directory, node))
@@ -334,7 +354,7 @@ class RunningLab:
             raise LabError(
                 "this lab has only the control plane (--nodes 0) and takes no nodes; make one with nodes"
             )
-        async with self._joining:
+        async with self.changing_nodes:
             if name is None:
                 name = next(n for i in range(1, MAX_NODES + 2) if (n := f"node-{i}") not in self.nodes)
             if not _NODE_NAME.fullmatch(name) or name in ("ctl",) or name.startswith("pod-"):
@@ -343,7 +363,7 @@ class RunningLab:
                 )
             if name in self.nodes or any(machine.name == name for machine in self.machines):
                 raise LabError(f"the lab has a node {name} already")
-            self.nodes[name] = self._free_index()
+            self._allocate(name)
             try:
                 await self._make_switch(name)
                 await self._start_node_processes(name)
@@ -357,26 +377,29 @@ class RunningLab:
 
     async def remove_node(self, name: str) -> None:
         """Remove a node: delete its Pods and API objects, then its processes and namespace."""
-        if name not in self.nodes:
-            raise LabError(f"the lab has no node {name!r}; it has {', '.join(sorted(self.nodes)) or 'none'}")
-        async with self._joining:
-            self.say(f"{name}: leaves")
-            await self._evict(name)
+        async with self.changing_nodes:
+            self.say(f"{self.require_node(name)}: leaves")
+            # Stop the kubelet first, or it would register the Node again.
+            await self._stop_children(lambda child: child == f"{name}/kubelet")
+            await self.delete_pods(name)
+            await self.delete_node_object(name)
+            await self._delete(AGENT_INFOS.path(name))
             await self._dismantle(name)
             self.say(f"{name}: gone")
 
-    async def _evict(self, name: str) -> None:
-        """Delete the node's Pods and API objects without a grace period."""
-        body = (
-            await self.client.request("GET", PODS.path(), query={"fieldSelector": f"spec.nodeName={name}"})
-        ).json()
+    async def delete_pods(self, node: str) -> None:
+        response = await self.client.request(
+            "GET", PODS.path(), query={"fieldSelector": f"spec.nodeName={node}"}
+        )
+        for pod in response.json().get("items") or []:
+            await self._delete(PODS.path(pod["metadata"]["name"], pod["metadata"]["namespace"]))
+
+    async def delete_node_object(self, name: str) -> None:
+        await self._delete(NODES.path(name), LEASES.path(name, "kube-node-lease"))
+
+    async def _delete(self, *paths: str) -> None:
+        """Delete API objects without a grace period."""
         now = {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0}
-        paths = [
-            PODS.path(p["metadata"]["name"], p["metadata"]["namespace"]) for p in body.get("items") or []
-        ]
-        # Stop the kubelet first, or it would register the Node again.
-        await self._stop_children(lambda child: child == f"{name}/kubelet")
-        paths += [NODES.path(name), AGENT_INFOS.path(name), LEASES.path(name, "kube-node-lease")]
         for path in paths:
             try:
                 await self.client.delete(path, now)
@@ -387,13 +410,11 @@ class RunningLab:
     async def _dismantle(self, name: str) -> None:
         node = self.directory.node(name)
         await self._stop_children(lambda child: child.startswith(f"{name}/"))
-        journal = Journal(node.journal)
-        for _, namespace in list(journal.remaining()):
-            await netns.remove(namespace, journal)
+        await netns.remove_all(Journal(node.journal))
         await topology.remove_node(
             self.directory.control_netns, self.directory.node_netns(name), self.nodes[name], self.journal
         )
-        self.nodes.pop(name, None)
+        del self.nodes[name], self.addresses[name]
         if self.outside:
             self.outside.nodes_changed()
         shutil.rmtree(node.path, ignore_errors=True)
@@ -423,6 +444,7 @@ class RunningLab:
             "remove-node": self._on_remove_node,
             **self.children.handlers(),
             **Power(self).handlers(),
+            **NodeChanges(self).handlers(),
             "down": self._on_down,
         }
 
@@ -452,7 +474,7 @@ class RunningLab:
             "api": f"https://127.0.0.1:{self.facts.api_port}",
             "memory": resident_megabytes(os.getpid()),
             "nodes": [
-                {"name": name, "addresses": self._addresses(name).underlay}
+                {"name": name, "addresses": self.addresses[name].underlay}
                 for name in sorted(self.nodes, key=self.nodes.__getitem__)
             ],
             "processes": self.children.status(),

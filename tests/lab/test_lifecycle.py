@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from client.errors import ApiError
+from client.resources import NODES
 from lab import apply, pods, processes
 from lab.addressing import OUTSIDE
 from lab.errors import LabError
@@ -270,6 +271,47 @@ async def test_nodes_join_and_leave(lab: Lab) -> None:
     assert not (lab.directory.node("node-2").path).exists()
     with pytest.raises(LabError, match="no node 'node-2'"):
         lab.remove_node("node-2")
+
+
+async def test_reboot_erases_volatile_state_and_keeps_a_changed_address(lab: Lab) -> None:
+    node = lab.directory.node("node-1")
+    async with lab.client() as client:
+        await apply.apply_all(client, [pods.namespace("life"), pods.pod("life/boot")])
+        (before,) = await lab.wait_pods_ready(client, ["life/boot"])
+        (address,) = lab.change_address("node-1")
+        (node.run / ".volatile").touch()
+        lab.run_on_node("node-1", ["nft", "add", "table", "ip", "volatile"])
+        lab.run_on_node("node-1", ["ovs-vsctl", "set", "Open_vSwitch", ".", "external_ids:volatile=1"])
+        cli("node", "reboot", "--name", lab.name, "node-1")
+        (after,) = await lab.wait_pods_ready(client, ["life/boot"], stretched(60))
+        assert after.uid == before.uid
+        assert after.netns != before.netns
+        for listing in (f"ls -A {node.run}", "nft list tables", "ovs-vsctl list Open_vSwitch"):
+            assert "volatile" not in lab.run_on_node("node-1", listing.split()).stdout
+        probe = cli("probe", "--name", lab.name, "--timeout", "10", "life/boot", "outside:80")
+        assert f"allowed (as {address})" in probe.stdout
+        await applier_delete(client, "life", "boot")
+    cli("node", "change-address", "--name", lab.name, "node-1", "172.31.0.1")
+    assert lab.status()["nodes"][0]["addresses"] == ["172.31.0.1"]
+
+
+@pytest.mark.parametrize("address", ["172.31.0.1", OUTSIDE[4], "172.31.0.0", "10.0.0.1", "fd00:31::9", "x"])
+def test_a_used_or_foreign_node_address_is_rejected(lab: Lab, address: str) -> None:
+    with pytest.raises(LabError, match=r"is in use|name a host address in 172\.31\.0\.0/16"):
+        lab.change_address("node-1", address)
+
+
+@pytest.mark.parametrize("keep", [True, False])
+async def test_a_reregistered_node_keeps_its_pods_and_cidr_only_on_request(lab: Lab, keep: bool) -> None:
+    async with lab.client() as client:
+        await apply.apply_all(client, [pods.namespace("again"), pods.pod("again/web", node="node-1")])
+        before = (await client.request("GET", NODES.path("node-1"))).json()
+        options = ["--keep-pods", "--keep-pod-cidr"] if keep else []
+        cli("node", "reregister", "--name", lab.name, *options, "node-1")
+        after = (await client.request("GET", NODES.path("node-1"))).json()
+        assert after["metadata"]["uid"] != before["metadata"]["uid"]
+        assert (after["spec"]["podCIDRs"] == before["spec"]["podCIDRs"]) == keep
+        assert bool(await lab.pods(client, ["again"], everything=True)) == keep
 
 
 # -- ends ---------------------------------------------------------------------------------------------

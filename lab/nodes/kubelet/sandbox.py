@@ -49,6 +49,11 @@ class Sandbox:
     def netns_path(self) -> str:
         return str(netns.path_of(self.netns))
 
+    @property
+    def has_netns(self) -> bool:
+        """Whether the network namespace exists. A reboot leaves only the record."""
+        return netns.inode(self.netns) is not None
+
 
 class CniError(LabError):
     """A CNI plugin failed. ``code`` is the CNI error code (11: try again later)."""
@@ -76,6 +81,8 @@ class Sandboxes:
             except (ValueError, TypeError):
                 path.unlink()
                 continue
+            if sandbox.host_network and sandbox.ips:
+                sandbox.ips = list(self._config.addresses)
             found[sandbox.uid] = sandbox
         return found
 
@@ -142,7 +149,7 @@ class Sandboxes:
             **self._config.cni_environment,
             "CNI_COMMAND": command,
             "CNI_CONTAINERID": sandbox.container_id,
-            "CNI_NETNS": sandbox.netns_path,
+            "CNI_NETNS": sandbox.netns_path if sandbox.has_netns else "",  # as in containerd
             "CNI_IFNAME": "eth0",
             "CNI_PATH": CNI_PATH,
             "CNI_ARGS": ";".join(

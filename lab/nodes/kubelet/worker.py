@@ -115,6 +115,13 @@ class PodWorker:
     async def _bring_up(self, pod: Pod) -> None:
         if time.monotonic() < self._attempt_at:
             return
+        if self.sandbox and self.sandbox.ips and not self.sandbox.has_netns:  # the node has rebooted
+            if self.sandbox.alive:
+                self._note_exit(pod)
+            if self._ended_as:
+                return
+            await self._report(pod)
+            self.sandbox.ips = []
         if self.sandbox is None or not self.sandbox.ips:
             await self._make_sandbox(pod)
             if self.sandbox is None or not self.sandbox.ips:
@@ -131,7 +138,8 @@ class PodWorker:
             await self._start_responder(pod)
 
     async def _make_sandbox(self, pod: Pod) -> None:
-        if self.sandbox is not None:  # left by a failed or interrupted setup
+        restarts = self.sandbox.restarts if self.sandbox else 0
+        if self.sandbox is not None:  # left by a reboot, or by a failed or interrupted setup
             await self._kubelet.sandboxes.tear_down(self.sandbox)
             self.sandbox = None
         metadata = pod["metadata"]
@@ -142,6 +150,7 @@ class PodWorker:
             pod_facts.host_network(pod),
             pod_facts.config_hash(pod),
         )
+        sandbox.restarts = restarts
         try:
             await self._kubelet.sandboxes.set_up(sandbox)
         except LabError as error:
