@@ -26,6 +26,7 @@ logger = log.get("agent.layer7.runner")
 
 SOCKET = "l7runner/runner.sock"  # in the run directory; an agent that manages the runner locks its parent
 POLL = 0.25  # seconds between checks
+REQUEST_TIMEOUT = 60.0  # seconds; the agent writes the configuration between connecting and sending
 _CHECKS_BEFORE_STOP = 4  # a killed agent can lose its lock just before its CNI socket
 
 
@@ -40,26 +41,34 @@ class Runner:
 
     def __init__(self, socket: Path) -> None:
         self._socket = socket
+        self._requests: asyncio.Queue[tuple[StartRequest, asyncio.StreamWriter]] = asyncio.Queue()
 
     async def run(self) -> None:
         """Serve requests until the process exits. Each request replaces the running Suricata."""
         self._socket.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        clients: asyncio.Queue[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = asyncio.Queue()
         # Never closed, which could remove the file. It makes the agent wait for the next runner.
-        await asyncio.start_unix_server(lambda *ends: clients.put_nowait(ends), str(self._socket))
+        await asyncio.start_unix_server(self._receive, str(self._socket))
         logger.info("Listening on %s", self._socket)
-        client = await clients.get()
+        request, writer = await self._requests.get()
         while True:
             async with asyncio.TaskGroup() as group:
-                current = group.create_task(self._serve(*client))
-                client = await clients.get()
+                current = group.create_task(self._serve(request, writer))
+                request, writer = await self._requests.get()
                 current.cancel()
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _receive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Queue a connection's request. A connection without a valid one does not affect Suricata."""
+        try:
+            async with asyncio.timeout(REQUEST_TIMEOUT):
+                line = await reader.readline()
+            self._requests.put_nowait((msgspec.json.decode(line, type=StartRequest), writer))
+        except (OSError, ValueError, RecursionError, msgspec.DecodeError) as error:
+            _respond(writer, f"the runner received no valid request: {str(error) or 'timed out'}")
+
+    async def _serve(self, request: StartRequest, writer: asyncio.StreamWriter) -> None:
         async with AsyncExitStack() as stack:
             stack.callback(writer.close)
             try:
-                request = msgspec.json.decode(await reader.readline(), type=StartRequest)
                 directory, logs = Path(request.directory), Path(request.logs)
                 if not await asyncio.to_thread(logs.is_dir):
                     logs = directory / "run"
@@ -74,7 +83,7 @@ class Runner:
                 running = await stack.enter_async_context(
                     suricata.started(executable, directory, logs, *suricata.INLINE_OPTIONS)
                 )
-            except (suricata.SuricataError, OSError, ValueError, msgspec.DecodeError) as error:
+            except (suricata.SuricataError, OSError, ValueError) as error:
                 logger.error("Failed to start Suricata: %s", error)
                 _respond(writer, str(error) or type(error).__name__)
                 return

@@ -5,8 +5,11 @@ from __future__ import annotations
 import asyncio
 import socket
 import subprocess
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -138,6 +141,42 @@ async def test_after_a_rollback_the_runner_lets_the_agent_start_its_own_suricata
         assert not await agent.start({})
         (tmp_path / "suricata" / SOCKET).touch()
         await eventually(path.exists, "the runner listens for the next agent")
+        task.cancel()
+
+
+@pytest.mark.lab
+async def test_only_a_valid_request_replaces_the_runners_suricata(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    events: list[str] = []
+
+    @asynccontextmanager
+    async def started(*_: object) -> AsyncIterator[SimpleNamespace]:
+        events.append("start")
+        try:
+            yield SimpleNamespace(has_exited=lambda: False)
+        finally:
+            events.append("stop")
+
+    monkeypatch.chdir(tmp_path)  # for a short socket path
+    monkeypatch.setattr("agent.core.suricata.process.started", started)
+    agent = remote.RemoteSuricata(Path("suricata"), tmp_path / "logs", tmp_path, 1450)
+    async with asyncio.TaskGroup() as group:
+        task = group.create_task(runner.Runner(Path(runner.SOCKET)).run())
+        await eventually(Path(runner.SOCKET).exists, "the runner listens")
+        assert await agent.start({})
+        _, silent = await asyncio.open_unix_connection(runner.SOCKET)
+        for data in b"", b"{}\n", b"GET / HTTP/1.1\r\n", bytes(70_000):
+            reader, writer = await asyncio.open_unix_connection(runner.SOCKET)
+            writer.write(data)
+            writer.write_eof()
+            response = await reader.readline()
+            writer.close()
+            assert events == ["start"]
+            assert b"no valid request" in response
+        assert await agent.start({})
+        assert events == ["start", "stop", "start"]
+        silent.close()
         task.cancel()
 
 
