@@ -113,6 +113,31 @@ async def test_an_unreadable_file_is_put_aside(tmp_path: Path, damage: str, capl
     assert "Recreating the flow store" in caplog.text
 
 
+@pytest.mark.parametrize(
+    ("damage", "kept"),
+    [
+        ("DELETE FROM format", [1, 2]),
+        ("DROP TABLE format", [1, 2]),
+        ("ALTER TABLE format RENAME version TO other", [1, 2]),
+        ("ALTER TABLE flows DROP sequence", [2]),
+        ("DROP TABLE format; ALTER TABLE flows RENAME TO other", [2]),
+    ],
+)
+async def test_a_lost_version_is_restored_and_unknown_tables_are_put_aside(
+    tmp_path: Path, damage: str, kept: list[int]
+) -> None:
+    store = store_in(tmp_path)
+    await put(store, flow(port=1))
+    store.close()
+    with columnar.connect(str(store.path)) as database:
+        database.execute(damage)
+    store = store_in(tmp_path)
+    store.take([flow(port=2)])
+    assert await store.flush() or await store.flush(), store.problem
+    assert sorted(await ports(store)) == kept
+    assert (tmp_path / "flows.duckdb.unreadable").exists() == (1 not in kept)
+
+
 async def test_a_file_that_another_process_has_open_is_waited_for(tmp_path: Path) -> None:
     store = store_in(tmp_path)
     await put(store, flow(port=1))
