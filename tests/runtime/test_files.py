@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -90,6 +91,29 @@ def test_the_next_process_removes_only_old_leftovers(path: Path) -> None:
         os.utime(each, (0, 0))
     replace_file(path, b"new", 0o600)
     assert set(path.parent.iterdir()) == {path, recent, foreign}
+
+
+def test_a_process_that_starts_right_after_a_kill_removes_the_leftover_later(
+    path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    subprocess.call([sys.executable, "-c", KILLED_WRITER, path])
+    replace_file(path, b"new", 0o600)
+    (leftover,) = path.parent.glob(".*")
+    os.utime(leftover, (0, 0))
+    monotonic = time.monotonic
+    monkeypatch.setattr(time, "monotonic", lambda: monotonic() + 3600)
+    replace_file(path, b"new", 0o600)
+    assert not leftover.exists()
+
+
+def test_leftovers_of_earlier_releases_are_removed_only_for_the_written_file(path: Path) -> None:
+    foreign = {".other.4711", ".file.20260101", ".file.bak", "file.1"}
+    for name in (".file.1", ".file.4711", *foreign):
+        path.with_name(name).touch()
+        os.utime(path.with_name(name), (0, 0))
+    for name in "first", "file":
+        replace_file(path.with_name(name), b"new", 0o600)
+    assert contents(path.parent).keys() == {"first", "file", *foreign}
 
 
 def test_the_longest_name_in_the_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -295,6 +295,7 @@ def error_text(failure: Failure, stdin: bytes) -> bytes:
 
 def install(directory: str, socket: str | None = None, name: str = "antrea") -> str:
     """Atomically install this file as the executable ``directory/name``, and return its path."""
+    import fcntl
     import os
 
     with open(__file__, encoding="utf-8") as file:
@@ -312,12 +313,17 @@ def install(directory: str, socket: str | None = None, name: str = "antrea") -> 
         )
         rest = "\n".join(lines)
     path = os.path.join(directory, name)
-    aside = f"{path}.{os.getpid()}"
+    aside = os.path.join(directory, f".{name}.new")  # fixed, so that the next run reuses a leftover
     os.makedirs(directory, exist_ok=True)
-    with open(aside, "w", encoding="utf-8") as file:
-        file.write("\n".join((first, second, rest)))
-    os.chmod(aside, 0o755)  # noqa: S103 - the runtime may run as any user
-    os.replace(aside, path)
+    lock = os.open(directory, os.O_RDONLY)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with open(aside, "w", encoding="utf-8") as file:
+            file.write("\n".join((first, second, rest)))
+        os.chmod(aside, 0o755)  # noqa: S103 - the runtime may run as any user
+        os.replace(aside, path)
+    finally:
+        os.close(lock)
     return path
 
 

@@ -277,6 +277,16 @@ def test_installed_file(directory: Path) -> None:
     assert "SOCKET = '/other.sock'\n" in (directory / "copy" / "x").read_text()
 
 
+def test_installation_removes_the_file_of_a_killed_one(tmp_path: Path) -> None:
+    killed = (
+        "import os, sys; from agent.core.cni import plugin; "
+        "os.replace = lambda *_: os._exit(9); plugin.install(sys.argv[1])"
+    )
+    assert subprocess.call([sys.executable, "-c", killed, tmp_path]) == 9
+    plugin.install(str(tmp_path))
+    assert [entry.name for entry in tmp_path.iterdir()] == ["antrea"]
+
+
 def test_it_imports_nothing_that_takes_time(binary: Path) -> None:
     """Start-up is all of the plugin's cost: neither site nor any module beyond the interpreter's own."""
     probe = (
