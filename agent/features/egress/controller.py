@@ -98,6 +98,7 @@ class EgressController:
             handover.sees_majority = pools.sees_majority
         self._placed: tuple[Any, Mapping[str, Placement]] | None = None  # cached inputs and result
         self._done = Decision()
+        self._declared: tuple[Decision, Mapping[str, Placement]] = self._done, {}  # of the newest flows
         # IPs that may be assigned. Differs from ``_done`` after an interrupted pass.
         self._linked: dict[IPAddress, Subnet | None] = {}
         self._lent: Collection[IPAddress] = frozenset()
@@ -170,16 +171,17 @@ class EgressController:
 
     def used_by(self, source: IPAddress, mark: int) -> UsedEgress | None:
         """Return the Egress that a packet from ``source`` uses. ``mark`` is 0 if the Egress IP is remote."""
-        done, pod = self._done, self._interfaces.by_ip(source)
-        if pod is not None:
-            name = done.chosen.get((pod.key, source.version), "")
-        else:
-            ips = {local.ip for local in done.ips if local.mark == mark}
-            name = next((name for name, egress in done.here.items() if egress.ip in ips), "")
-        egress = self._egresses.objects.get(name)
-        if egress is None:
-            return None
-        return UsedEgress(name, egress.text, self.node if mark else egress.status.egress_node, egress.uid)
+        pod, (declared, places) = self._interfaces.by_ip(source), self._declared
+        for decision in declared, self._done:  # during a pass, OVS can have the flows of either
+            if pod is not None:
+                name = decision.chosen.get((pod.key, source.version), "")
+            else:
+                ips = {local.ip for local in decision.ips if local.mark == mark}
+                name = next((name for name, egress in decision.here.items() if egress.ip in ips), "")
+            if (egress := self._egresses.objects.get(name)) is not None:
+                owner = egress.status.egress_node or (places[name].node if name in places else "")
+                return UsedEgress(name, egress.text, self.node if mark else owner, egress.uid)
+        return None
 
     async def caught_up(self, timeout: float) -> bool:
         """Wait until all changes seen so far are reconciled; return False on timeout. After a timeout, later
@@ -312,6 +314,7 @@ class EgressController:
         if datapath.carry is not None:
             await datapath.carry(self._owners(decision.tunnelled, places))
         datapath.flows.apply(ips, decision.pods)
+        self._declared = decision, places
         if datapath.tunnel_ends is not None and decision.tunnelled - done.tunnelled:
             await datapath.tunnel_ends.found()
         await datapath.programmer.commit()

@@ -64,6 +64,24 @@ async def test_the_address_comes_when_everything_is_ready_for_its_packets() -> N
     assert host.steps == ["nat", "crossing", "flows", "addresses", "routes"]
 
 
+@pytest.mark.parametrize(("node", "sender", "mark"), [(1, 1, 1), (1, 2, 1), (2, 2, 0)])
+async def test_an_egress_and_its_node_are_named_as_soon_as_its_flows_are_installed(
+    node: int, sender: int, mark: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world, named = await world_with(), {}
+    controller = world.controllers[f"node{node}"]
+    [pod] = world.interfaces[f"node{sender}"]
+    await world.egress("e", POOLED, **EVERYWHERE)
+
+    def step(name: str) -> None:
+        used = controller.used_by(pod.ips[0], mark)
+        named[name] = used and (used.name, used.ip, used.node)
+
+    monkeypatch.setattr(world.hosts[f"node{node}"], "step", step)
+    await controller.reconcile()
+    assert named["flows"] == ("e", "1.1.1.1", "node1")
+
+
 async def test_the_address_moves_when_its_node_is_lost_and_returns_with_it() -> None:
     world = await world_with(POOLED)
     world.seen.clear()
