@@ -27,13 +27,13 @@ from agent.datapath.pipeline.fragments import fragment_flows
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.sctp import sctp_flows
 from agent.datapath.pipeline.tables import Stage
+from agent.datapath.pipeline.tunnel_guard import LINK_LOCAL, tunnel_guard_flows
 from agent.datapath.pipeline.unconfirmed import unconfirmed_flows
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface, RemoteNode
 from agent.net.traffic import Path, ipsec_end, path_to, tunnels_egress_replies
 from agent.net.wellknown import EGRESS_REPLY_MAC, MASQUERADED_TTL
 
 ND_SOLICITATION, ND_ADVERTISEMENT = 135, 136
-LINK_LOCAL = ipaddress.ip_network("fe80::/10")
 MULTICAST6 = ipaddress.ip_network("ff00::/8")
 
 _ANSWER_ARP = (  # all of a reply but the two protocol addresses
@@ -162,8 +162,7 @@ class ConnectivityFlows:
         if not port:
             return
         yield self.from_tunnel(port)
-        if self._node.userspace_datapath and self._node.tunnels and not self._node.tunnel_packets_from_pods:
-            yield from self._drop_tunnels_to_gateway()
+        yield from tunnel_guard_flows(self._build, self._node)
         yield flow(
             t.L2_FORWARDING_CALC,
             NORMAL,
@@ -171,18 +170,6 @@ class ConnectivityFlows:
             do=self._to_port(port),
             goto=self._after_l2(),
         )
-
-    def _drop_tunnels_to_gateway(self) -> Iterator[Flow]:
-        """Yield flows that drop the contents of tunnel packets that Pods send to the gateway's addresses.
-
-        The userspace datapath decapsulates them itself, so the rules of agent.host.hostrules never see them.
-        """
-        node = self._node
-        own = () if node.traffic_mode.chained else node.gateway_ips  # if chained, they are the Node's
-        for network in (*map(ipaddress.ip_network, own), *([LINK_LOCAL] if node.ipv6 else [])):
-            field = f.TUN_DST if network.version == 4 else f.TUN_IPV6_DST
-            destination = m.masked(field, int(network.network_address), int(network.netmask))
-            yield self._build.flow(t.ROOT_CLASSIFIER, HIGH, m.in_port(node.tunnel_ofport), destination)
 
     def _neighbour_discovery(self) -> Iterator[Flow]:
         """Yield the flows that switch IPv6 neighbor discovery and multicast with the NORMAL action."""
