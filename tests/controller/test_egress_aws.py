@@ -33,6 +33,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 ACCESS = PROJECT / "deploy/components/egress-aws/access.yaml"
 RECORDS = CONFIG_MAPS.path(records.NAME, "kube-system")
 IP, IPV6 = "10.0.0.100", "fd00::100"
+UNASSIGN = "UnassignPrivateIpAddresses"
 
 
 def manifest(kind, name, spec, **metadata):
@@ -167,8 +168,40 @@ async def test_capacity_is_published_and_respected_and_full_nodes_can_swap(plane
         assert limits == ["1", "1", "0", None, None]
         await place(plane, IP, 2)
         assert "4 IPv4 addresses" in await reported(plane, IP, "CapacityExceeded")
+        assert ec2.holder(IP) == 1
         await place(plane, "10.0.0.101", 1)
         await eventually(lambda: (ec2.holder(IP), ec2.holder("10.0.0.101")) == (2, 1), "they are swapped")
+    assert changes(ec2).count(UNASSIGN) == 1
+
+
+@pytest.mark.daemons
+async def test_an_egress_without_a_node_keeps_its_address_until_it_is_deleted(plane, ec2):
+    async with leader(plane):
+        for number, holder in ((1, 1), (None, 1), (2, 2), (9, 2)):  # Node 9 does not exist
+            await place(plane, IP, number)
+            await reported(plane, IP, "Assigned" if number == holder else "NoEgressNode")
+            assert ec2.holder(IP) == holder
+        assert UNASSIGN not in changes(ec2)
+        await plane.kube.delete(EGRESSES.path(IP))
+        await eventually(lambda: ec2.holder(IP) is None, "the address is released")
+
+
+@pytest.mark.parametrize(("before", "after", "releases"), [((1, 2), (2, 3), 0), ((1, 2, 3), (2, 3, None), 1)])
+@pytest.mark.daemons
+async def test_a_full_interface_releases_only_an_address_that_cannot_move(
+    plane, ec2, before, after, releases
+):
+    for number in (1, 2, 3):  # one slot is left on each
+        ec2.addresses[number] += [f"10.0.0.{number}1", f"10.0.0.{number}2"]
+    ips = [f"10.0.0.10{number}" for number in before]
+    for nodes in (before, after):
+        for ip, number in zip(ips, nodes, strict=True):
+            await place(plane, ip, number)
+        async with leader(plane):
+            for ip, number in zip(ips, nodes, strict=True):
+                await reported(plane, ip, "Assigned" if number else "NoEgressNode")
+        assert tuple(map(ec2.holder, ips)) == nodes
+    assert changes(ec2).count(UNASSIGN) == releases
 
 
 @pytest.mark.daemons
@@ -206,6 +239,8 @@ async def test_no_address_leaks_despite_throttling_lost_replies_and_new_leaders(
         for ip in (IP, "10.0.0.101", "10.0.0.102", IPV6):
             owners[ip] = chance.choice([None, 1, 2, 3])
             await place(plane, ip, owners[ip])
+            if owners[ip] is None:
+                await plane.kube.delete(EGRESSES.path(name_of(ip)))
         # Each leader loses the Lease between recording a change and making it.
         lease = [False] + [True] * chance.randrange(1, 4)
         async with leader(plane, lambda lease=lease: bool(lease and lease.pop())):

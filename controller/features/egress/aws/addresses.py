@@ -12,6 +12,7 @@ from controller.features.egress.aws.records import Records
 
 MAX_AGE = 10.0  # seconds for which a description of the interfaces is reused
 PROPAGATION = 60.0  # seconds for which a successful change overrides EC2's eventually consistent description
+CAPACITY_EXCEEDED = "CapacityExceeded"
 
 
 class NotAssignable(Exception):
@@ -56,11 +57,15 @@ class Addresses:
     def capacity(self, interface: Interface) -> int:
         """Return how many Egress IPs fit beside the interface's other addresses."""
         version = min((ip.version for ip in interface.addresses), default=4)
-        own = sum(
-            ip.version == version and interface.id in self._records.holders.get(ip, {})
+        return max(0, interface.free_slots(version) + len(self.owned_on(interface, version)))
+
+    def owned_on(self, interface: Interface, version: int) -> list[IPAddress]:
+        """Return the interface's addresses of one IP version that the controller assigned."""
+        return [
+            ip
             for ip in interface.addresses
-        )
-        return max(0, interface.free_slots(version) + own)
+            if ip.version == version and interface.id in self._records.holders.get(ip, {})
+        ]
 
     async def assign(self, ip: IPAddress, target: Interface) -> None:
         """Make ``target`` the only interface with the address. Also raises NotAssignable."""
@@ -76,9 +81,8 @@ class Addresses:
 
     async def _move(self, ip: IPAddress, target: Interface) -> None:
         if target.free_slots(ip.version) <= 0:
-            await self.release(ip)  # or two full interfaces could never swap addresses
             raise NotAssignable(
-                "CapacityExceeded",
+                CAPACITY_EXCEEDED,
                 f"{target.id} is at its limit of {target.limits[ip.version]} IPv{ip.version} addresses; "
                 "add Nodes to the ExternalIPPool or use a larger instance type",
             )

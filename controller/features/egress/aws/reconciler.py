@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -19,7 +19,7 @@ from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES
 from client.rest import RestClient
 from client.table import Table
 from controller.core.status.writer import condition
-from controller.features.egress.aws.addresses import Addresses, NotAssignable
+from controller.features.egress.aws.addresses import CAPACITY_EXCEEDED, Addresses, NotAssignable
 from controller.features.egress.aws.ec2 import EC2, EC2Error, Interface
 from controller.features.egress.aws.nodes import AWS_CAPACITY, MAX_EGRESS_IPS, Node, read_node
 from controller.features.egress.aws.records import Records, RecordsError
@@ -106,23 +106,56 @@ class AWSReconciler:
         egresses = [
             (each, _allocated_ip(each)) async for each in paced(list(self._egresses.objects.values()))
         ]
-        in_use = {ip for egress, ip in egresses if egress.status and egress.status.egress_node}
-        for unused in self._addresses.owned - in_use:  # first, to make room
+        # A release drops the Elastic IP, so an Egress keeps its address while it has no Node.
+        for unused in self._addresses.owned - {ip for _, ip in egresses}:  # first, to make room
             await self._change(unused, None)
-        async for egress, ip in paced(egresses):
-            await self._report(egress, await self._assign(egress, ip) if ip else None)
+        await self._assign_all(egresses)
         async for name, node in paced(list(nodes.items())):
             await self._publish_capacity(name, node)
 
-    async def _assign(self, egress: Egress, ip: IPAddress) -> Condition:
-        try:
-            interface = self._target(egress, ip)
-            if error := await self._change(ip, interface):
-                return condition(CLOUD_IP_ASSIGNED, False, "EC2Error", str(error))
-        except NotAssignable as problem:
-            return condition(CLOUD_IP_ASSIGNED, False, problem.reason, str(problem))
+    async def _assign_all(self, egresses: Sequence[tuple[Egress, IPAddress | None]]) -> None:
+        targets: dict[IPAddress, Interface] = {}
+        waiting: list[IPAddress] = []
+        async for egress, ip in paced(egresses):
+            result = None
+            if ip is not None:
+                try:
+                    targets[ip] = self._target(egress, ip)
+                    result = await self._assign(ip, targets[ip])
+                except NotAssignable as problem:
+                    result = condition(CLOUD_IP_ASSIGNED, False, problem.reason, str(problem))
+                    if problem.reason == CAPACITY_EXCEEDED:
+                        waiting.append(ip)
+            await self._report(egress, result)
+        if await self._make_room(waiting, targets):
+            self._loop.trigger()
+
+    async def _assign(self, ip: IPAddress, interface: Interface) -> Condition:
+        if error := await self._change(ip, interface):
+            return condition(CLOUD_IP_ASSIGNED, False, "EC2Error", str(error))
         message = f"{ip} is assigned to {interface.id} of instance {interface.instance}"
         return condition(CLOUD_IP_ASSIGNED, True, "Assigned", message)
+
+    async def _make_room(self, waiting: Sequence[IPAddress], targets: Mapping[IPAddress, Interface]) -> bool:
+        """Free a slot for one of the ``waiting`` addresses, and return whether one is free.
+
+        Releases at most one address, because the move that follows may free the slot for the next.
+        """
+        if any(targets[ip].free_slots(ip.version) > 0 for ip in waiting):
+            return True
+        misplaced = [
+            other
+            async for ip in paced(waiting)
+            for other in self._addresses.owned_on(targets[ip], ip.version)
+            if targets.get(other) is not targets[ip]
+        ]
+        if not misplaced:
+            return False
+        evicted = min(misplaced, key=lambda ip: (ip in targets, int(ip)))  # preferably one without a Node
+        if await self._change(evicted, None):
+            return False
+        logger.warning("Unassigned the Egress IP %s in EC2, because another Egress needs its slot", evicted)
+        return True
 
     def _target(self, egress: Egress, ip: IPAddress) -> Interface:
         """Return the interface that should have the IP. Raises NotAssignable."""
