@@ -10,6 +10,7 @@ import ipaddress
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 
 from agent.core.ippool_writer import PoolNotFound, PoolWriter
@@ -121,11 +122,15 @@ class PoolAllocator:
     After a failed allocation, call ``release``: the outcome of a write may be unknown.
     """
 
-    def __init__(self, client: RestClient, node: str) -> None:
-        self._client, self._node = client, node
+    def __init__(
+        self, client: RestClient, node: str, is_in_use: Callable[[Owner], bool] = lambda _: True
+    ) -> None:
+        """``is_in_use`` returns whether a sandbox that an earlier agent served may still exist."""
+        self._client, self._node, self._is_in_use = client, node, is_in_use
         self._writer = PoolWriter(client)
         self._pools: dict[tuple[str, str], set[str]] = {}  # by container ID and interface name
         self._listed = False  # whether that includes the previous agent's allocations
+        self._served: set[tuple[str, str]] = set()  # the keys of this agent's own allocations
         self._conflicts: TTLCache[str, set[int]] = TTLCache(1024, CONFLICT_SECONDS)  # by pool
         self._unattached: set[Owner] = set()
 
@@ -141,11 +146,12 @@ class PoolAllocator:
         """Return the owner's address in ``pool``. It stays reserved for ``replica`` after its release."""
         _check_name(pool)
         self._unattached.discard(owner)
+        self._served.add((owner.container_id, owner.ifname))
         self._pools.setdefault((owner.container_id, owner.ifname), set()).add(pool)
         skipped = self._conflicts.get(pool) or set()
         for _ in range(MAX_CONFLICTS):
             claim = _Claim(PodOwner(*owner, self._node), requested, replica, skipped)
-            await self._writer.change(pool, claim.take)
+            await self._writer.change(pool, partial(self._take, owner, claim))
             ip = claim.address.ip
             try:
                 if not (claim.new and probe is not None and await probe(claim.address)):
@@ -160,6 +166,25 @@ class PoolAllocator:
                 self._conflicts.put(pool, skipped)
             skipped.add(int(ip))
         raise PoolError(f"another host answers ARP for IP {ip} of IPPool {pool}: remove the address from it")
+
+    def _take(self, owner: Owner, claim: _Claim, pool: Allocations) -> None:
+        """Apply a claim, after releasing the addresses of the Pod's former sandboxes on this Node.
+
+        After a reboot, the runtime may send no DEL for them. Sandboxes that this agent served are skipped,
+        because their ADD may still be running.
+        """
+        former = [
+            number
+            for number, entry in pool.entries.items()
+            if (pod := entry.owner.pod) and pod.name == owner.pod
+            if (pod.namespace, pod.node_name) == (owner.namespace, self._node)
+            and pod.container_id != owner.container_id
+            and (pod.container_id, pod.if_name) not in self._served
+            and not self._is_in_use(Owner(pod.namespace, pod.name, pod.container_id, pod.if_name))
+        ]
+        for number in former:
+            pool.assign(number, None, pool.entries[number].owner.stateful_set)
+        claim.take(pool)
 
     async def allocate_per_family(
         self,
@@ -216,12 +241,22 @@ class PoolAllocator:
             for number in _owned(pool, *key):
                 pool.assign(number, None, pool.entries[number].owner.stateful_set)
 
-        if not self._listed:
-            await self.owners()
+        await self._list_once()
         for name in sorted(self._pools.get(key, ())):
             with suppress(PoolNotFound):
                 await self._writer.change(name, free)
         self._pools.pop(key, None)
+        self._served.discard(key)
+
+    async def release_sandbox(self, container_id: str) -> None:
+        """Release the addresses of all interfaces of a deleted sandbox."""
+        await self._list_once()
+        for key in [key for key in self._pools if key[0] == container_id]:
+            await self.release(Owner("", "", *key))
+
+    async def _list_once(self) -> None:
+        if not self._listed:
+            await self.owners()
 
     async def owners(self) -> set[Owner]:
         """Read the owners of all addresses that are allocated on this Node."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import math
 import socket
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Iterator
@@ -18,8 +19,15 @@ POOLS: Final = "ipam.antrea.io/ippools"  # on a Pod or Namespace
 POD_IPS: Final = "ipam.antrea.io/pod-ips"  # on a Pod
 ALLOWED_NAMESPACES: Final = "ipam.antrea.io/allowed-namespaces"  # on an IPPool
 NAMESPACE_LIMIT: Final = "ipam.antrea.io/max-ips-per-namespace"  # on an IPPool
-MAX_ALLOCATIONS: Final = 6000  # one object holds them all, and etcd stores 1.5 MiB
-ALLOCATED, RESERVED = "Allocated", "Reserved"
+MAX_ALLOCATIONS: Final = 6000  # one object holds them all
+MAX_BYTES: Final = 1_500_000  # etcd stores 1.5 MiB; the rest is for the last entry and other metadata
+ALLOCATED = "Allocated"
+RESERVED = "Reserved"  # for a replica of a StatefulSet, whose Pod has had the address
+PREALLOCATED = "Preallocated"  # for a replica whose Pod has not had it yet
+# Sizes in JSON. The last two exclude the names of the Namespace and the StatefulSet.
+_MAX_ENTRY_BYTES = 2000  # by which the last allocation can exceed the limit
+_POD_OWNER_BYTES = 200  # with a container ID and a Node name of 63 characters
+_RESERVATION_BYTES = 150  # with an IPv6 address
 
 
 class PoolError(Exception):
@@ -46,6 +54,10 @@ class StatefulSetOwner(_Struct, frozen=True, omit_defaults=False):
     namespace: str = ""
     name: str = ""
     index: int = 0
+
+    @property
+    def name_bytes(self) -> int:
+        return len(self.namespace) + len(self.name)
 
 
 class AddressOwner(_Struct, frozen=True):
@@ -176,13 +188,35 @@ class Allocations:
 
     @property
     def available(self) -> int:
-        return max(0, min(self.total, MAX_ALLOCATIONS) - len(self.entries))
+        """The number of further allocations, if their names are as long as those of the present ones."""
+        count = min(self.total, MAX_ALLOCATIONS) - len(self.entries)
+        if self.entries:
+            used = self._entry_bytes() + self._promised_bytes()
+            count = min(count, math.ceil((self._byte_limit() - used) * len(self.entries) / used))
+        return max(0, count)
+
+    def _byte_limit(self) -> int:
+        return MAX_BYTES - len(msgspec.json.encode((self.pool.metadata.annotations, self.pool.spec)))
+
+    def _entry_bytes(self) -> int:
+        return len(msgspec.json.encode(list(self.entries.values())))
+
+    def _promised_bytes(self) -> int:
+        """Return the size by which the reservations grow when their Pods start."""
+        return sum(
+            _POD_OWNER_BYTES + replica.name_bytes
+            for entry in self.entries.values()
+            if (replica := entry.owner.stateful_set) and not entry.owner.pod
+        )
 
     def status(self) -> Status:
         return Status(tuple(self.entries.values()), Usage(self.total, len(self.entries)))
 
-    def check_access(self, namespace: str, count: int) -> None:
-        """Raise PoolError unless the Namespace may use the pool and take ``count`` more addresses."""
+    def check_access(self, namespace: str, count: int, replica: StatefulSetOwner | None = None) -> None:
+        """Raise PoolError unless the Namespace may use the pool and take ``count`` more addresses.
+
+        To reserve addresses for a StatefulSet, pass one of its replicas.
+        """
         annotations = self.pool.metadata.annotations
         if ALLOWED_NAMESPACES in annotations and namespace not in split_list(annotations[ALLOWED_NAMESPACES]):
             raise PoolError(
@@ -201,6 +235,14 @@ class Allocations:
             raise PoolExhausted(
                 f"IPPool {self.name} is limited to {MAX_ALLOCATIONS} allocations: add another pool"
             )
+        size = self._entry_bytes() + (self._promised_bytes() if count else 0)
+        if replica is not None:
+            size += count * (_RESERVATION_BYTES + _POD_OWNER_BYTES + 2 * replica.name_bytes)
+        if size >= self._byte_limit() + (0 if count else _MAX_ENTRY_BYTES):
+            raise PoolExhausted(
+                f"IPPool {self.name} has reached the size limit of a Kubernetes object with "
+                f"{len(self.entries)} allocations: add another pool"
+            )
 
     def find_free(self, count: int = 1, excluded: Collection[int] = ()) -> range:
         """Return the first ``count`` consecutive free addresses. Raises PoolExhausted."""
@@ -216,6 +258,12 @@ class Allocations:
         if self.overlaps:
             remedy += f", or delete IPPool {min(self.overlaps.values())}, which overlaps it"
         raise PoolExhausted(f"failed to allocate IP: Pool {self.name} is exhausted: {remedy}")
+
+    def preallocate(self, number: int, replica: StatefulSetOwner) -> None:
+        """Reserve a free address for a replica that has no Pod yet."""
+        self.entries[number] = Allocation(
+            str(self.address(number)), PREALLOCATED, AddressOwner(None, replica)
+        )
 
     def assign(self, number: int, pod: PodOwner | None, stateful_set: StatefulSetOwner | None) -> None:
         """Set the owners of an address. Without any, the address becomes free."""

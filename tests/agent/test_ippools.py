@@ -193,7 +193,7 @@ async def test_a_stateful_set_reserves_consecutive_addresses(cluster: Cluster) -
     controller = asyncio.create_task(cluster.run_controller(grace=3600))
     try:
         await cluster.wait_holders(
-            "sets", {"10.2.0.2": "fixed", "10.2.0.3": "Reserved", "10.2.0.4": "Reserved"}
+            "sets", {"10.2.0.2": "fixed", "10.2.0.3": "Preallocated", "10.2.0.4": "Preallocated"}
         )
         available = "antrea_controller_ippool_available_addresses", {"ippool": "sets"}
         await eventually(lambda: metrics.REGISTRY.get_sample_value(*available) == 1, "the metric is set")
@@ -206,6 +206,54 @@ async def test_a_stateful_set_reserves_consecutive_addresses(cluster: Cluster) -
         await cluster.wait_holders("sets", {"10.2.0.2": "fixed", "10.2.0.4": "old"})
     finally:
         await stop(controller)
+
+
+@pytest.mark.daemons
+async def test_scaling_down_releases_the_reservations_that_no_pod_used(cluster: Cluster) -> None:
+    agent = PoolAllocator(cluster.agent, "a")
+    await cluster.plane.create(
+        ip_pool("scaled", "10.7.0.1", 253, "10.7.0.254/24"), stateful_set("scaled", 253, {POOLS: "scaled"})
+    )
+    controller = asyncio.create_task(cluster.run_controller(grace=3600))
+    try:
+        await cluster.wait_holders("scaled", {f"10.7.0.{n}": "Preallocated" for n in range(1, 254)})
+        for index, name in ((4, "stopped"), (5, "running")):
+            await agent.allocate("scaled", owner(name), replica=StatefulSetOwner("default", "scaled", index))
+        await agent.release(owner("stopped"))
+        await cluster.plane.kube.patch(STATEFUL_SETS.path("scaled", "default"), {"spec": {"replicas": 1}})
+        await cluster.wait_holders(
+            "scaled", {"10.7.0.1": "Preallocated", "10.7.0.5": "Reserved", "10.7.0.6": "running"}
+        )
+    finally:
+        await stop(controller)
+
+
+@pytest.mark.parametrize(
+    ("number", "ifname", "replica"),
+    [(1, "", None), (2, "", StatefulSetOwner("default", "db")), (3, "eth1", None)],
+)
+@pytest.mark.daemons
+async def test_a_new_sandbox_gets_the_address_of_one_that_vanished_without_del(
+    cluster: Cluster, number: int, ifname: str, replica: StatefulSetOwner | None
+) -> None:
+    pool, ip = f"reboot-{number}", f"10.8.{number}.2"
+    await cluster.plane.create(ip_pool(pool, ip, 1, f"10.8.{number}.1/24"))
+    old, new = (Owner("default", "db-0", sandbox, ifname) for sandbox in ("old", "new"))
+    first, rebooted, other_node = (PoolAllocator(cluster.agent, node, lambda _: False) for node in "aab")
+    await first.allocate(pool, old, replica=replica)
+    for agent, claimant in (
+        (first, new),  # the old sandbox's ADD may still be running
+        (PoolAllocator(cluster.agent, "a", lambda each: each == old), new),
+        (other_node, new),
+        (rebooted, new._replace(namespace="other")),
+    ):
+        with pytest.raises(PoolError, match=r"exhausted|already allocated"):
+            await agent.allocate(pool, claimant, replica=replica)
+    await rebooted.allocate(pool, new, replica=replica)
+    await rebooted.release_sandbox("old")  # a late DEL
+    assert await cluster.holders(pool) == {ip: "new"}
+    await PoolAllocator(cluster.agent, "a").release_sandbox("new")
+    assert await cluster.holders(pool) == ({ip: "Reserved"} if replica else {})
 
 
 @pytest.mark.daemons

@@ -4,5 +4,6 @@
     Pod annotations ─┘                   └▶ IPPools, links, sriov
 
 An interface is recorded in the store before anything is created for it, and deleted from there last. A
-restarted agent can therefore undo any interrupted operation.
+restarted agent can therefore undo any interrupted operation. A reboot erases the store, so the IPPools
+decide which addresses a sandbox has.
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import itertools
 import secrets
@@ -33,9 +34,15 @@ from agent.host.gateway import FAMILY, link_index
 from agent.host.netlink import NetworkNamespaceGone
 from agent.net.model import IPAddress, PodInterface
 from client.errors import ApiError, ConnectionFailed
+from runtime import log
+
+logger = log.get(__name__)
 
 ERRORS = (*BRIDGE_ERRORS, PoolError, ApiError, ConnectionFailed, NetworkNamespaceGone, LookupError)
 DEFAULT_MTU = 1500
+RELEASE_TIMEOUT = (
+    5.0  # seconds for which an unreachable Kubernetes API delays the deletion of an ordinary Pod
+)
 
 
 def plan(
@@ -61,7 +68,9 @@ class Attacher:
     def __init__(self, agent: Agent, store: Store, bridge: BridgeController) -> None:
         self._agent, self._host, self._store, self._bridge = agent, agent.host, store, bridge
         self._config = agent.settings.config.secondary_network
-        self._pools = PoolAllocator(agent.kube, agent.node.name)
+        self._pools = PoolAllocator(
+            agent.kube, agent.node.name, lambda owner: self._exists(owner.container_id)
+        )
         self._devices = VirtualFunctions(self._config, agent.host)
 
     async def apply(self, primary: PodInterface, netns: str, selections: Sequence[Selection]) -> None:
@@ -167,6 +176,27 @@ class Attacher:
             await self._host.run(lambda ipr: veth.delete(ipr, interface.port))
         await self._pools.release(_owner(interface))
         await self._store.delete(interface)
+
+    async def release_unrecorded(self, container_id: str) -> None:
+        """Release the addresses that the IPPools list for a deleted sandbox. A reboot erases its records.
+
+        A failure is only logged, because the Pod's next sandbox or the controller releases them too.
+        """
+        if self._exists(container_id):
+            return
+        try:
+            async with asyncio.timeout(RELEASE_TIMEOUT):
+                await self._pools.release_sandbox(container_id)
+        except (PoolError, TimeoutError) as error:
+            reason = str(error) or "timed out"
+            logger.warning(
+                "Failed to check the IPPools for addresses of container %s: %s", container_id, reason
+            )
+
+    def _exists(self, container_id: str) -> bool:
+        return bool(
+            self._store.of_container(container_id) or self._agent.interfaces.by_container(container_id)
+        )
 
 
 def _owner(interface: Interface) -> Owner:

@@ -11,7 +11,7 @@ from pyroute2 import IPRoute
 from agent.datapath.ovs import commands
 from agent.datapath.ovs.bridge import OVSBridge
 from agent.datapath.ovs.database import Command
-from agent.datapath.ovs.ports import TYPE
+from agent.datapath.ovs.ports import SECONDARY, TYPE
 from agent.datapath.ports import close_port
 from agent.features.secondarynetwork import uplinks
 from agent.features.secondarynetwork.networks import NetworkError
@@ -22,7 +22,7 @@ from agent.host.netlink import Netlink
 from agent.host.nft import Table
 from agent.net.wellknown import SECONDARY_BRIDGE_ALIAS
 
-OWNED = "secondary"  # the antrea-type of the bridges and ports that this module creates
+OWNED = SECONDARY  # the antrea-type of the bridges and ports that this module creates
 
 
 class BridgeSpec(NamedTuple):

@@ -86,6 +86,7 @@ class SecondaryNetworkController:
         try:
             async with self._locks.hold(container_id):
                 await self._delete_all(container_id)
+                await self._attacher.release_unrecorded(container_id)
         except ERRORS as error:
             raise CNIError(
                 CONFIG_INTERFACE_FAILURE, f"failed to delete a secondary interface: {error}"

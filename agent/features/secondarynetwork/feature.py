@@ -7,6 +7,7 @@ from agent.core.cni.requests import Request
 from agent.core.cni.secondary import SecondaryInterfaces
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.datapath.ovs.ports import SECONDARY, TYPE
 from runtime.tasks import Supervisor
 
 STATE = "secondary-network"  # in the run directory
@@ -22,7 +23,11 @@ class SecondaryNetwork(Feature, SecondaryInterfaces):
     @classmethod
     async def clean_up_disabled(cls, agent: Agent) -> None:
         """Remove the bridge and release its uplinks. Pods keep their disconnected interfaces."""
-        if (agent.settings.run_dir / STATE).exists():
+        database = agent.switch.bridge.database  # it may outlive the run directory
+        types = (
+            row["external_ids"].get(TYPE) for table in ("Bridge", "Port") for row in database.rows(table)
+        )
+        if (agent.settings.run_dir / STATE).exists() or SECONDARY in types:
             from agent.features.secondarynetwork.bridge import SecondaryBridge
 
             await SecondaryBridge(agent.switch.bridge, agent.host, ()).apply(None)

@@ -10,6 +10,7 @@ import msgspec
 
 from apis.antrea.ippools import (
     MAX_ALLOCATIONS,
+    PREALLOCATED,
     Allocations,
     PodOwner,
     PoolError,
@@ -22,7 +23,7 @@ from client.ippools import write_allocations
 from client.resources import IP_POOLS, PODS, STATEFUL_SETS
 from client.rest import RestClient
 from controller.core.informers.inputs import Key
-from controller.features.antreaipam.caches import Caches, StatefulSet, active_node
+from controller.features.antreaipam.caches import Caches, StatefulSet, StatefulSetSpec, active_node
 from runtime import log, metrics
 from runtime.pace import paced
 from runtime.workqueue import Retry, WorkQueue
@@ -131,19 +132,28 @@ class PoolReconciler:
                 pool.assign(number, None, pool.entries[number].owner.stateful_set)
 
     async def _release_stateful_sets(self, pool: Allocations) -> None:
-        """Release the unused reservations of StatefulSets that are deleted or no longer use the pool."""
-        caches = self._caches
-        unused: dict[Key, list[int]] = {}
+        """Release the reservations that have no Pod and that their StatefulSet no longer needs."""
+        idle: dict[Key, dict[int, int]] = {}  # each StatefulSet's addresses, with their replica's index
         for number, entry in pool.entries.items():
             if (replica := entry.owner.stateful_set) and not entry.owner.pod:
-                unused.setdefault((replica.namespace, replica.name), []).append(number)
-        async for (namespace, name), numbers in paced(unused.items()):
-            if pool.name in caches.pools_of(namespace, caches.stateful_sets.heard.get((namespace, name))):
-                continue
-            body = await self._get(STATEFUL_SETS.path(name, namespace))
-            spec = None if body is None else msgspec.json.decode(body, type=StatefulSet).spec
-            if pool.name not in caches.pools_of(namespace, spec):
-                for number in numbers:
+                idle.setdefault((replica.namespace, replica.name), {})[number] = replica.index
+
+        def obsolete(key: Key, spec: StatefulSetSpec | None) -> set[int]:
+            if spec is None or pool.name not in self._caches.pools_of(key[0], spec):
+                return set(idle[key])
+            needed = spec.indexes_to_reserve
+            return {
+                number
+                for number, index in idle[key].items()
+                if index not in needed and pool.entries[number].phase == PREALLOCATED
+            }
+
+        async for key in paced(idle):
+            if numbers := obsolete(key, self._caches.stateful_sets.heard.get(key)):
+                namespace, name = key
+                body = await self._get(STATEFUL_SETS.path(name, namespace))
+                spec = None if body is None else msgspec.json.decode(body, type=StatefulSet).spec
+                for number in numbers & obsolete(key, spec):
                     pool.assign(number, None, None)
 
     async def _reserve(self, pool: Allocations) -> None:
@@ -159,22 +169,22 @@ class PoolReconciler:
                     await asyncio.to_thread(pool.exclude_overlaps, list(self._caches.pools.heard.values()))
                     overlaps_known = True
                 with suppress(PoolError):  # each Pod then allocates its own address, or reports the error
-                    pool.check_access(namespace, len(missing))
+                    pool.check_access(namespace, len(missing), missing[0])
                     async for number, replica in paced(
                         zip(pool.find_free(len(missing)), missing, strict=True)
                     ):
-                        pool.assign(number, None, replica)
+                        pool.preallocate(number, replica)
 
     async def _report(self, pool: Allocations) -> None:
         USED.labels(pool.name).set(len(pool.entries))
-        AVAILABLE.labels(pool.name).set(pool.available)
-        if pool.available:
+        available = pool.available
+        AVAILABLE.labels(pool.name).set(available)
+        if available:
             self._exhausted.discard(pool.name)
         elif pool.name not in self._exhausted:
             subject = Subject(IP_POOLS.api_version, "IPPool", pool.name, pool.pool.metadata.uid)
-            note = (
-                f"IPPool {pool.name} is exhausted with {len(pool.entries)} addresses: add a range or a pool"
-            )
+            remedy = "add a range or a pool" if len(pool.entries) >= pool.total else "add another pool"
+            note = f"IPPool {pool.name} is exhausted with {len(pool.entries)} addresses: {remedy}"
             reporter = "antrea-controller"
             await self._client.create(
                 subject.path,
