@@ -2,57 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Set
-from typing import NamedTuple
-
-from client.errors import ApiError, ConnectionFailed
-from client.events import Subject, event
+from agent.core.problems import MAX_NOTE, REPEAT, Problem, ProblemReporter, logger
 from client.resources import TRAFFIC_CONTROLS
 from client.rest import RestClient
-from runtime import log
-from runtime.workqueue import WorkQueue
 
-logger = log.get(__name__)
-
-REPEAT = 1800.0  # seconds; Kubernetes deletes Events after an hour
-MAX_NOTE = 1024  # bytes
+__all__ = ["MAX_NOTE", "REPEAT", "EventReporter", "Problem", "logger"]
 
 
-class Problem(NamedTuple):
-    """A problem of the TrafficControl ``name``. The note names no Pod, so Pod churn causes no Events."""
-
-    name: str
-    uid: str
-    reason: str
-    note: str
-
-
-class EventReporter:
-    """Writes an Event when a problem appears, and repeats it while the problem lasts."""
-
+class EventReporter(ProblemReporter):
     def __init__(self, kube: RestClient, node: str) -> None:
-        self._kube = kube
-        self._node = node
-        self._problems: Set[Problem] = frozenset()
-        self._queue = WorkQueue(
-            self._write, name="traffic-control-events", expected=(ApiError, ConnectionFailed), workers=1,
-            resync=REPEAT, cooldown=0.2,
-        )  # fmt: skip
-
-    async def run(self) -> None:
-        await self._queue.run()
-
-    def update(self, problems: Set[Problem]) -> None:
-        """Replace the current problems."""
-        before, self._problems = self._problems, problems
-        for problem in before - problems:
-            self._queue.discard(problem)
-        for problem in problems - before:
-            logger.warning("TrafficControl %s: %s", problem.name, problem.note)
-            self._queue.add(problem)
-
-    async def _write(self, problem: Problem) -> None:
-        subject = Subject(TRAFFIC_CONTROLS.api_version, "TrafficControl", problem.name, problem.uid)
-        note = problem.note.encode()[:MAX_NOTE].decode(errors="ignore")
-        body = event(subject, "antrea-agent", self._node, "Realize", problem.reason, note, "Warning")
-        await self._kube.create(subject.path, body)
+        super().__init__(kube, node, "traffic-control-events", TRAFFIC_CONTROLS.api_version, "TrafficControl")
