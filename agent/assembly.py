@@ -16,6 +16,7 @@ from agent.core.nodepolicies.exceptions import exceptions
 from agent.core.nodes.annotation import TransportAnnotation
 from agent.core.nodes.bootstrap import NodeBootstrap
 from agent.core.nodes.controller import NodeController
+from agent.core.nodes.ownnode import OwnNode
 from agent.core.nodes.requirements import check_kernel, check_switch, has_fib
 from agent.core.policies.capabilities import NodeCapabilities
 from agent.core.policies.controller import PolicyController
@@ -113,6 +114,11 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
         rules=rules,
     )
     supervisor.on_close("the local API", api.close)
+    if not settings.external:
+        await agent.local_addresses.refresh()
+        supervisor.start("local-addresses", agent.local_addresses.run)
+        agent.own_node = OwnNode(settings, node, kube, nodes, host, supervisor.request_restart)
+        agent.local_addresses.on_change(agent.own_node.loop.trigger_now)
     return agent
 
 

@@ -42,6 +42,8 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
     if not settings.external and not renumbering:
         agent.services.start(supervisor)
     features.start(supervisor)
+    if agent.own_node is not None:
+        supervisor.start("own-node", agent.own_node.loop.run)
     logger.info("antrea-agent of node %s is ready", agent.node.name)
 
 

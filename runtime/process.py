@@ -69,12 +69,17 @@ async def _frame(name: str, serve: Callable[[Supervisor], Awaitable[None]]) -> i
     await supervisor.close(GRACE - 1)
     if supervisor.failed is not None:
         status = 1
+    elif supervisor.restarts:
+        # The process keeps its ID, so kubelet neither counts a crash nor delays the start.
+        logger.info("%s restarts", name)
+        os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606 - its own command
     logger.info("%s has ended", name)
     return status
 
 
 def _stop(name: str, supervisor: Supervisor, number: signal.Signals) -> None:
-    if not supervisor.stopping:
+    if supervisor.restarts or not supervisor.stopping:
+        supervisor.restarts = False
         logger.info("%s received %s, shutting down", name, number.name)
         # A thread (a library's, or the default executor's) that does not end must not hold the process.
         timer = threading.Timer(GRACE + supervisor.extra_grace + 0.5, os._exit, (0,))

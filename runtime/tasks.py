@@ -36,6 +36,7 @@ class Supervisor:
     def __init__(self, name: str = "") -> None:
         self.name = name
         self.failed: BaseException | None = None  # what an END task raised; the process exits with status 1
+        self.restarts = False  # whether the process runs its command again after closing
         self._tasks: dict[asyncio.Task[None], str] = {}
         self._closers: list[tuple[str, Callable[[], Awaitable[object]]]] = []
         self._stop = asyncio.Event()
@@ -110,6 +111,12 @@ class Supervisor:
 
     def request_stop(self) -> None:
         self._stop.set()
+
+    def request_restart(self) -> None:
+        """Stop, and then start the program again. Call this on the process's root supervisor."""
+        if not self.stopping:
+            self.restarts = True
+            self.request_stop()
 
     @property
     def stopping(self) -> bool:

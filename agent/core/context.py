@@ -16,10 +16,12 @@ from agent.core.connection import ControllerConnection
 from agent.core.interfaces import InterfaceStore
 from agent.core.nodepolicies.enforcement import NodePolicies
 from agent.core.nodes.controller import NodeController
+from agent.core.nodes.ownnode import OwnNode
 from agent.core.policies.controller import PolicyController
 from agent.core.services.watches import ServiceWatches
 from agent.datapath.switch import BaseSwitch
 from agent.datapath.underlay import Underlay
+from agent.host.localaddresses import LocalAddresses
 from agent.host.netlink import Netlink
 from agent.net.model import NodeConfig
 from client.rest import RestClient
@@ -48,6 +50,11 @@ class Agent:
     rules: NodePolicies  # dispatches policy rules to OVS or nftables
     features: list[object] = field(default_factory=list)  # those created so far
     conditions: list[Callable[[], dict[str, str]]] = field(default_factory=list)  # for AntreaAgentInfo
+    local_addresses: LocalAddresses = field(init=False)
+    own_node: OwnNode | None = None  # None on an ExternalNode
+
+    def __post_init__(self) -> None:
+        self.local_addresses = LocalAddresses(self.host, self.node.gateway_name)
 
     def every(self, kind: type[Kind]) -> Iterator[Kind]:
         return (feature for feature in self.features if isinstance(feature, kind))

@@ -54,7 +54,7 @@ class Event:
     gone: bool = False
     replaced: bool = False  # the route replaced another, which gets no event of its own
     device: int = 0
-    scope: int = 0  # of an address
+    scope: int = 0  # of an IPv6 address
     table: int = 0  # of a route or a rule, below 256
     maker: int = 0  # the protocol number of a route
     neighbor: bytes = b""
@@ -77,7 +77,8 @@ def read_event(data: bytes) -> Event | None:
     if kind is Kind.NEIGHBOR:
         address = data[_NEIGHBOR : _NEIGHBOR + _SIZES.get(family, 0)]
         return Event(kind, port, gone, device=device, neighbor=address)
-    return Event(kind, port, gone, device=device, scope=rest[2] if kind is Kind.ADDRESS else 0)
+    ipv6_address = kind is Kind.ADDRESS and family == socket.AF_INET6
+    return Event(kind, port, gone, device=device, scope=rest[2] if ipv6_address else 0)
 
 
 def changed_tables(data: bytes) -> Iterator[tuple[str, int]]:

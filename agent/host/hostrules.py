@@ -24,7 +24,7 @@ from agent.host.nft import NftError, Table
 from agent.host.unmasqueraded import flush_unmasqueraded
 from agent.net.model import IPNetwork, NodeConfig, RemoteNode
 from agent.net.tunnels import source_nat
-from agent.net.wellknown import MASQUERADED_TTL
+from agent.net.wellknown import MASQUERADED_TTL, UNTRACKED_MAC
 from runtime import log
 
 logger = log.get(__name__)
@@ -137,6 +137,22 @@ def _guard_tunnels(config: NodeConfig) -> list[str]:
     return lines
 
 
+def _skip_conntrack(config: NodeConfig) -> list[str]:
+    """Return a chain for the connections of pool Pods of which the host sees one direction only.
+
+    Conntrack would mark their packets as invalid, and kube-proxy and firewalls drop those.
+    """
+    if not config.uplink_ofport:
+        return []
+    return [
+        "  chain one_way {",
+        "    type filter hook prerouting priority raw; policy accept;",
+        *([f"    {config.tunnels.match} return"] if config.tunnels else []),  # for _guard_tunnels
+        f'    iifname "{config.gateway_name}" ether saddr {UNTRACKED_MAC} notrack',
+        "  }",
+    ]
+
+
 def ruleset(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
     """Return the nft script that replaces the table."""
     return Table(TABLE).text(chains(config, peer_cidrs))
@@ -162,7 +178,7 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
             "  }",
             *_label_masqueraded(config),
         ]
-    lines += _guard_tunnels(config)
+    lines += _guard_tunnels(config) + _skip_conntrack(config)
     if not config.no_snat:
         rules = source_nat(config.tunnels, fully_random=config.random_ports)
         lines += ["  chain translate {", *(f"    {rule}" for rule in rules), "  }"]

@@ -134,6 +134,8 @@ class NodeConfig:
     tunnel_port: int = 0  # 0: the type's default
     tunnel_packets_from_pods: bool = False  # allowTunnelPacketsFromPods
     nft_fib: bool = True  # the kernel has nftables' fib expression
+    node_ips: tuple[IPAddress, ...] = ()  # as in the Node object when the agent started
+    transport_mtu: int = 0
 
     @property
     def tunnels(self) -> Tunnels | None:

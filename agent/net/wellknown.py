@@ -30,3 +30,4 @@ BIRD_CONFIG = "bgp/bird.conf"  # in the agent's run directory
 # Bridging mode: br-int's port to the physical network, and the bytes before the IP in a pool Pod's MAC.
 BRIDGING_PORT = "antrea-wire"
 POOL_MAC_PREFIX = bytes.fromhex("a6e7")
+UNTRACKED_MAC = "aa:bb:cc:dd:ee:f3"  # the source of requests whose replies do not pass through the host

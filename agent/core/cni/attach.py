@@ -254,6 +254,11 @@ class PodAttacher:
         """The interfaces found at startup whose Pods are gone, by port name."""
         return self._detacher.stale
 
+    @property
+    def disconnected(self) -> Collection[PodInterface]:
+        """The interfaces of running Pods whose addresses are no longer in the Node's Pod CIDRs."""
+        return self._detacher.disconnected.values()
+
     async def detach(self, request: Request) -> None:
         """Handle CNI DEL: detach the container if it is attached. Raises CNIError."""
         await self._detacher.detach(request)

@@ -23,6 +23,7 @@ class Detacher:
     def __init__(self, parts: CNIDependencies) -> None:
         self._parts = parts
         self.stale: dict[str, PodInterface] = {}  # by port name; found at startup without a Pod
+        self.disconnected: dict[str, PodInterface] = {}  # by port name; outside the Node's Pod CIDRs
 
     async def detach(self, request: Request) -> None:
         """Detach the container if it is attached. Raises CNIError on failure, and the runtime retries."""
@@ -42,6 +43,7 @@ class Detacher:
                 if not self._parts.node.traffic_mode.chained:
                     await self._parts.netlink.run(lambda ipr, name=name: veth.delete(ipr, name))  # type: ignore[misc]
                 self.stale.pop(name, None)
+                self.disconnected.pop(name, None)
             await self._parts.route_pods()
         except Exception as error:
             raise CNIError(

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection
+from contextlib import suppress
 
 from agent.core.cni.dependencies import CNIDependencies, listed
 from agent.core.cni.detach import Detacher
 from agent.core.cni.mirrorpods import is_static
 from agent.core.cni.pods import LocalPod
+from agent.host.gateway import LinkNotFound, link_index
 from agent.net.model import PodInterface
 from runtime import log
 
@@ -42,13 +44,20 @@ class InterfaceRecovery:
         """
         known = None if pods is None else {(pod.namespace, pod.name): pod for pod in pods}
         devices = await self._parts.netlink.run(
-            lambda ipr: {link.get("ifname") for link in ipr.get_links(kind="veth")}
+            lambda ipr: {link.get("ifname"): link["state"] for link in ipr.get_links(kind="veth")}
         )
         for interface in self._parts.bridge.pod_interfaces():
             ended = known is not None and gone(interface, known.get(interface.key))
             if ended or interface.name not in devices:
                 self._detacher.stale[interface.name] = interface
+            elif self._is_outside_pod_cidrs(interface):
+                # Another Node may own the address now. The port stays as a record until CNI DEL.
+                self._detacher.disconnected[interface.name] = interface
+                await self._set_link(interface.name, "down")
+                continue
             else:
+                if devices[interface.name] != "up":  # the Node has its earlier Pod CIDR again
+                    await self._set_link(interface.name, "up")
                 self._parts.interfaces.add(interface)
             if interface.ofport > 0:  # claim stale flows too, to remove them later
                 self._parts.connectivity.install_pod(interface)
@@ -67,6 +76,18 @@ class InterfaceRecovery:
             return
         if leaked:
             logger.info("Freed %d addresses that no pod of this node has: %s", len(leaked), listed(leaked))
+
+    def _is_outside_pod_cidrs(self, interface: PodInterface) -> bool:
+        cidrs = self._parts.node.pod_cidrs
+        if interface.subnet or not cidrs:
+            return False
+        return not all(any(ip in cidr for cidr in cidrs) for ip in interface.ips)
+
+    async def _set_link(self, name: str, state: str) -> None:
+        with suppress(LinkNotFound):
+            await self._parts.netlink.run(
+                lambda ipr: ipr.link("set", index=link_index(ipr, name), state=state)
+            )
 
     async def discard(self, interface: PodInterface) -> None:
         """Detach an interface if it is still stale. Raises CNIError."""

@@ -55,6 +55,7 @@ class CNIServer:
         self.socket_path = Path(socket_path)
         self.ready = asyncio.Event()
         self.secondary: SecondaryInterfaces | None = None
+        self.node_problem: Callable[[], str | None] = lambda: None  # why a new Pod could not communicate
         self._attacher = attacher
         self._interfaces = interfaces
         self._netns_prefix = netns_prefix.rstrip("/")
@@ -187,12 +188,18 @@ class CNIServer:
         except TimeoutError:
             raise CNIError(TRY_AGAIN_LATER, "Server is busy, please retry later") from None
 
+    def _check_node(self) -> None:
+        if problem := self.node_problem():
+            raise CNIError(TRY_AGAIN_LATER, problem)
+
     async def _add(self, request: Request) -> bytes:
         await self._wait_ready()
+        self._check_node()
         async with self._locks.hold(request.container_id):
             attachment = await self._attacher.attach(request)
             if self.secondary is not None:
                 await self.secondary.attach(request)  # after a failure, the runtime sends DEL
+        self._check_node()  # the Node can change while the Pod waits for its policies
         logger.info(
             "Attached %s/%s as %s: %s",
             request.namespace,

@@ -20,6 +20,7 @@ from runtime import log
 logger = log.get(__name__)
 
 QUICK = 2.0  # API timeout in seconds when the Node is cached
+_FILE = "node.json"
 
 
 async def own_node(
@@ -31,24 +32,33 @@ async def own_node(
     needs_cidr: bool = True,
 ) -> NodeFacts:
     """Return this Node from the API or the cache. If neither suffices, wait and report why to ``say``."""
-    path = directory / "node.json"
-    known = await asyncio.to_thread(_read, path, name, needs_cidr)
+    known = await asyncio.to_thread(_read, directory / _FILE, name, needs_cidr)
     if known is None:
         facts = await wait_for_node(client, name, say, needs_cidr=needs_cidr)
     else:
         facts = await _try_get_node(client, name, needs_cidr) or known
     if facts != known:
-        try:
-            await asyncio.to_thread(write_private, path, _document(facts))
-        except OSError as error:
-            logger.error("%s cannot be written: %s. A restart will need the Kubernetes API", path, error)
+        await cache_node(directory, facts)
     return facts
+
+
+async def cache_node(directory: Path, facts: NodeFacts) -> None:
+    path = directory / _FILE
+    try:
+        await asyncio.to_thread(write_private, path, _document(facts))
+    except OSError as error:
+        logger.error("%s cannot be written: %s. A restart will need the Kubernetes API", path, error)
+
+
+async def get_node(client: RestClient, name: str) -> NodeFacts:
+    """Read a Node from the API. Raises ApiError, ConnectionFailed and ValueError."""
+    response = await client.request("GET", f"/api/v1/nodes/{name}", timeout=QUICK)
+    return decode_node(response.body)
 
 
 async def _try_get_node(client: RestClient, name: str, needs_cidr: bool) -> NodeFacts | None:
     try:
-        response = await client.request("GET", f"/api/v1/nodes/{name}", timeout=QUICK)
-        facts = decode_node(response.body)
+        facts = await get_node(client, name)
     except (ApiError, ConnectionFailed, ValueError) as error:
         logger.warning("The Node %s cannot be read, using the cached copy: %s", name, error)
         return None

@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 
 from agent.core.nodes.objects import NodeFacts
+from agent.core.nodes.podmtu import update_pod_mtu
 from agent.datapath.ovs.bridge import OVSBridge
 from agent.datapath.ovs.ports import UPLINK_OFPORT
 from agent.host.gateway import configure_gateway, settings_of, with_prefix, write_settings
@@ -74,17 +75,7 @@ async def prepare_node(
     """
     chained = settings.traffic_mode.chained
     pod_cidrs = () if chained else node.pod_cidrs
-    families = {ip.version for ip in node.node_ips}
-    for cidr in pod_cidrs:
-        if cidr.version not in families:
-            raise MissingPrerequisite(
-                f"Node {node.name} has the podCIDR {cidr} but no IPv{cidr.version} address of its own: "
-                "give the Node an InternalIP of that family, or no podCIDR of it."
-            )
-        if cidr.num_addresses < 4:
-            raise ConfigurationError(
-                f"The podCIDR {cidr} of Node {node.name} has no room for a gateway and pods."
-            )
+    check_pod_cidrs(node, pod_cidrs)
     transport = await netlink.run(
         lambda ipr: find_transport(
             ipr,
@@ -117,6 +108,8 @@ async def prepare_node(
         tunnel_ofport = tunnel.ofport
     else:
         await bridge.remove_tunnel()
+    if not chained:  # before the gateway, whose MTU shows whether this is done
+        await update_pod_mtu(bridge, netlink, settings.host_gateway, mtu)
     gateway = await bridge.ensure_gateway(settings.host_gateway, mtu=mtu)
     gateway_ips = transport.ips if chained else tuple(cidr[1] for cidr in pod_cidrs)
     addresses = with_prefix(gateway_ips, pod_cidrs)
@@ -165,7 +158,24 @@ async def prepare_node(
         multicluster=settings.multicluster,
         traffic_control=settings.traffic_control,
         flow_export=settings.flow_export,
+        node_ips=node.node_ips,
+        transport_mtu=transport.mtu,
     )
+
+
+def check_pod_cidrs(node: NodeFacts, pod_cidrs: tuple[IPNetwork, ...]) -> None:
+    """Raise MissingPrerequisite or ConfigurationError if the Node cannot use one of the CIDRs."""
+    families = {ip.version for ip in node.node_ips}
+    for cidr in pod_cidrs:
+        if cidr.version not in families:
+            raise MissingPrerequisite(
+                f"Node {node.name} has the podCIDR {cidr} but no IPv{cidr.version} address of its own: "
+                "give the Node an InternalIP of that family, or no podCIDR of it."
+            )
+        if cidr.num_addresses < 4:
+            raise ConfigurationError(
+                f"The podCIDR {cidr} of Node {node.name} has no room for a gateway and pods."
+            )
 
 
 def has_meters(release: str) -> bool:

@@ -8,6 +8,7 @@ from agent.config import Settings
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import BridgingProvider, IPAMPluginProvider
+from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.wellknown import BRIDGING_PORT
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
@@ -70,7 +71,18 @@ class Bridging(Feature, BridgingProvider):
         assert ipam is not None  # the configuration requires the gate
         self._uplink, self._routes, self._ranges = Uplink(agent), PodRoutes(agent), PoolRanges(agent.kube)
         self.pool_pods = PoolPods(agent.kube, ipam.allocator, self._uplink.is_address_used)
-        agent.switch.pods.bridged = BridgingFlows(agent.switch.programmer, agent.node)
+        self._flows = agent.switch.pods.bridged = BridgingFlows(agent.switch.programmer, agent.node)
+        self._host_flows = ReconcileLoop("bridging-host", self._commit, expected=(ProgrammerError,))
+        agent.local_addresses.on_change(self._declare_host_flows)
+        self._declare_host_flows()
+
+    def _declare_host_flows(self) -> None:
+        local = self.agent.local_addresses
+        self._flows.set_host_addresses(local.assigned, local.announced)
+        self._host_flows.trigger()
+
+    async def _commit(self) -> None:
+        await self.agent.switch.programmer.commit()
 
     def is_pool_ip(self, packed: bytes) -> bool:
         return packed in self._ranges
@@ -78,6 +90,7 @@ class Bridging(Feature, BridgingProvider):
     def start(self, supervisor: Supervisor) -> None:
         supervisor.start("bridging-uplink", self._uplink.run)
         supervisor.start("bridging-routes", self._routes.loop.run)
+        supervisor.start("bridging-host", self._host_flows.run)
         supervisor.start("ippools-watch", self._ranges.reflector.run)
 
     async def on_ovs_restart(self) -> None:

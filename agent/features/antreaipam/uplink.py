@@ -74,7 +74,8 @@ class Uplink:
                 await self._ready.wait()
         except TimeoutError:
             raise PoolError(f"the Node's uplink for bridging mode does not work: {self._problem}") from None
-        own = address.ip in self._agent.node.transport_ips
+        local = self._agent.local_addresses
+        own = address.ip in local.assigned | local.announced
         return own or await answers_arp(self._device, address.ip, address.vlan)
 
     async def _reconcile(self) -> None:

@@ -1,4 +1,4 @@
-"""Destinations that bypass Egress SNAT: exceptCIDRs, all Node IPs and Service ClusterIPs.
+"""Destinations that bypass Egress SNAT: exceptCIDRs, all Node IPs, this host's other IPs and ClusterIPs.
 
 ClusterIPs are translated on the Pod's own Node, by AntreaProxy before the Egress tables or by kube-proxy
 after them, so such packets must not be tunneled to another Node.
@@ -13,6 +13,7 @@ from typing import Protocol
 
 from agent.core.services.clusterips import ClusterIPs
 from agent.features.egress.pools import Nodes
+from agent.host.localaddresses import LocalAddresses
 from agent.net.model import IPAddress, IPNetwork
 
 _Given = tuple[list[IPNetwork], list[IPAddress]]
@@ -31,19 +32,26 @@ class ExceptCIDRs:
     """Computes and caches the CIDRs that bypass Egress."""
 
     def __init__(
-        self, configured: Iterable[IPNetwork], nodes: Nodes, services: WatchedTable, cluster_ips: ClusterIPs
+        self,
+        configured: Iterable[IPNetwork],
+        nodes: Nodes,
+        services: WatchedTable,
+        cluster_ips: ClusterIPs,
+        local: LocalAddresses | None = None,
     ) -> None:
         """Set the sources of the CIDRs. ``services.synced`` indicates that ``cluster_ips`` is complete."""
         self._configured = frozenset(configured)
         self._nodes = nodes
         self._services = services
         self._cluster_ips = cluster_ips
+        self._local = local
         self._networks: frozenset[IPNetwork] = frozenset()
         self._given: _Given = ([], [])  # inputs of ``_networks``
         self._wanted: _Given | None = None  # current inputs; None after a change
         self._listeners: list[Callable[[], None]] = []
-        for source in (nodes, services, cluster_ips):
-            source.on_change(self._changed)
+        for source in (nodes, services, cluster_ips, local):
+            if source is not None:
+                source.on_change(self._changed)
 
     def on_change(self, listener: Callable[[], None]) -> None:
         """Register a listener for possible changes of ``networks``. It must not block or raise."""
@@ -63,6 +71,7 @@ class ExceptCIDRs:
         if self._wanted is None:
             nodes = (self._nodes.known or {}).values()
             hosts = [ip for node in nodes for ip in (*node.node_ips, *node.transport_ips)]
+            hosts += self._local.assigned if self._local else ()
             self._wanted = [*self._configured, *self._cluster_ips.networks], hosts
         if (wanted := self._wanted) != self._given:
             self._networks = await asyncio.to_thread(_collapsed, *wanted)

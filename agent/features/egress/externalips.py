@@ -9,6 +9,7 @@ Egress needs the tunnel between Nodes, ServiceExternalIP does not (Antrea v2.7).
 
 from __future__ import annotations
 
+import asyncio
 from typing import Protocol
 
 from agent.config import Settings
@@ -20,11 +21,19 @@ from agent.features.egress.controller import EgressController
 from agent.features.egress.exceptions import ExceptCIDRs
 from agent.features.egress.inputs import KEY_SECRET, Egress, Pool, read_egress, read_key, read_pool
 from agent.features.egress.parts import Datapath, Groups, Handover
+from agent.features.egress.placement import Claim, needs_node
 from agent.features.egress.pools import Memberlist, Nodes, Pools
-from agent.features.egress.services import NeighborResponder, ServiceController, with_external_ip
+from agent.features.egress.services import (
+    ExclusionReporter,
+    NeighborResponder,
+    ServiceController,
+    with_external_ip,
+)
 from agent.features.egress.status import Reporter
 from agent.features.egress.unassignable_ips import UnassignableIPReporter
+from agent.features.egress.unsupported import UnsupportedMode
 from agent.host import nft
+from agent.host.localaddresses import LocalAddresses
 from agent.host.mac_mark import EARLIER_TABLE
 from client.reflector import Handler, Reflector
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, SECRETS
@@ -75,6 +84,7 @@ class ExternalIPs:
         interfaces: InterfaceStore,
         datapath: Datapath | None,
         handover: Handover | None = None,
+        local_addresses: LocalAddresses | None = None,
     ) -> None:
         """Create the controllers and their watches. ``datapath`` is None if Egress is disabled."""
         self._settings = settings
@@ -91,20 +101,23 @@ class ExternalIPs:
         self._keys.on_change(self._update_gossip_key)
         self._pools: Table[Pool] = Table("ExternalIPPool", read_pool)
         self._pools.on_change(lambda: gossip.set_urgent(bool(self._pools.objects)))
-        pools = Pools(node, self._pools, nodes, gossip)
+        pools = self._pool_rings = Pools(node, self._pools, nodes, gossip)
         self.answers: dict[str, Answer] = {"/memberlist": views.memberlist(nodes, gossip)}
         self.cluster_ips = watches.cluster_ips
         services = watches.services.part(with_external_ip)
         self.egress: EgressController | None = None
+        self._unsupported: UnsupportedMode | None = None
+        self._egresses: Table[Egress] = Table("Egress", read_egress)
+        self._reporter = Reporter(kube, node, self._egresses, pools.sees_majority)
         if datapath is not None:
-            self._egresses: Table[Egress] = Table("Egress", read_egress)
-            self._reporter = Reporter(kube, node, self._egresses, pools.sees_majority)
             self._refusals = UnassignableIPReporter(kube, node, lambda: pools.refused, datapath.addresses)
             self.egress = EgressController(
                 node,
                 self._egresses,
                 pools,
-                ExceptCIDRs(settings.config.egress.exceptions, nodes, services, watches.cluster_ips),
+                ExceptCIDRs(
+                    settings.config.egress.exceptions, nodes, services, watches.cluster_ips, local_addresses
+                ),
                 groups,
                 interfaces,
                 datapath,
@@ -116,9 +129,12 @@ class ExternalIPs:
                 refusals=self._refusals,
                 handover=handover,
             )
+        elif settings.gates.enabled("Egress") and not settings.traffic_mode.tunnels:
+            self._unsupported = UnsupportedMode(settings, self._egresses, pools, self._reporter)
         self.services: ServiceController | None = None
         if settings.gates.enabled("ServiceExternalIP"):
-            self.services = ServiceController(node, services, watches.endpoints, pools, host)
+            self._exclusion = ExclusionReporter(kube, node)
+            self.services = ServiceController(node, services, watches.endpoints, pools, host, self._exclusion)
             self.answers["/serviceexternalip"] = views.service_external_ips(self.services)
 
     async def before_traffic(self, pod_uid: str) -> None:
@@ -169,16 +185,18 @@ class ExternalIPs:
         follow("externalippools", EXTERNAL_IP_POOLS.path(), self._pools)
         supervisor.start("gossip", self._gossip.run)
         supervisor.start("host-addresses", self._host.run)
-        if self.egress is not None:
+        if (controller := self.egress or self._unsupported) is not None:
             follow("egresses", EGRESSES.path(), self._egresses)
-            own.start("egress", self.egress.run)
+            own.start("egress", controller.run)
             own.start("egress-status", self._reporter.run)
+        if self.egress is not None:
             own.start("earlier-egress-marks", self._remove_earlier, OnCrash.REPORT)
             own.start("refused-egress-ips", self._refusals.run)
         if self._handover is not None:
             own.start("egress-standby", self._handover.run)
         if self.services is not None:
             own.start("service-external-ips", self.services.run)
+            self._exclusion.start(own)
 
     async def _remove_earlier(self) -> None:
         """After the first sync, remove the nftables table that older versions used for marks."""
@@ -193,11 +211,35 @@ class ExternalIPs:
         node = self._nodes.known.get(self._settings.node_name)
         return node is None or node.cordoned or node.leaving
 
+    async def _must_stay(self) -> bool:
+        """Return whether this Node is only cordoned, and an Egress IP has no other Node to go to."""
+        pools = self._pool_rings
+        node = pools.nodes.get(pools.node)
+        if self.egress is None or node is None or node.leaving:
+            return False
+        egresses = self._egresses.objects.values()
+        claims = [
+            Claim(one.name, one.text, one.pool, one.created) for one in egresses if one.text and one.pool
+        ]
+        limits, default = pools.limits(), self._settings.config.egress.most_ips
+        return await asyncio.to_thread(
+            needs_node,
+            node.name,
+            claims,
+            await pools.rings(),
+            lambda name: limits.get(name, default),
+            pools.occupied.bars,
+            pools.refused.by,
+        )
+
     async def _leave(self) -> None:
         """Leave gossip if the Node is being drained or removed, so that other Nodes take over its IPs.
         Otherwise the agent is only restarting, and the IPs stay.
         """
         if not self._is_drained():
+            return
+        if await self._must_stay():
+            logger.warning("Keeping the Egress IPs of this cordoned Node: other Nodes cannot take them all")
             return
         if self.egress is not None:
             await self.egress.hand_over(self._gossip.leave)

@@ -53,6 +53,7 @@ class Egress(Feature, EgressProvider):
         )
         unique_macs = value.egress.unique_mac_for_sub_interfaces is not False
         host = HostAddresses(netlink, node, unique_macs=unique_macs)
+        host.on_change(lambda: agent.local_addresses.set_announced(host.announced))
         concern = HostSubscription(routing_tables=(*TABLES, replies.ROUTING_TABLE))
         datapath, handover = None, None
         if node.egress:
@@ -73,6 +74,7 @@ class Egress(Feature, EgressProvider):
             interfaces=agent.interfaces,
             datapath=datapath,
             handover=handover,
+            local_addresses=agent.local_addresses,
         )
         if self.ips.egress is not None:
             concern.on_change = self.ips.egress.resync_host

@@ -11,8 +11,9 @@ import msgspec
 
 from agent.core.interfaces import InterfaceStore
 from agent.core.policies.controller import PolicyController
+from agent.core.providers import PathMTUProvider
 from agent.net.model import NodeConfig
-from apis.antrea import packetpath, sourcenat
+from apis.antrea import packetpath, pathmtu, sourcenat
 from client.overwrite import keep_updated, overwrite
 from client.resources import AGENT_INFOS
 from client.rest import RestClient
@@ -91,10 +92,9 @@ class AgentInfo:
             "OVSDBConnectionUp": bool(s.ovs_version()),
             "OpenflowConnectionUp": s.openflow_connected(),
         }
-        return [
-            {"type": name, "status": "True" if up else "False", "lastHeartbeatTime": now}
-            for name, up in states.items()
-        ] + [{**condition(), "lastHeartbeatTime": now} for condition in s.conditions]
+        by_type = {name: {"type": name, "status": str(bool(up))} for name, up in states.items()}
+        by_type |= {each["type"]: each for each in (condition() for condition in s.conditions)}
+        return [{**each, "lastHeartbeatTime": now} for each in by_type.values()]
 
     def fingerprint(self) -> str:
         """Return a string for change detection, which ignores heartbeat times and flow counts."""
@@ -117,10 +117,12 @@ class InfoWriter:
         ca: Callable[[], bytes],
         nat: sourcenat.SourceNAT,
         path: packetpath.PacketPath | None = None,
+        mtu: PathMTUProvider | None = None,
     ) -> None:
         self._client = client
         self._info = info
         self._node = node
+        self._mtu = mtu
         self._annotations = {sourcenat.ANNOTATION: msgspec.json.encode(nat).decode()}
         if path is not None:
             self._annotations[packetpath.ANNOTATION] = msgspec.json.encode(path).decode()
@@ -129,14 +131,20 @@ class InfoWriter:
     async def run(self) -> None:
         """Write the object on changes and every PERIOD, until cancelled."""
         await keep_updated(
-            "agent-info", self._write, self._info.fingerprint, poll=SOON, heartbeat=PERIOD, retry=RETRY
+            "agent-info", self._write, self._fingerprint, poll=SOON, heartbeat=PERIOD, retry=RETRY
         )
+
+    def _measurements(self) -> dict[str, str]:
+        return {pathmtu.ANNOTATION: msgspec.json.encode(self._mtu.mtu_report()).decode()} if self._mtu else {}
+
+    def _fingerprint(self) -> str:
+        return self._info.fingerprint() + repr(self._measurements())
 
     async def _write(self) -> None:
         document = {
             "apiVersion": AGENT_INFOS.api_version,
             "kind": "AntreaAgentInfo",
-            "metadata": {"name": self._node, "annotations": self._annotations},
+            "metadata": {"name": self._node, "annotations": self._annotations | self._measurements()},
             **self._info.document(),
             "apiCABundle": base64.b64encode(self._ca()).decode(),
         }

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 
 from agent.features.nodeportlocal.selection import Endpoint
 from agent.host import conntrack
-from agent.host.dump import read_addresses
+from agent.host.localaddresses import Role, local_addresses
 from runtime import log
 
 logger = log.get(__name__)
@@ -50,7 +50,7 @@ class ConntrackCleaner:
 
 
 def _delete_stale(version: int, ports: Collection[int], targets: _Targets) -> int:
-    local = {address.ip.packed for address in read_addresses() if not address.ip.is_loopback}
+    local = {address.ip.packed for address in local_addresses(~Role.LOOPBACK)}
     stale = [
         entry
         for entry, (ip, port), responder in conntrack.udp_connections(version, ports)

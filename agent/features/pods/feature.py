@@ -7,6 +7,7 @@ from pathlib import Path
 from agent.core.cni.attach import PodAttacher
 from agent.core.cni.chained import ChainedAttacher
 from agent.core.cni.conflist import publish_while_well
+from agent.core.cni.dependencies import listed
 from agent.core.cni.ipam import HostLocalIPAM
 from agent.core.cni.mirrorpods import MirrorPods
 from agent.core.cni.offline import OfflineGate
@@ -62,7 +63,7 @@ class Pods(Feature):
         if not node.traffic_mode.chained:
             self.metric_collectors = [PoolCollector("antrea_agent_pod_cidr", ipam.usage)]
         bridging, pools = agent.find(BridgingProvider), agent.find(IPAMPluginProvider)
-        attacher = (ChainedAttacher if node.traffic_mode.chained else PodAttacher)(
+        self._attacher = (ChainedAttacher if node.traffic_mode.chained else PodAttacher)(
             node=node,
             bridge=agent.switch.bridge,
             interfaces=agent.interfaces,
@@ -79,11 +80,28 @@ class Pods(Feature):
         )
         self._server = CNIServer(
             agent.settings.cni_socket,
-            attacher,
+            self._attacher,
             agent.interfaces,
             netns_prefix=value.host_proc_path_prefix,
             ipam_plugin=pools.ipam_plugin if pools else None,
         )
+        self._server.node_problem = self._node_problem
+        agent.conditions.append(self._health)
+
+    def _node_problem(self) -> str | None:
+        return self.agent.own_node.problem if self.agent.own_node else None
+
+    def _health(self) -> dict[str, str]:
+        condition = {"type": "AgentHealthy", "status": "False"}
+        if problem := self._node_problem():
+            return condition | {"reason": "NodeChanged", "message": problem}
+        if pods := sorted("/".join(each.key) for each in self._attacher.disconnected):
+            message = (
+                "These Pods have no network, because their addresses are no longer in the Node's Pod CIDR: "
+                f"{listed(pods)}. Delete them."
+            )
+            return condition | {"reason": "PodCIDRChanged", "message": message}
+        return condition | {"status": "True"}
 
     async def restore(self) -> None:
         await self._server.restore(await self._list())
@@ -113,7 +131,7 @@ class Pods(Feature):
     def _problem(self) -> str | None:
         if not self.agent.switch.programmer.has_flows:
             return "ovs-vswitchd does not answer; see the log of antrea-ovs"
-        return self.agent.underlay.problem if self.agent.underlay else None
+        return self._node_problem() or (self.agent.underlay.problem if self.agent.underlay else None)
 
     async def after_prune(self) -> None:
         """Delete stale Pod interfaces. Their flows are gone now, so their port numbers can be reused."""

@@ -19,8 +19,8 @@ from agent.features.proxy.hosttable import TABLE, Elements, HostTable, set_name,
 from agent.features.proxy.model import Changes
 from agent.features.proxy.nodeaddresses import node_addresses
 from agent.features.proxy.nodeport_conntrack import NodePortConntrackCleaner
-from agent.host.dump import read_addresses
 from agent.host.hostwatch import TRUCE, HostSubscription
+from agent.host.localaddresses import Role, local_addresses
 from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
 from agent.net.model import IPAddress, IPNetwork, NodeConfig
@@ -163,7 +163,9 @@ class HostServices:
                 lambda _: node_addresses(self._node.gateway_name, self._cidrs)
             )
             if not self._node.nft_fib:
-                self._local = await self._netlink.call(lambda: {str(one.ip) for one in read_addresses()})
+                self._local = await self._netlink.call(
+                    lambda: {str(one.ip) for one in local_addresses(Role.ANY)}
+                )
         except OSError as error:
             self._complete = False
             self._report([f"The node's addresses cannot be read: {error}."])

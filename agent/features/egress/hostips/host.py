@@ -45,6 +45,7 @@ class HostAddresses:
         self.local: frozenset[IPAddress] = frozenset()
         self.refused: Mapping[IPAddress, str] = {}
         """The error for each IP that could not be assigned."""
+        self.announced: frozenset[IPAddress] = frozenset()  # the Service IPs that it answers for
         self._netlink = netlink
         self._node = node
         self._unique_macs = unique_macs
@@ -167,7 +168,7 @@ class HostAddresses:
             problems.append(f"Failed to set up ARP and NDP replies for some external IPs: {error}.")
         self._report(problems)
 
-        self._devices = devices
+        self._devices, self.announced = devices, services.intersection(devices)
         at_once = {ip: devices[ip] for ip in announce if ip in devices}
         new = {ip for ip, device in devices.items() if ip in outcome.added or before.get(ip) != device}
         self._announcer.announce({ip: devices[ip] for ip in new - at_once.keys()}, SETTLING)

@@ -20,8 +20,9 @@ from agent.features.egress.model import Subnet
 from agent.host.dump import FOREVER, MAIN, HostAddress, read_addresses, read_table
 from agent.host.gateway import Interface
 from agent.host.hostwatch import is_set
+from agent.host.localaddresses import Role, local_addresses
 from agent.net.model import IPAddress, NodeConfig
-from agent.net.wellknown import EGRESS_LINK, IPVS_LINK, VLAN_LINK
+from agent.net.wellknown import EGRESS_LINK, VLAN_LINK
 
 _NO_DAD = 0x02
 
@@ -143,15 +144,9 @@ def reconcile(
 
 
 def _counted(addresses: Iterable[HostAddress]) -> frozenset[IPAddress]:
-    """Return the host's own usable IPs, excluding loopback, IPv6 link-local and kube-proxy's IPVS ones."""
-    foreign = 0
-    with suppress(OSError):
-        foreign = socket.if_nametoindex(IPVS_LINK)
-    return frozenset(
-        one.ip
-        for one in addresses
-        if one.device != foreign and one.usable and not (one.ip.is_loopback or _is_ipv6_link_local(one.ip))
-    )
+    """Return the IPs that an Egress can use on this host."""
+    found = local_addresses(Role.NODE | Role.EGRESS, addresses=addresses)
+    return frozenset(each.ip for each in found if each.usable)
 
 
 def _is_ipv6_link_local(ip: IPAddress) -> bool:
