@@ -420,6 +420,30 @@ def test_counters_go_with_their_connections(lab: Lab, world: World, collector: C
     wait_until(lambda: "n_packets" not in flows_of(lab, match), timeout=120)
 
 
+def test_connections_around_an_agent_restart_are_exported_once_with_their_rule(
+    lab: Lab, world: World, collector: Collector
+) -> None:
+    a, c = world.pods["a"], world.pods["c"].ips[0]
+    with applied(lab, rules("egress", "a", web=("Allow", HTTP))), opened(a, c) as sock:
+        sock.connect((c, HTTP))
+        ports = {"open": sock.getsockname()[1], "exported": ask(a, c)}
+        collector.expect("node-1", ports["exported"], flow_end_reason=EndReason.END_OF_FLOW)
+        ports["just before"] = ask(a, c)
+        lab.stop_process("node-1/antrea-agent")
+        ports["without an agent"] = ask(a, c)
+        lab.start_process("node-1/antrea-agent")
+        assert collector.sessions.acquire(timeout=PATIENCE)
+        assert answered(sock, "GET /")
+        sock.close()
+        collector.expect("node-1", ports["open"], flow_end_reason=EndReason.END_OF_FLOW)
+        collector.expect("node-1", ask(a, c), flow_end_reason=EndReason.END_OF_FLOW)
+    records = {name: collector.records("node-1", port) for name, port in ports.items()}
+    named = {name: {flow.egress_network_policy_rule_name for flow in records[name]} for name in ports}
+    assert named == {name: {"web"} for name in ports}
+    for name, flows in records.items():
+        assert sum(flow.octet_delta_count for flow in flows) == flows[-1].octet_total_count > 0, name
+
+
 def test_export_goes_on_after_restarts(lab: Lab, world: World, collector: Collector) -> None:
     a, b = world.pods["a"], world.pods["b"].ips[0]
 

@@ -9,6 +9,7 @@ feature      lifecycle hooks
 exporter     connects the components and polls conntrack
 connection   per-connection state
 backlog      schedules each collector's records
+checkpoint   each collector's progress, for the next agent
 entries      parses conntrack netlink messages
 places       classifies IPs
 clock        converts monotonic time to wall-clock time
@@ -17,3 +18,5 @@ history      past owners of IPs and rule IDs
 targets      FlowExporterDestinations and collector connections
 metrics      metrics and loss counters
 """
+
+CHECKPOINTS = "flow-export"  # in the run directory, with a file for each destination

@@ -13,7 +13,8 @@ from collections.abc import Collection, Iterator, Sized
 import msgspec
 
 from agent.features.flowexport import clock
-from agent.features.flowexport.connection import CLOSED, Connection, Counts
+from agent.features.flowexport.checkpoint import MAX_CONNECTIONS, Checkpoint
+from agent.features.flowexport.connection import CLOSED, Connection, Counts, Way
 from agent.features.flowexport.metrics import Loss, Losses
 from agent.features.flowexport.shards import Sharded
 from apis.flow.record import EndReason, Flow
@@ -39,6 +40,7 @@ class _Waiting(msgspec.Struct, gc=False):
 class Backlog:
     def __init__(self, active: float, idle: float, protocols: Collection[int], losses: Losses) -> None:
         self.living: Sized = ()  # the connections in conntrack
+        self.previous = Checkpoint()  # of the previous agent, for the first poll
         self.configure(active, idle, protocols)
         self._losses = losses
         self._waiting = Sharded[Connection, _Waiting]()
@@ -53,8 +55,8 @@ class Backlog:
     def __len__(self) -> int:
         return len(self._turns)
 
-    def touch(self, connection: Connection) -> None:
-        """Queue a changed connection. Call this before updating its counts."""
+    def touch(self, connection: Connection, sent: Counts | None = None) -> None:
+        """Queue a changed connection. Call this before updating its counts, or give the exported ones."""
         shard = self._waiting.of(connection)
         waiting = shard.get(connection)
         if waiting is not None:
@@ -62,7 +64,7 @@ class Backlog:
         elif self._protocols and connection.asked[0] not in self._protocols:
             return
         elif len(self._turns) < SPARE or len(self._turns) < SPARE + len(self.living):
-            shard[connection] = _Waiting(connection.counts, connection.changed)
+            shard[connection] = _Waiting(sent or connection.counts, connection.changed)
             self._turns.append(connection)
         else:
             self._losses.count(Loss.BACKLOG)
@@ -114,6 +116,14 @@ class Backlog:
                 yield batch
                 batch = []
         yield batch
+
+    def checkpoint(self, polled: float) -> Checkpoint:
+        """Return the state of the export. Call it once the records of ``due`` for that poll are sent."""
+        waiting: dict[Way, tuple[float, Counts]] = {}
+        for each in itertools.islice(reversed(self._turns), MAX_CONNECTIONS):  # the newest first
+            if each.allowed:
+                waiting.setdefault(each.asked, (each.start, self._waiting.of(each)[each].sent))
+        return Checkpoint(polled, waiting)
 
     def _with_requests(self, flow: Flow, requests: list[str]) -> list[Flow]:
         """Add HTTP requests to a record. Any overflow goes into extra records with zero delta counts."""

@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from agent.features.flowexport import metrics
 from agent.features.flowexport.backlog import Backlog
+from agent.features.flowexport.checkpoint import CheckpointFile
 from agent.features.flowexport.metrics import Loss, Losses
 from agent.features.flowexport.targets import Target
 from client.flowsenders import CollectorError, Sender
@@ -26,6 +27,7 @@ class Destination:
         connect: Callable[[Target], Awaitable[Sender]],
         interval: float,
         losses: Losses,
+        file: CheckpointFile | None = None,
     ) -> None:
         """Create the sender for one collector. ``interval`` is the conntrack polling interval in seconds."""
         self.target = target
@@ -35,6 +37,7 @@ class Destination:
         self._connect = connect
         self._interval = interval
         self._losses = losses
+        self._file = file
         self._polled = 0.0
         self._wake = asyncio.Event()
 
@@ -84,8 +87,8 @@ class Destination:
             await sender.close()
 
     async def _send(self, sender: Sender) -> None:
-        sent, pace = metrics.SENT.labels(self._name), Pace()
-        for batch in self.backlog.due(self._polled, self._interval):
+        sent, pace, polled = metrics.SENT.labels(self._name), Pace(), self._polled
+        for batch in self.backlog.due(polled, self._interval):
             try:
                 await sender.send(batch)
             except (CollectorError, asyncio.CancelledError):
@@ -97,3 +100,5 @@ class Destination:
                 self.problem = ""
             if pace.due():
                 await pace.yield_to_loop()
+        if self._file is not None:
+            await asyncio.to_thread(self._file.save, self.backlog.checkpoint(polled))

@@ -17,6 +17,7 @@ from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.packet_in_flows import DENIED_METER, meter
 from agent.datapath.pipeline.unixctl import UnixctlError
 from agent.features.flowexport import flows, metrics, targets
+from agent.features.flowexport.checkpoint import Checkpoint, CheckpointFile
 from agent.features.flowexport.counters import Counters
 from agent.features.flowexport.denied import Denied
 from agent.features.flowexport.describing import Describer
@@ -34,11 +35,13 @@ from client.resources import FLOW_EXPORTER_DESTINATIONS, NAMESPACES, PODS
 from client.table import Table
 from runtime import log
 from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
 CONFIGURED = "flowCollectorAddr"  # the name of that destination; no object can have it
 PATIENCE = 10.0  # seconds for which the last agent's flows are kept while the API does not answer
+EGRESS_TIMEOUT = 5.0  # seconds for which the first poll waits for the names of Egresses
 
 
 class Exporter:
@@ -47,7 +50,8 @@ class Exporter:
         self._agent, self._section = agent, agent.settings.config.flow_exporter
         self._programmer = switch.programmer
         self._losses, self._lookups = metrics.Losses(), Lookups()
-        pods, rules, self._places = Pods(), Rules(), AddressClassifier(node, agent.settings.pod_cidrs)
+        pods, rules = Pods(), Rules(switch.ids.items())
+        self._places = AddressClassifier(node, agent.settings.pod_cidrs)
         if bridging := agent.find(BridgingProvider):
             self._places.is_pool_ip = bridging.is_pool_ip
         agent.interfaces.subscribe(pods.follow)
@@ -83,6 +87,7 @@ class Exporter:
         self._wake = asyncio.Event()
         self._objects.on_change(self._want)
         self._complaint = ""
+        self._first_poll = True
         if node.meters:
             self._programmer.want_meter("flow-export", meter(DENIED_METER, switch.packet_ins.rate))
         self._want()
@@ -124,6 +129,7 @@ class Exporter:
         self._wake.set()
         while self._agent.nodes.known is None or not self._agent.services.services.synced:
             await asyncio.sleep(0.1)
+        await self.known()  # a destination that missed the first poll could not resume
         self._nodes_changed.set()
         while True:
             began = time.monotonic()
@@ -156,25 +162,37 @@ class Exporter:
                     changed[name] = destination
                 else:
                     destination.give_up()
+                    await asyncio.to_thread(CheckpointFile(self._agent.settings.run_dir, name).remove)
         for name in wanted.keys() - self._running.keys():
             target = wanted[name]
             logger.info(
                 "Flows for %s go to %s, port %d, by %s", name, target.host, target.port, target.protocol
             )
-            destination = changed.get(name) or Destination(
-                name, target, self._dialer.connect, self._section.poll, self._losses
-            )
+            destination = changed.get(name) or await self._resume(name, target)
             destination.backlog.living = self._conntrack.known
             self._running[name] = destination, supervisor.start("destination", destination.run)
         self._tracker.backlogs = [destination.backlog for destination, _ in self._running.values()]
         await self._programmer.commit()
 
+    async def _resume(self, name: str, target: targets.Target) -> Destination:
+        """Create a destination that continues from the previous agent's checkpoint, if there is one."""
+        file = CheckpointFile(self._agent.settings.run_dir, name)
+        destination = Destination(name, target, self._dialer.connect, self._section.poll, self._losses, file)
+        destination.backlog.previous = await asyncio.to_thread(file.load)
+        return destination
+
     async def _poll(self) -> None:
+        if self._first_poll and self._egresses is not None:
+            with suppress(TimeoutError):  # the timeout of caught_up would also stop new Pods from waiting
+                await wait_for(self._egresses.caught_up(PATIENCE), EGRESS_TIMEOUT)
+        self._first_poll = False
         self._tracker.begin_poll()
         try:
             with metrics.POLL.time():
                 await self._conntrack.poll()
             self._complaint = ""
+            for backlog in self._tracker.backlogs:
+                backlog.previous = Checkpoint()
         except (OSError, UnixctlError, ProgrammerError, OpenFlowError) as error:
             if str(error) != self._complaint:
                 logger.warning("Failed to poll conntrack for flow export: %s", error)

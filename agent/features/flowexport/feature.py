@@ -9,7 +9,7 @@ from agent.config import Settings
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.suricata import links
-from agent.features.flowexport import metrics  # noqa: F401 - upstream exports these metrics with the gate off too
+from agent.features.flowexport import CHECKPOINTS, metrics  # noqa: F401 - exported with the gate off too
 from agent.features.flowexport.http import DIRECTORY, LINKS
 from runtime.tasks import Supervisor
 
@@ -23,6 +23,11 @@ class FlowExporter(Feature):
 
     @classmethod
     async def clean_up_disabled(cls, agent: Agent) -> None:
+        await asyncio.to_thread(shutil.rmtree, agent.settings.run_dir / CHECKPOINTS, ignore_errors=True)
+        await cls._remove_suricata(agent)
+
+    @staticmethod
+    async def _remove_suricata(agent: Agent) -> None:
         await links.remove(agent.switch.bridge, agent.host, LINKS)
         await asyncio.to_thread(shutil.rmtree, agent.settings.run_dir / DIRECTORY, ignore_errors=True)
 
@@ -36,7 +41,7 @@ class FlowExporter(Feature):
         own = supervisor.child("flow-exporter")
         self._exporter.start(own)
         if not self.agent.settings.gates.enabled("L7FlowExporter"):
-            own.start("no-suricata", lambda: self.clean_up_disabled(self.agent))
+            own.start("no-suricata", lambda: self._remove_suricata(self.agent))
 
     async def wait_synced(self) -> None:
         await self._exporter.known()

@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import time
 from collections import deque
+from collections.abc import Iterable
 from typing import Generic, NamedTuple, TypeVar
 
 from agent.core.interfaces import InterfaceChange
@@ -94,8 +95,10 @@ class Decision(NamedTuple):
 class Rules(History[int, Decision]):
     """The history of enforced rules by conjunction ID, and the policies that isolate Pods."""
 
-    def __init__(self) -> None:
+    def __init__(self, inherited: Iterable[tuple[str, int]] = ()) -> None:
+        """``inherited`` has the previous agent's rules and IDs, which older connections refer to."""
         super().__init__()
+        self._inherited = dict(inherited)
         self._numbered: dict[str, tuple[int, Decision]] = {}
         self._isolating: dict[str, PolicyRule] = {}
         self._isolated: dict[tuple[Direction, Address], Decision] = {}
@@ -109,7 +112,8 @@ class Rules(History[int, Decision]):
                 self._isolating[rule_id] = rule
             if number is not None:
                 self._numbered[rule_id] = number, Decision.of(rule)
-                self.begin(*self._numbered[rule_id], time.monotonic())
+                inherited = self._inherited.pop(rule_id, None) == number
+                self.begin(*self._numbered[rule_id], -math.inf if inherited else time.monotonic())
         if before is not None and before != self._numbered.get(rule_id):
             self.end(*before)
 

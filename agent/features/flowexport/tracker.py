@@ -59,12 +59,12 @@ class Tracker:
         if connection.names is None:
             return
         old = not connection.changed and connection.start < self.since
-        if old:
-            connection.counts = counts
         connection.changed = self.now
-        if not (old and state in CLOSED):
-            for backlog in self.backlogs:
+        for backlog in self.backlogs:
+            if not old:
                 backlog.touch(connection)
+            elif (sent := backlog.previous.sent(connection)) or state not in CLOSED:
+                backlog.touch(connection, sent or counts)
         connection.counts, connection.state = counts, state
 
     def end(self, connection: Connection) -> None:
