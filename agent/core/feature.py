@@ -156,3 +156,4 @@ class Features:
                 await backoff.wait()
         for feature in self._made:
             await feature.after_prune()
+        logger.info("All features are synced")
