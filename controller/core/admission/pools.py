@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable
+from contextlib import suppress
 
 from apis.addresses import AddressError, IPNetwork, from_bytes, to_bytes
 from apis.gojson import Int32
@@ -68,3 +69,16 @@ def range_removal_error(old: Iterable[IPRange], new: Iterable[IPRange]) -> str |
     """Return an error if a range's text was changed or removed, because its IPs may be in use."""
     gone = {item.text for item in old} - {item.text for item in new}
     return f"existing IPRanges [{' '.join(sorted(gone))}] cannot be updated or deleted" if gone else None
+
+
+def changed_subnet_fields(old: SubnetInfo | None, new: SubnetInfo | None) -> str:
+    """Return the fields of ``subnetInfo`` that an update changes, separated by commas."""
+
+    def values(subnet: SubnetInfo) -> dict[str, object]:
+        gateway: object = subnet.gateway
+        with suppress(AddressError):
+            gateway = to_bytes(subnet.gateway or "")
+        return {"gateway": gateway, "prefixLength": subnet.prefix_length or 0, "vlan": subnet.vlan or 0}
+
+    before, after = values(old or SubnetInfo()), values(new or SubnetInfo())
+    return ", ".join(name for name in before if before[name] != after[name])

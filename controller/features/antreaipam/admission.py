@@ -16,7 +16,14 @@ from client.errors import ApiError, ConnectionFailed
 from client.ippools import list_pools
 from client.rest import RestClient
 from controller.core.admission.objects import ObjectMeta, V1Beta1
-from controller.core.admission.pools import IPRange, Refused, SubnetInfo, checked_ranges, range_removal_error
+from controller.core.admission.pools import (
+    IPRange,
+    Refused,
+    SubnetInfo,
+    changed_subnet_fields,
+    checked_ranges,
+    range_removal_error,
+)
 from controller.core.informers.tables import Table
 
 LIST_TIMEOUT = 2.0  # seconds; kube-apiserver waits 5 for a webhook
@@ -29,6 +36,7 @@ class IPPoolSpec(V1Beta1):
 
 class IPAddressState(V1Beta1):
     ip_address: Annotated[str | None, Named("string")] = msgspec.field(name="ipAddress", default=None)
+    phase: str | None = None
 
 
 class IPPoolStatus(V1Beta1):
@@ -44,6 +52,10 @@ class IPPool(V1Beta1):
     def ranges(self) -> list[IPRange]:
         return (self.spec.ip_ranges if self.spec else None) or []
 
+    @property
+    def subnet(self) -> SubnetInfo | None:
+        return self.spec.subnet_info if self.spec else None
+
 
 def check(request: AdmissionRequest) -> Verdict:
     new = unmarshal(request.object, IPPool) if request.object else IPPool()
@@ -55,13 +67,25 @@ def check(request: AdmissionRequest) -> Verdict:
         refusal = _refusal(new) or range_removal_error(old.ranges, new.ranges)
     elif request.operation == "DELETE" and old.status and old.status.ip_addresses:
         refusal = "IPPool in use cannot be deleted"
-    return refused(refusal) if refusal else ALLOWED
+    if refusal:
+        return refused(refusal)
+    return Verdict(True, warnings=_subnet_warnings(old, new)) if request.operation == "UPDATE" else ALLOWED
+
+
+def _subnet_warnings(old: IPPool, new: IPPool) -> tuple[str, ...]:
+    entries = (old.status.ip_addresses if old.status else None) or []
+    in_use = any(entry.phase not in (ippools.RESERVED, ippools.PREALLOCATED) for entry in entries)
+    if not (in_use and (fields := changed_subnet_fields(old.subnet, new.subnet))):
+        return ()
+    return (
+        f"running Pods keep the old subnetInfo ({fields}) of this IPPool, and may not reach new Pods or the "
+        "gateway: recreate the Pods in status.ipAddresses",
+    )
 
 
 def _refusal(pool: IPPool) -> str | None:
-    subnet = (pool.spec.subnet_info if pool.spec else None) or SubnetInfo()
     try:
-        checked_ranges(pool.ranges, subnet)
+        checked_ranges(pool.ranges, pool.subnet or SubnetInfo())
     except Refused as error:
         return str(error)
     return None
@@ -93,23 +117,23 @@ class IPPoolRules:
         # Only new ranges count, so that pools which already overlap can still be edited.
         existing = {each.text for each in unmarshal(request.old, IPPool).ranges} if request.old else set()
         added = [each for each in unmarshal(request.object, IPPool).ranges if each.text not in existing]
-        return self._check_overlap(request.name, checked_ranges(added, None)) if added else ALLOWED
+        return self._check_overlap(request.name, checked_ranges(added, None), verdict) if added else verdict
 
-    async def _check_overlap(self, name: str, added: DisjointRanges) -> Verdict:
+    async def _check_overlap(self, name: str, added: DisjointRanges, otherwise: Verdict) -> Verdict:
         try:
             async with asyncio.timeout(LIST_TIMEOUT):  # the cache may lack a pool of the same manifest
                 pools = await list_pools(self._client)
         except (ApiError, ConnectionFailed, TimeoutError, msgspec.DecodeError):
             pools = list(self._cache.objects.values())
         others = [pool for pool in pools if pool.metadata.name != name]
-        return await asyncio.to_thread(_overlap_verdict, added, others)
+        return await asyncio.to_thread(_overlap_refusal, added, others) or otherwise
 
 
-def _overlap_verdict(added: DisjointRanges, others: Iterable[ippools.IPPool]) -> Verdict:
+def _overlap_refusal(added: DisjointRanges, others: Iterable[ippools.IPPool]) -> Verdict | None:
     for pool in others:
         for other in pool.spec.ranges():
             if (mine := added.overlapping(other)) is not None:
                 return refused(
                     f"range [{mine.text}] overlaps with range [{other.text}] of IPPool {pool.metadata.name}"
                 )
-    return ALLOWED
+    return None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import msgspec
@@ -14,7 +15,7 @@ from controller.core.admission.pools import IPRange, Refused, SubnetInfo, checke
 from controller.features.egress.admission import EgressSpec, spec_refusal
 from controller.features.egress.externalips.admission import ExternalIPPool, overlap_error, warnings
 from controller.features.egress.externalips.known_pools import ExternalIPPools
-from tests.controller.admission.replay import fill
+from tests.controller.admission.replay import fill, webhooks
 
 
 def pool(name: str, *ranges: dict[str, str], **spec: Any) -> dict[str, Any]:
@@ -94,6 +95,32 @@ def subnet(gateway: str, length: int) -> dict[str, Any]:
 )
 async def test_a_pool(ranges: list[dict[str, str]], network: Any, message: str | None) -> None:
     assert await refusal(pool("p", *ranges, subnetInfo=network)) == message
+
+
+@pytest.mark.parametrize(
+    ("kind", "used", "idle"),
+    [
+        ("IPPool", {"ipAddresses": [{"phase": "Allocated"}]}, {"ipAddresses": [{"phase": "Reserved"}]}),
+        ("ExternalIPPool", {"usage": {"used": 1}}, {"usage": {"used": 0}}),
+    ],
+)
+async def test_a_subnet_edit_warns_if_the_pool_is_in_use(kind: str, used: Any, idle: Any) -> None:
+    api = {"group": "crd.antrea.io", "version": "v1beta1"}
+    request = {"kind": api | {"kind": kind}, "resource": api | {"resource": f"{kind.lower()}s"}}
+    network, ranges = subnet("fd00::1", 64), [{"cidr": "fd00::100/120"}, {"cidr": "fd00::200/120"}]
+    async with webhooks({"AntreaIPAM": True}) as server:
+        for status, edit, new_ranges, expected in (
+            (used, {"vlan": 7}, ranges[:1], ["vlan"]),
+            (used, subnet("fd00::2", 80), ranges, ["gateway, prefixLength"]),
+            (used, {"gateway": "FD00:0::1", "vlan": 0}, ranges, []),
+            (idle, {"vlan": 7}, ranges, []),
+        ):
+            old = pool("p", ranges[0], subnetInfo=network) | {"status": status}
+            new = pool("p", *new_ranges, subnetInfo=network | edit)
+            update = {"operation": "UPDATE", "name": "p", "object": new, "oldObject": old}
+            verdict = await server.review(f"/validate/{kind.lower()}", request | update)
+            assert verdict["allowed"]
+            assert re.findall(r"subnetInfo \((.*?)\)", str(verdict.get("warnings"))) == expected
 
 
 async def test_a_pool_does_not_overlap_with_itself_as_it_was() -> None:

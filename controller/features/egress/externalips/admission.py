@@ -12,7 +12,14 @@ from apis.ippools import DisjointRanges
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.errors import ApiError, ConnectionFailed
 from controller.core.admission.objects import LabelSelector, ObjectMeta, V1Beta1
-from controller.core.admission.pools import IPRange, Refused, SubnetInfo, checked_ranges, range_removal_error
+from controller.core.admission.pools import (
+    IPRange,
+    Refused,
+    SubnetInfo,
+    changed_subnet_fields,
+    checked_ranges,
+    range_removal_error,
+)
 from controller.features.egress.externalips.known_pools import ExternalIPPools, LivePoolReader, Ranges
 
 MOST_WARNINGS = 3  # per pool; kube-apiserver truncates long warnings
@@ -24,9 +31,18 @@ class ExternalIPPoolSpec(V1Beta1):
     node_selector: LabelSelector | None = None
 
 
+class IPPoolUsage(V1Beta1):
+    used: int | None = None
+
+
+class ExternalIPPoolStatus(V1Beta1):
+    usage: IPPoolUsage | None = None
+
+
 class ExternalIPPool(V1Beta1):
     metadata: ObjectMeta | None = None
     spec: ExternalIPPoolSpec | None = None
+    status: ExternalIPPoolStatus | None = None
 
     @property
     def name(self) -> str:
@@ -35,6 +51,10 @@ class ExternalIPPool(V1Beta1):
     @property
     def ranges(self) -> list[IPRange]:
         return (self.spec.ip_ranges if self.spec else None) or []
+
+    @property
+    def subnet(self) -> SubnetInfo | None:
+        return self.spec.subnet_info if self.spec else None
 
 
 class ExternalIPPoolRules:
@@ -48,22 +68,31 @@ class ExternalIPPoolRules:
         new = unmarshal(request.object, ExternalIPPool) if request.object else ExternalIPPool()
         old = unmarshal(request.old, ExternalIPPool) if request.old else ExternalIPPool()
         try:
-            ranges = checked_ranges(new.ranges, new.spec.subnet_info if new.spec else None)
+            ranges = checked_ranges(new.ranges, new.subnet)
         except Refused as error:
             return refused(str(error))
         removal = range_removal_error(old.ranges, new.ranges) if request.operation == "UPDATE" else None
-        return self._among_others(new.name, ranges, removal)
+        allowed = Verdict(True, warnings=warnings(ranges) + _subnet_warnings(old, new))
+        return self._among_others(new.name, ranges, refused(removal) if removal else allowed)
 
-    async def _among_others(self, name: str, ranges: DisjointRanges, otherwise: str | None) -> Verdict:
-        """Reject the pool if it overlaps another pool. If it does not, reject it only if ``otherwise`` has an
-        error.
-        """
+    async def _among_others(self, name: str, ranges: DisjointRanges, otherwise: Verdict) -> Verdict:
+        """Reject the pool if it overlaps another pool, or else return ``otherwise``."""
         try:
             pools = await self._now.all()
         except (ApiError, ConnectionFailed, MsgspecError):
             pools = self._known.all()
-        refusal = overlap_error(name, ranges, pools) or otherwise
-        return refused(refusal) if refusal else Verdict(True, warnings=warnings(ranges))
+        refusal = overlap_error(name, ranges, pools)
+        return refused(refusal) if refusal else otherwise
+
+
+def _subnet_warnings(old: ExternalIPPool, new: ExternalIPPool) -> list[str]:
+    in_use = old.status and old.status.usage and old.status.usage.used
+    if not (in_use and (fields := changed_subnet_fields(old.subnet, new.subnet))):
+        return []
+    return [
+        f"the new subnetInfo ({fields}) applies at once to the Egress IPs in use, which can break their "
+        "connections: check that the network of every selected Node provides the new subnet"
+    ]
 
 
 def warnings(ranges: DisjointRanges) -> list[str]:
