@@ -217,6 +217,30 @@ async def test_vlans_connect_and_separate_pods_and_edits_apply(cluster: Cluster)
     await cluster.allocates(red["ips"] + c["net2"]["ips"])
 
 
+async def test_a_plugin_list_works_and_ignored_input_gets_events(cluster: Cluster) -> None:
+    await cluster.bridge("all")
+    ipam = {"type": "antrea", "ippools": ["v4"], "routes": [{"dst": "0.0.0.0/0"}]}
+    plugins = [{"type": "antrea", "networkType": "vlan", "ipam": ipam}, {"type": "tuning"}]
+    spec = {"config": json.dumps({"cniVersion": "1.0.0", "name": "listed", "plugins": plugins})}
+    await cluster.apply("k8s.cni.cncf.io/v1", "NetworkAttachmentDefinition", "listed", spec)
+    await cluster.network("foreign", type="macvlan")
+    await cluster.pod(
+        "k", 1, json.dumps([{"name": "listed", "ips": ["10.101.0.20/24"]}, {"name": "foreign"}])
+    )
+    assert "10.101.0.10/24" in await cluster.run("k", "ip address show eth1")
+    notes = (
+        "plugins[1] (tuning)",
+        "route to 0.0.0.0/0",
+        "remove: ips",
+        "foreign: Antrea creates no interface",
+    )
+    for note in notes:
+        await cluster.has_event("k", note)
+    events = await cluster.get("/api/v1/namespaces/default/events?fieldSelector=involvedObject.name=k")
+    types = [each["type"] for each in events["items"] if each["reason"] == "SecondaryNetworkIgnored"]
+    assert types == ["Warning"] * len(notes)
+
+
 async def test_a_pod_does_not_start_without_its_networks(cluster: Cluster) -> None:
     await cluster.network("lost", "no-such-pool")
     await cluster.network(

@@ -24,6 +24,7 @@ from agent.features.secondarynetwork.networks import (
     NetworkError,
     Route,
     Selection,
+    describe_ignored,
     fetch_network,
 )
 from agent.features.secondarynetwork.nodeconfig import BRIDGE_ERRORS, BridgeController
@@ -93,6 +94,7 @@ class Attacher:
         network = await fetch_network(self._agent.kube, selection, interface.namespace, isolated)
         if network is None:
             return
+        interface.warnings = describe_ignored(network.ignored, "the NetworkAttachmentDefinition")
         if await self._has_link(interface.ifname, interface.netns):
             raise NetworkError(f"the Pod already has an interface {interface.ifname}: choose another name")
         if network.network_type == "sriov":
@@ -144,12 +146,15 @@ class Attacher:
                 interface, network.vlan or max((each.vlan for each in pooled), default=0), mtu
             )
 
-        def configure(ipr: IPRoute) -> None:
+        def configure(ipr: IPRoute) -> list[str]:
             veth.configure(ipr, ifname, addresses, (), checksum_offload=offload)
-            for route in ipam.routes:
-                _add_route(ipr, ifname, route, gateways)
+            return [route.dst for route in ipam.routes if not _add_route(ipr, ifname, route, gateways)]
 
-        await self._host.run(configure, netns)
+        if skipped := await self._host.run(configure, netns):
+            interface.warnings.append(
+                f"the Pod already has a route to {', '.join(skipped)}, so Antrea adds none: "
+                "use more specific destinations in ipam.routes"
+            )
         if addresses:
             await announce(self._host, netns, ifname, interface.mac, addresses)
         interface.ips, interface.dns = [str(address.ip) for address in addresses], ipam.dns
@@ -203,8 +208,8 @@ def _owner(interface: Interface) -> Owner:
     return Owner(interface.namespace, interface.pod, interface.container_id, interface.ifname)
 
 
-def _add_route(ipr: IPRoute, ifname: str, route: Route, gateways: Sequence[IPAddress]) -> None:
-    """Add a route unless the Pod has one to that destination. The next hop defaults to the gateway."""
+def _add_route(ipr: IPRoute, ifname: str, route: Route, gateways: Sequence[IPAddress]) -> bool:
+    """Add a route, or return False if its destination has one. The next hop defaults to the gateway."""
     destination = ip_network(route.dst, strict=False)
     gateway = route.gw or next((str(each) for each in gateways if each.version == destination.version), "")
     via = {"gateway": gateway} if gateway else {}
@@ -219,3 +224,5 @@ def _add_route(ipr: IPRoute, ifname: str, route: Route, gateways: Sequence[IPAdd
     except NetlinkError as error:
         if error.code != errno.EEXIST:
             raise NetworkError(f"failed to add the route to {destination}: {error}") from error
+        return False
+    return True

@@ -18,7 +18,13 @@ from agent.core.interfaces import InterfaceChange
 from agent.features.secondarynetwork.attacher import ERRORS, Attacher
 from agent.features.secondarynetwork.networks import NetworkError, parse_selections
 from agent.features.secondarynetwork.nodeconfig import BridgeController
-from agent.features.secondarynetwork.pods import NETWORK_STATUS, Pod, network_status, read_pod
+from agent.features.secondarynetwork.pods import (
+    NETWORK_STATUS,
+    Pod,
+    network_status,
+    network_warnings,
+    read_pod,
+)
 from agent.features.secondarynetwork.store import Store
 from agent.host.gateway import FAMILY, link_index
 from agent.net.model import IPAddress, PodInterface
@@ -45,7 +51,7 @@ class SecondaryNetworkController:
         self._queue: WorkQueue[str] = WorkQueue(self._reconcile, name="secondary-network", expected=ERRORS)
         self._pods = Table("Pod", read_pod)
         self._pods.on_object(self._on_pod)
-        self._reported: dict[str, str] = {}  # each sandbox's last Event
+        self._reported: dict[str, set[str]] = {}  # the notes of each sandbox's current Events
         self._managed: set[str] = (
             set()
         )  # sandboxes that have had an interface; Multus may annotate the others
@@ -131,12 +137,13 @@ class SecondaryNetworkController:
             netns = port.external_ids.get("net-ns", "")
             try:
                 await self._apply(pod, primary, netns)
-                self._reported.pop(container_id, None)
             except NetworkError as error:
-                await self._report(pod, container_id, str(error))
+                await self._report(pod, container_id, "SecondaryNetworkFailed", [str(error)])
                 raise
             finally:
                 await self._write_status(pod, primary, netns)
+            warnings = network_warnings(pod, self._store.of_container(container_id))
+            await self._report(pod, container_id, "SecondaryNetworkIgnored", warnings)
 
     async def _write_status(self, pod: Pod, primary: PodInterface, netns: str) -> None:
         # The watch may not yet show the previous write. Its event triggers another comparison.
@@ -150,13 +157,17 @@ class SecondaryNetworkController:
                 PODS.path(pod.name, pod.namespace, subresource="status"), {"metadata": metadata}
             )
 
-    async def _report(self, pod: Pod, container_id: str, message: str) -> None:
-        if self._reported.get(container_id) != message:
-            subject = Subject("v1", "Pod", pod.name, pod.uid, pod.namespace)
-            node, note = self._agent.node.name, message.encode()[:MAX_NOTE].decode(errors="ignore")
-            body = event(subject, "antrea-agent", node, "Attach", "SecondaryNetworkFailed", note, "Warning")
-            await self._agent.kube.create(subject.path, body)
-            self._reported[container_id] = message
+    async def _report(self, pod: Pod, container_id: str, reason: str, messages: list[str]) -> None:
+        """Create a Warning Event for each message that the previous call for this sandbox did not have."""
+        reported = self._reported.setdefault(container_id, set())
+        reported.intersection_update(messages)
+        subject = Subject("v1", "Pod", pod.name, pod.uid, pod.namespace)
+        for message in messages:
+            if message not in reported:
+                node, note = self._agent.node.name, message.encode()[:MAX_NOTE].decode(errors="ignore")
+                body = event(subject, "antrea-agent", node, "Attach", reason, note, "Warning")
+                await self._agent.kube.create(subject.path, body)
+                reported.add(message)
 
 
 def _default_gateways(ipr: IPRoute, primary: PodInterface) -> list[IPAddress]:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import re
+from collections import Counter
+from collections.abc import Sequence
 from ipaddress import ip_address, ip_interface, ip_network
 from typing import Annotated, Any, Literal
 
@@ -16,6 +19,7 @@ from client.rest import RestClient
 NETWORKS = "k8s.v1.cni.cncf.io/networks"
 RESOURCE_NAME = "k8s.v1.cni.cncf.io/resourceName"
 MAX_NETWORKS = 16  # for one Pod
+MAX_IGNORED = 10  # settings that one warning lists
 
 _OBJECT_NAME = re.compile(r"[a-z0-9][a-z0-9.-]{0,252}")
 _UNICAST_MAC = re.compile(r"(?!(00:){5}00)[0-9a-f][02468ace](:[0-9a-f]{2}){5}")
@@ -41,7 +45,7 @@ class Selection(msgspec.Struct, frozen=True):
 def parse_selections(text: str, namespace: str) -> list[Selection]:
     """Parse a JSON list, or ``[NAMESPACE/]NAME[@INTERFACE],...``. Raises NetworkError."""
     try:
-        if text.lstrip().startswith(("[", "{")):
+        if _is_json(text):
             entries = msgspec.json.decode(text, type=list[Selection])
         else:
             entries = [_parse_short(part) for part in text.split(",", MAX_NETWORKS) if text.strip()]
@@ -54,6 +58,28 @@ def parse_selections(text: str, namespace: str) -> list[Selection]:
     except (ValueError, msgspec.DecodeError, RecursionError) as error:
         raise NetworkError(f"the annotation {NETWORKS} is invalid: {error}") from error
     return selections
+
+
+def ignored_selection_keys(text: str) -> dict[int, list[str]]:
+    """Return the unsupported keys of a valid annotation's entries, by the entry's position."""
+    entries = msgspec.json.decode(text, type=list[dict[str, msgspec.Raw]]) if _is_json(text) else []
+    return {
+        position: sorted(entry.keys() - Selection.__struct_fields__) for position, entry in enumerate(entries)
+    }
+
+
+def describe_ignored(names: Sequence[str], where: str) -> list[str]:
+    """Return one warning about unsupported settings, or none if there are no ``names``."""
+    if not names:
+        return []
+    listed = ", ".join(name[:60] for name in names[:MAX_IGNORED])
+    if len(names) > MAX_IGNORED:
+        listed += f" and {len(names) - MAX_IGNORED} more"
+    return [f"Antrea ignores unsupported settings in {where}; correct or remove: {listed}"]
+
+
+def _is_json(text: str) -> bool:
+    return text.lstrip().startswith(("[", "{"))
 
 
 def _parse_short(text: str) -> Selection:
@@ -114,6 +140,77 @@ class Network(msgspec.Struct, rename="camel"):
     vlan: Annotated[int, msgspec.Meta(ge=0, le=4094)] = 0
     ipam: IPAM | None = None
     resource_name: str = ""  # from the annotation
+    ignored: list[str] = []  # the settings that have no effect
+
+
+_COMMON_KEYS = ("cniVersion", "cniVersions", "name")
+_LIST_KEYS = (*_COMMON_KEYS, "plugins")
+_PLUGIN_KEYS = (*_COMMON_KEYS, "type", "networkType", "mtu", "vlan", "ipam")
+_NESTED_KEYS = {
+    "ipam": IPAM.__struct_fields__,
+    "addresses": StaticAddress.__struct_fields__,
+    "routes": Route.__struct_fields__,
+}
+
+
+def _select_keys(value: Any, keys: Sequence[str], ignored: list[str], prefix: str = "") -> Any:
+    """Return a JSON value with only the supported ``keys``, and add the others to ``ignored``.
+
+    As in Go, the case of a key does not matter. Skipping "VLAN" would put the Pod on the untagged network.
+    """
+    if isinstance(value, list):
+        return [_select_keys(each, keys, ignored, prefix) for each in value]
+    if not isinstance(value, dict):
+        return value
+    known, selected = {key.lower(): key for key in keys}, {}
+    for written, item in value.items():
+        if (key := known.get(written.lower())) is None:
+            ignored.append(prefix + written)
+        elif key in _NESTED_KEYS:
+            selected[key] = _select_keys(item, _NESTED_KEYS[key], ignored, f"{prefix}{key}.")
+        else:
+            selected[key] = item
+    return selected
+
+
+def _repeated_keys(text: str) -> list[str]:
+    """Return the keys that occur twice in one JSON object. Only the last value counts."""
+    repeated: list[str] = []
+
+    def inspect(pairs: list[tuple[str, Any]]) -> None:
+        repeated.extend(key for key, count in Counter(key.lower() for key, _ in pairs).items() if count > 1)
+
+    json.loads(text, object_pairs_hook=inspect)
+    return repeated
+
+
+def _plugin_type(plugin: dict[str, Any]) -> Any:
+    return _select_keys(plugin, ["type"], []).get("type")
+
+
+class _PluginList(msgspec.Struct):
+    plugins: list[dict[str, Any]] = []
+
+
+def _parse_config(text: str) -> Network | None:
+    """Parse one plugin's configuration or a list of plugins. Return None if no plugin is antrea."""
+    config = msgspec.json.decode(text, type=dict[str, Any])
+    ignored: list[str] = []
+    if _plugin_type(config) != "antrea":
+        plugins = msgspec.convert(_select_keys(config, _LIST_KEYS, ignored), _PluginList).plugins
+        types = [_plugin_type(plugin) for plugin in plugins]
+        if "antrea" not in types:
+            return None
+        own = types.index("antrea")
+        config = plugins[own]
+        ignored = [f"{key} outside plugins" for key in ignored]
+        ignored += [f"plugins[{index}] ({name})" for index, name in enumerate(types) if index != own]
+    network = msgspec.convert(_select_keys(config, _PLUGIN_KEYS, ignored), Network)
+    ignored += [f"repeated key {key}" for key in _repeated_keys(text)]
+    if network.network_type == "sriov" and network.vlan:
+        ignored.append("vlan with networkType sriov")
+    network.ignored = list(dict.fromkeys(ignored))
+    return network
 
 
 async def fetch_network(
@@ -138,16 +235,11 @@ async def fetch_network(
 def read_network(definition: dict[str, Any], namespace: str, isolated: bool) -> Network | None:
     """Decode a NetworkAttachmentDefinition. If ``isolated``, other Namespaces need explicit permission."""
     try:
-        config = msgspec.json.decode(definition.get("spec", {}).get("config") or "{}", type=dict[str, Any])
-        # Go ignores the case of keys. Skipping "VLAN" would put the Pod on the untagged network.
-        config = {
-            "networkType" if key.lower() == "networktype" else key.lower(): config[key] for key in config
-        }
-        if config.get("type") != "antrea":
-            return None
-        network = msgspec.convert(config, Network)
+        network = _parse_config(definition.get("spec", {}).get("config") or "{}")
     except (msgspec.MsgspecError, RecursionError) as error:
         raise NetworkError(f"spec.config of the NetworkAttachmentDefinition is invalid: {error}") from error
+    if network is None:
+        return None
     annotations = definition["metadata"].get("annotations") or {}
     allowed = [definition["metadata"]["namespace"], *split_list(annotations.get(ALLOWED_NAMESPACES, ""))]
     if (isolated or ALLOWED_NAMESPACES in annotations) and namespace not in allowed:
@@ -158,4 +250,6 @@ def read_network(definition: dict[str, Any], namespace: str, isolated: bool) -> 
     network.resource_name = annotations.get(RESOURCE_NAME, "")
     if network.network_type == "sriov" and not network.resource_name:
         raise NetworkError(f"an SR-IOV NetworkAttachmentDefinition needs the annotation {RESOURCE_NAME}")
+    if network.network_type == "vlan" and network.resource_name:
+        network.ignored.append(f"{RESOURCE_NAME} with networkType vlan")
     return network

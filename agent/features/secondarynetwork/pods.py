@@ -1,4 +1,4 @@
-"""Read a Pod's network annotations, and build its network-status."""
+"""Read a Pod's network annotations, and build its network-status and its warnings."""
 
 from __future__ import annotations
 
@@ -8,7 +8,12 @@ from typing import Any
 
 import msgspec
 
-from agent.features.secondarynetwork.networks import NETWORKS
+from agent.features.secondarynetwork.networks import (
+    NETWORKS,
+    describe_ignored,
+    ignored_selection_keys,
+    parse_selections,
+)
 from agent.features.secondarynetwork.store import Interface
 from agent.net.model import IPAddress, PodInterface
 
@@ -26,18 +31,43 @@ class Pod(msgspec.Struct, frozen=True):
     name: str
     uid: str
     annotations: Annotations = Annotations()
+    has_ip: bool = False  # from the status; all CNI plugins have finished by then
 
     def owns(self, primary: PodInterface) -> bool:
         """Return whether the sandbox is this Pod's. The runtime knows a static Pod by its hash."""
         return primary.pod_uid in ("", self.uid, self.annotations.config_hash)
 
 
+class _Status(msgspec.Struct, frozen=True):
+    pod_ip: str = msgspec.field(name="podIP", default="")
+
+
 class _PodObject(msgspec.Struct):
     metadata: Pod
+    status: _Status = _Status()
 
 
 def read_pod(raw: bytes | msgspec.Raw) -> Pod:
-    return msgspec.json.decode(raw, type=_PodObject).metadata
+    pod = msgspec.json.decode(raw, type=_PodObject)
+    return msgspec.structs.replace(pod.metadata, has_ip=bool(pod.status.pod_ip))
+
+
+def network_warnings(pod: Pod, interfaces: Sequence[Interface]) -> list[str]:
+    """Describe the input that had no effect, after the Pod's annotation was applied without an error."""
+    text, warnings = pod.annotations.networks, []
+    selections, keys = parse_selections(text, pod.namespace), ignored_selection_keys(text)
+    for position, selection in enumerate(selections):
+        found = []
+        if own := [each for each in interfaces if each.selection == selection]:
+            found = [warning for each in own for warning in each.warnings]
+            found += describe_ignored(keys.get(position, ()), f"the annotation {NETWORKS}")
+        elif pod.has_ip and f'"{selection.network}"' not in pod.annotations.status:  # as Multus reports it
+            found = [
+                "Antrea creates no interface, because spec.config of the NetworkAttachmentDefinition has no "
+                'plugin with "type": "antrea": correct the type, or use Multus for other plugins'
+            ]
+        warnings += [f"secondary network {selection.network}: {warning}" for warning in found]
+    return warnings
 
 
 def network_status(

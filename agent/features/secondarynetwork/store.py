@@ -38,6 +38,7 @@ class Interface(msgspec.Struct):
     ips: list[str] = []
     dns: dict[str, str | list[str]] = {}
     ready: bool = False  # false while it is being created or deleted
+    warnings: list[str] = []  # about the parts of its NetworkAttachmentDefinition that were not applied
 
 
 class Store:

@@ -13,8 +13,15 @@ import pytest
 
 from agent import config
 from agent.features.secondarynetwork.attacher import plan
-from agent.features.secondarynetwork.networks import NetworkError, Selection, parse_selections, read_network
+from agent.features.secondarynetwork.networks import (
+    RESOURCE_NAME,
+    NetworkError,
+    Selection,
+    parse_selections,
+    read_network,
+)
 from agent.features.secondarynetwork.nodeconfig import UNCONFIGURED, NodeConfig, read_node_config, select
+from agent.features.secondarynetwork.pods import Annotations, Pod, network_warnings
 from agent.features.secondarynetwork.store import Interface, Store
 from apis.antrea.ippools import ALLOWED_NAMESPACES
 from runtime.config import ConfigurationError
@@ -60,6 +67,8 @@ def definition(annotations: dict[str, str], **keys: Any) -> dict[str, Any]:
     ("keys", "cause"),
     [
         ({"vlan": 4095}, "vlan"),
+        ({"vlan": None}, "vlan"),
+        ({"type": "", "plugins": {"type": "antrea"}}, "plugins"),
         ({"networkType": "overlay"}, "overlay"),
         ({"networkType": "sriov"}, "resourceName"),
         ({"ipam": {"type": "whereabouts"}}, "whereabouts"),
@@ -76,6 +85,48 @@ def test_a_vlan_key_in_upper_case_is_not_ignored() -> None:
     network = read_network(definition({}, VLAN=5), "owner", False)
     assert network is not None
     assert network.vlan == 5
+
+
+PLUGIN = {"type": "antrea", "networkType": "vlan", "vlan": 5, "ipam": {"ippools": ["a"]}}
+
+
+@pytest.mark.parametrize(
+    ("written", "ignored"),
+    [
+        ({"cniVersion": "1.0.0", "name": "a", "plugins": [PLUGIN]}, []),
+        (PLUGIN | {"ipam": {"IPPools": ["a"]}}, []),
+        ({"Plugins": [{"type": "tuning"}, PLUGIN, PLUGIN]}, ["plugins[0] (tuning)", "plugins[2] (antrea)"]),
+        ({"mtu": 9000, "plugins": [PLUGIN]}, ["mtu outside plugins"]),
+        (PLUGIN | {"vlanId": 6, "plugins": [{"type": "sbr"}]}, ["vlanId", "plugins"]),
+        ({"VLAN": 6} | PLUGIN, ["repeated key vlan"]),
+        (
+            PLUGIN | {"ipam": {"ippools": ["a"], "range": "", "routes": [{"dst": "::/1", "table": 1}] * 2}},
+            ["ipam.range", "ipam.routes.table"],
+        ),
+    ],
+)
+def test_each_setting_of_a_network_is_used_or_reported(written: Any, ignored: list[str]) -> None:
+    network = read_network(definition({}) | {"spec": {"config": json.dumps(written)}}, "owner", False)
+    assert network is not None
+    assert network.ipam is not None
+    assert (network.vlan, network.ipam.ippools, network.ignored) == (5, ["a"], ignored)
+
+
+@pytest.mark.parametrize(("kind", "setting"), [("sriov", "vlan"), ("vlan", RESOURCE_NAME)])
+def test_a_setting_of_the_other_network_type_is_reported(kind: str, setting: str) -> None:
+    network = read_network(definition({RESOURCE_NAME: "vf"}, networkType=kind, vlan=5), "owner", False)
+    assert network is not None
+    assert network.ignored == [f"{setting} with networkType {kind}"]
+
+
+@pytest.mark.parametrize(
+    ("has_ip", "status", "count"), [(True, "", 1), (False, "", 0), (True, '[{"name": "ns/a"}]', 0)]
+)
+def test_another_plugins_network_is_reported_unless_multus_attaches_it(
+    has_ip: bool, status: str, count: int
+) -> None:
+    pod = Pod("ns", "pod", "uid", Annotations('[{"name": "a", "ips": ["10.0.0.1/8"]}]', status), has_ip)
+    assert len(network_warnings(pod, [])) == count
 
 
 def test_networks_are_shared_unless_restricted() -> None:
