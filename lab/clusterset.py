@@ -49,7 +49,6 @@ class ClusterSet:
             (nodes == 0, "needs nodes: use --nodes 1 or more"),
             (family == "ipv6", "needs IPv4: use --ip-family ipv4 or dual"),
             (options.get("external_nodes"), "has no external nodes: omit --external-nodes"),
-            (feature_gates.get("BGPPolicy"), "has no BGP router: omit the feature gate BGPPolicy"),
             (feature_gates.get("Multicluster") is False, "needs the feature gate Multicluster"),
             (len(self.name) > MAX_NAME_LENGTH, f"needs a --name of at most {MAX_NAME_LENGTH} characters"),
             (shutil.which("nft") is None, "needs nft; on Debian: apt-get install nftables"),
