@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 from antctl.errors import CommandError
 from antctl.lookup import fetch, in_lab, node_url, url_of
 from antctl.session import Session
+from apis.kubernetes.services import read_endpoints
 
 if TYPE_CHECKING:
     from client.endpoint import Endpoint
@@ -67,10 +68,10 @@ def _replica_urls(session: Session, namespace: str) -> list[str]:
     query = {"labelSelector": "kubernetes.io/service-name=antrea"}
     slices = fetch(session, path, "error when listing the controllers", query).get("items") or ()
     return sorted(
-        url_of(endpoint["addresses"][0], (part.get("ports") or [{}])[0].get("port") or PORT)
+        url_of(endpoint.addresses[0], (part.get("ports") or [{}])[0].get("port") or PORT)
         for part in slices
-        for endpoint in part.get("endpoints") or ()
-        if endpoint.get("conditions", {}).get("ready") is not False
+        for endpoint in read_endpoints(part)
+        if endpoint.ready
     )
 
 

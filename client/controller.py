@@ -17,6 +17,7 @@ from typing import Protocol
 
 import msgspec
 
+from apis.kubernetes.services import EndpointSlice
 from client.endpoint import Endpoint, Headers, tls_context
 from client.errors import ApiError, ConnectionFailed
 from client.resources import CONFIG_MAPS, ENDPOINT_SLICES
@@ -47,27 +48,8 @@ class _ConfigMap(msgspec.Struct):
     data: dict[str, str] = {}
 
 
-class _Conditions(msgspec.Struct):
-    ready: bool | None = None
-
-
-class _Endpoint(msgspec.Struct):
-    addresses: list[str] = []
-    conditions: _Conditions = msgspec.field(default_factory=_Conditions)
-
-
-class _Port(msgspec.Struct):
-    port: int | None = None
-    name: str | None = None
-
-
-class _Slice(msgspec.Struct):
-    endpoints: list[_Endpoint] | None = None
-    ports: list[_Port] | None = None
-
-
 class _Slices(msgspec.Struct):
-    items: list[_Slice] = []
+    items: list[EndpointSlice] = []
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,7 +260,7 @@ def _addresses(slices: _Slices) -> list[str]:
     for piece in slices.items:
         ports = [port.port for port in piece.ports or () if port.port]
         for endpoint in piece.endpoints or ():
-            if endpoint.conditions.ready is False or not ports:
+            if not endpoint.ready or not ports:
                 continue
             for address in endpoint.addresses:
                 found.append(f"[{address}]:{ports[0]}" if ":" in address else f"{address}:{ports[0]}")

@@ -17,6 +17,8 @@ from urllib.parse import quote
 from antctl.errors import CommandError
 from antctl.output import decode
 from antctl.session import Session, refusal
+from apis.kubernetes.endpoints import deduplicate, select
+from apis.kubernetes.services import SliceEndpoint, read_endpoints
 
 Document = dict[str, Any]
 
@@ -198,23 +200,18 @@ class Finder:
         chosen = _port_of(where, spec.get("ports") or [], port, protocol)
         path = f"/apis/discovery.k8s.io/v1/namespaces/{meta['namespace']}/endpointslices"
         slices = self._list(path, {"labelSelector": f"kubernetes.io/service-name={meta['name']}"})
-        targets = [
-            (target, entry["port"])
-            for each in slices
-            for entry in _ports(each, chosen)
-            for target in _ready(each)
-        ]
+        targets = service_targets(slices, chosen)
         if not targets:
             raise CommandError(f"{where} has no endpoint that is ready to answer")
-        target, number = min(targets, key=lambda pair: str(pair[0]["addresses"]))
-        reference = target.get("targetRef") or {}
-        if reference.get("kind") == "Pod":
-            name = {"namespace": reference.get("namespace") or meta["namespace"], "name": reference["name"]}
+        address, number = min(targets)
+        reference = targets[address, number].target_ref
+        if reference and reference.kind == "Pod":
+            name = {"namespace": reference.namespace or meta["namespace"], "name": reference.name}
             pod = self._get(PATHS["Pod"].format(name["namespace"], name["name"]))
             end = self._pod(pod, number, protocol) if pod is not None else End({"pod": name}, number)
             answers = f"Pod {name['namespace']}/{name['name']}"
         else:
-            end, answers = End({"ip": target["addresses"][0]}, number), target["addresses"][0]
+            end, answers = End({"ip": address}, number), address
         end.notes.insert(0, f"{where}: asked about its endpoint {answers} port {number}, 1 of {len(targets)}")
         return end
 
@@ -303,12 +300,19 @@ def _ports(endpoint_slice: Document, chosen: Document) -> list[Document]:
     ]
 
 
-def _ready(endpoint_slice: Document) -> list[Document]:
-    return [
-        each
-        for each in endpoint_slice.get("endpoints") or ()
-        if (each.get("conditions") or {}).get("ready") is not False and each.get("addresses")
-    ]
+def service_targets(slices: list[Document], port: Document) -> dict[tuple[str, int], SliceEndpoint]:
+    """Return the endpoints that get a Service port's new connections, by address and target port."""
+    targets: dict[tuple[str, int], SliceEndpoint] = {}
+    for family in {part.get("addressType") for part in slices}:
+        entries = (
+            ((endpoint.addresses[0], target["port"]), endpoint)
+            for part in slices
+            if part.get("addressType") == family
+            for target in _ports(part, port)
+            for endpoint in read_endpoints(part)
+        )
+        targets |= select(deduplicate(entries))
+    return targets
 
 
 def _text(selector: Document) -> str:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 import msgspec
+
+from apis.kubernetes.endpoints import Conditions
 
 SERVICE_NAME_LABEL: Final = "kubernetes.io/service-name"
 
@@ -80,23 +83,44 @@ class Reference(msgspec.Struct, frozen=True, gc=False):
     name: str = ""
 
 
-class _Conditions(msgspec.Struct, frozen=True, gc=False):
-    ready: bool | None = None
-    serving: bool | None = None
-    terminating: bool | None = None
-
-
 class _Hints(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     for_zones: tuple[Reference, ...] | None = None
     for_nodes: tuple[Reference, ...] | None = None
 
 
 class SliceEndpoint(msgspec.Struct, frozen=True, gc=False, rename="camel"):
+    """An entry of an EndpointSlice. Its properties implement ``endpoints.Endpoint``."""
+
     addresses: tuple[str, ...] = ()
     node_name: str | None = None
     target_ref: Reference | None = None
-    conditions: _Conditions = _Conditions()
+    conditions: Conditions = Conditions()
     hints: _Hints = _Hints()
+    hostname: str | None = None
+
+    @property
+    def node(self) -> str:
+        return self.node_name or ""
+
+    @property
+    def ready(self) -> bool:
+        return self.conditions.with_defaults()[0]
+
+    @property
+    def serving(self) -> bool:
+        return self.conditions.with_defaults()[1]
+
+    @property
+    def terminating(self) -> bool:
+        return self.conditions.with_defaults()[2]
+
+    @property
+    def zones(self) -> tuple[str, ...]:
+        return tuple(each.name for each in self.hints.for_zones or ())
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return tuple(each.name for each in self.hints.for_nodes or ())
 
 
 class _SlicePort(msgspec.Struct, frozen=True, gc=False):
@@ -109,3 +133,9 @@ class EndpointSlice(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     address_type: str = ""
     endpoints: tuple[SliceEndpoint, ...] | None = None
     ports: tuple[_SlicePort, ...] | None = None
+
+
+def read_endpoints(endpoint_slice: Mapping[str, Any]) -> list[SliceEndpoint]:
+    """Return the entries of an EndpointSlice document that have an address. Raises ValueError."""
+    entries = msgspec.convert(endpoint_slice.get("endpoints") or (), list[SliceEndpoint])
+    return [each for each in entries if each.addresses]

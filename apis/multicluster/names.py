@@ -52,6 +52,7 @@ AFFINITY = PREFIX + "affinity"  # ServiceExport or ServiceImport
 UNUSABLE_PATHS = PREFIX + "unusable-paths"  # ClusterInfo export
 SERVICE_DETAILS = PREFIX + "service-details"  # Service export
 POD_ENDPOINTS = PREFIX + "pod-endpoints"  # Endpoints export
+TERMINATING_ENDPOINTS = PREFIX + "terminating-endpoints"  # Endpoints export
 EXPORTED_KEYS = PREFIX + "exported-keys"  # ServiceImport
 INACTIVE_ENDPOINTS = PREFIX + "inactive-endpoints"  # imported EndpointSlice
 

@@ -56,10 +56,11 @@ class Address(_Value, frozen=True):
     ip: str
     hostname: str = ""
     node_name: str = ""  # meaningful only in the endpoint's own cluster
+    terminating: bool = False  # not ready, but still serving
 
 
 class Subset(_Value, frozen=True):
-    """Ready endpoints with the same target ports."""
+    """Endpoints with the same target ports."""
 
     addresses: tuple[Address, ...] = ()
     ports: Ports = ()
@@ -76,6 +77,15 @@ class Subset(_Value, frozen=True):
 
 
 Subsets = tuple[Subset, ...]
+
+
+def filter_subsets(subsets: Subsets, *, terminating: bool) -> Subsets:
+    """Return only the terminating endpoints, or only the ready ones."""
+    return tuple(
+        Subset(addresses, subset.ports)
+        for subset in subsets
+        if (addresses := tuple(each for each in subset.addresses if each.terminating == terminating))
+    )
 
 
 class Properties(_Value, frozen=True):
@@ -115,6 +125,13 @@ class ExportedService(_Value, frozen=True):
 class ExportedEndpoints(_Value, frozen=True):
     subsets: Subsets = ()  # as Antrea exports them: the ClusterIP or the Pods
     pods: Subsets = ()  # the POD_ENDPOINTS annotation
+    # The TERMINATING_ENDPOINTS annotation. Other versions treat all of the endpoints above as ready.
+    terminating_subsets: Subsets = ()
+    terminating_pods: Subsets = ()
+
+    def with_terminating(self) -> ExportedEndpoints:
+        """Return a copy whose ``subsets`` and ``pods`` include the terminating endpoints."""
+        return ExportedEndpoints(self.subsets + self.terminating_subsets, self.pods + self.terminating_pods)
 
 
 def fit_one_service(ports: Sequence[Port]) -> bool:
@@ -160,22 +177,33 @@ def parse_service(export: Mapping[str, Any]) -> ExportedService:
 def parse_endpoints(export: Mapping[str, Any]) -> ExportedEndpoints:
     """Parse a ResourceExport of kind Endpoints. Raises ValueError."""
     subsets = convert(export["spec"].get("endpoints", {}).get("subsets") or (), Subsets)
-    pods = details.decode(export["metadata"].get("annotations"), names.POD_ENDPOINTS, Subsets) or ()
-    return ExportedEndpoints(_checked(subsets), _checked(pods))
-
-
-def _checked(subsets: Subsets) -> Subsets:
-    if len(subsets) > MAX_SUBSETS or sum(len(each.addresses) for each in subsets) > MAX_ENDPOINTS:
-        raise ValueError(f"it has more than {MAX_SUBSETS} subsets or {MAX_ENDPOINTS} endpoints")
-    return tuple(
-        Subset(tuple(map(_checked_address, each.addresses)), each.ports) for each in subsets if each.addresses
+    annotations = export["metadata"].get("annotations")
+    pods = details.decode(annotations, names.POD_ENDPOINTS, Subsets) or ()
+    fallback = (
+        details.decode(annotations, names.TERMINATING_ENDPOINTS, ExportedEndpoints) or ExportedEndpoints()
+    )
+    return ExportedEndpoints(
+        _checked(subsets),
+        _checked(pods),
+        _checked(fallback.subsets, terminating=True),
+        _checked(fallback.pods, terminating=True),
     )
 
 
-def _checked_address(address: Address) -> Address:
+def _checked(subsets: Subsets, terminating: bool = False) -> Subsets:
+    if len(subsets) > MAX_SUBSETS or sum(len(each.addresses) for each in subsets) > MAX_ENDPOINTS:
+        raise ValueError(f"it has more than {MAX_SUBSETS} subsets or {MAX_ENDPOINTS} endpoints")
+    return tuple(
+        Subset(tuple(_checked_address(address, terminating) for address in each.addresses), each.ports)
+        for each in subsets
+        if each.addresses
+    )
+
+
+def _checked_address(address: Address, terminating: bool) -> Address:
     ip = IPv4Address(address.ip[:100])
     if any(ip in each for each in RESERVED):
         raise ValueError(f"the endpoint {ip} is a reserved address")
     if address.hostname and not names.is_dns_label(address.hostname):
         raise ValueError(f"the hostname of the endpoint {ip} is not a DNS label")
-    return Address(address.ip, address.hostname)
+    return Address(address.ip, address.hostname, terminating=terminating)

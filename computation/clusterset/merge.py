@@ -14,6 +14,7 @@ from computation.clusterset.exports import (
     Properties,
     Subset,
     Subsets,
+    filter_subsets,
     fit_one_service,
 )
 
@@ -96,8 +97,8 @@ def combine(subsets: Iterable[Subset]) -> Subsets:
 def select(
     endpoints: Mapping[str, Subsets], unreachable: Collection[str], preferred: str = ""
 ) -> list[EndpointGroup]:
-    """Decide which endpoints get traffic. ``preferred`` is a cluster that gets all of it for its ports."""
-    first = combine(endpoints.get(preferred, ()))
+    """Decide which endpoints get traffic. The cluster ``preferred`` gets all of it for its ready ports."""
+    first = filter_subsets(endpoints.get(preferred, ()), terminating=False)
     served = {port.name for subset in first for port in subset.ports}
     groups = []
     for cluster, subsets in sorted(endpoints.items()):

@@ -212,7 +212,8 @@ spec:
                           maximum: 255
                           format: int32
               drainOnTaints:
-                description: 'When a Node withdraws its Service routes. Default: while it is cordoned.'
+                description: 'When a Node withdraws its Service routes. Default: while it is cordoned, if another
+                  Node has them.'
                 type: object
                 required:
                 - enabled

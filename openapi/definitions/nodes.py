@@ -100,7 +100,10 @@ def _drain_on_taints() -> Schema:
         "enabled": required(boolean("True: on any NoSchedule or NoExecute taint. False: never.")),
         "tolerations": items("Taints to ignore.", record("A toleration, as in a Pod.", toleration)),
     }
-    return record("When a Node withdraws its Service routes. Default: while it is cordoned.", fields)
+    return record(
+        "When a Node withdraws its Service routes. Default: while it is cordoned, if another Node has them.",
+        fields,
+    )
 
 
 def _bgp() -> Schema:

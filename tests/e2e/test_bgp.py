@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from agent.core.nodes.objects import EXCLUDE_LABEL
 from agent.net.wellknown import BIRD_CONFIG, EGRESS_LINK
 from client.resources import BGP_POLICIES, GROUP_EVENTS, NODES, SERVICES
 from lab import apply, pods
@@ -228,6 +229,40 @@ def test_drained_nodes_and_services_without_endpoints_are_withdrawn(site: Site) 
         wait_until(site.routes, equals=POD_ROUTES | {CLUSTER_IP: hops}, timeout=90)
     site.patch(selector={"app": "none"})
     wait_until(site.routes, equals=POD_ROUTES, timeout=90)
+
+
+def test_cordons_and_exclusions_move_a_route_only_to_another_node(site: Site) -> None:
+    def set_node(name: str, cordoned: bool = False, excluded: bool = False) -> None:
+        labels = {EXCLUDE_LABEL: "" if excluded else None}
+        patch = {"metadata": {"labels": labels}, "spec": {"unschedulable": cordoned}}
+        site.call(lambda client: client.patch(NODES.path(name), patch))
+
+    def expect(cluster: set[str], local: set[str]) -> None:
+        routes = {ip: hops for ip, hops in ((CLUSTER_IP, cluster), (external_ip, local)) if hops}
+        wait_until(site.routes, equals=POD_ROUTES | routes, timeout=90)
+
+    external_ip = "198.18.0.10"
+    site.patch(type="NodePort", externalIPs=[external_ip], externalTrafficPolicy="Local")
+    site.apply(policy(advertisements=SERVICE | {"pod": {}}))
+    try:
+        set_node("node-1", cordoned=True)
+        expect({TWO}, {ONE})
+        wait_until(lambda: reply(site.outside, external_ip), equals="default/web", timeout=90)
+        set_node("node-2", cordoned=True)
+        expect({ONE, TWO}, {ONE})
+        set_node("node-1", excluded=True)
+        expect({TWO}, set())
+        wait_until(lambda: "Service default/web" in str(site.events("NoEligibleNode")), timeout=90)
+        set_node("node-2", excluded=True)
+        expect({ONE, TWO}, {ONE})
+        wait_until(lambda: site.events("ExclusionIgnored"), timeout=90)
+
+        site.patch(BGP_POLICIES.path("rack"), drainOnTaints={"enabled": True})
+        set_node("node-1", cordoned=True, excluded=True)
+        expect({TWO}, set())
+    finally:
+        set_node("node-1")
+        set_node("node-2")
 
 
 def test_session_failures_and_invalid_passwords_are_reported(site: Site) -> None:

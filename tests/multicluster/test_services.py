@@ -18,6 +18,7 @@ from client.resources import (
     Resource,
 )
 from tests.multicluster.clusters import HTTP, ClusterSet
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.daemons
 
@@ -84,6 +85,21 @@ async def test_a_service_without_ready_pods_loses_its_endpoints_but_keeps_its_ad
     await west.expect_endpoints("web")
     await leader.expect(RESOURCE_IMPORTS, "shop-web-endpoints", "spec.endpoints", {})
     assert await west.get(SERVICES, "antrea-mc-web") == before
+
+
+async def test_the_last_pods_are_imported_while_they_terminate(clusters: ClusterSet) -> None:
+    leader, east, west = clusters.all
+
+    async def conditions() -> list[dict[str, bool]]:
+        return [each["conditions"] for part in await west.slices("web") for each in part["endpoints"]]
+
+    terminating = {"ready": False, "serving": True, "terminating": True}
+    await east.export("web", EAST)
+    await east.set_endpoints("web", EAST, conditions=terminating)
+    await eventually(conditions, equals=[terminating])
+    await leader.expect(RESOURCE_IMPORTS, "shop-web-endpoints", "spec.endpoints", {})  # what Antrea imports
+    await east.set_endpoints("web", EAST)
+    await eventually(conditions, equals=[{"ready": True}])
 
 
 async def test_the_oldest_export_wins_a_conflict_and_every_export_reports_it(clusters: ClusterSet) -> None:

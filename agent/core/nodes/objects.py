@@ -19,6 +19,8 @@ TRANSPORT_ANNOTATION = "node.antrea.io/transport-addresses"
 EGRESS_LIMIT_ANNOTATION = "node.antrea.io/max-egress-ips"
 REFUSED_ANNOTATION = "node.antrea.io/refused-egress-ips"
 WIREGUARD_ANNOTATION = "node.antrea.io/wireguard-public-key"
+EXCLUSION_ANNOTATION = "node.antrea.io/honors-load-balancer-exclusion"
+EXCLUDE_LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
 LEAVING_TAINT = "ToBeDeletedByClusterAutoscaler"
 
 _POLL = 1.0  # seconds between polls of an incomplete Node
@@ -29,7 +31,13 @@ class _Address(msgspec.Struct):
     address: str = ""
 
 
+class _Condition(msgspec.Struct):
+    type: str = ""
+    status: str = ""
+
+
 class _Status(msgspec.Struct):
+    conditions: list[_Condition] | None = None
     addresses: list[_Address] | None = None
 
 
@@ -76,6 +84,9 @@ class NodeFacts(msgspec.Struct, frozen=True):
     cordoned: bool = False  # spec.unschedulable
     refused: str = ""  # the annotation that lists unassignable Egress IPs, with reasons
     wireguard_key: str = ""  # as in its annotation; empty: it does not encrypt
+    not_ready: bool = False  # its Ready condition is False or Unknown
+    excluded: bool = False  # it has EXCLUDE_LABEL, with any value
+    honors_exclusion: bool = False  # its agent places Service IPs by that label
 
     @property
     def labels(self) -> dict[str, str]:
@@ -130,7 +141,7 @@ def decode_node(raw: bytes | msgspec.Raw) -> NodeFacts:
     ]
     labels = bytes(node.metadata.labels)
     try:
-        _decode_labels(labels or b"null")
+        excluded = EXCLUDE_LABEL in (_decode_labels(labels or b"null") or ())
     except msgspec.DecodeError as error:
         raise ValueError(f"Node {name}: metadata.labels cannot be read: {error}") from error
     return NodeFacts(
@@ -145,6 +156,11 @@ def decode_node(raw: bytes | msgspec.Raw) -> NodeFacts:
         bool(node.spec.unschedulable),
         annotations.get(REFUSED_ANNOTATION, ""),
         annotations.get(WIREGUARD_ANNOTATION, ""),
+        not_ready=any(
+            each.type == "Ready" and each.status != "True" for each in node.status.conditions or ()
+        ),
+        excluded=excluded,
+        honors_exclusion=EXCLUSION_ANNOTATION in annotations,
     )
 
 

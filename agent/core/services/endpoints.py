@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection
 
-from agent.core.services.slices import SERVICE_LABEL, Slice, read_slice
+from agent.core.services.slices import SERVICE_LABEL, Slice, endpoints_of, read_slice
+from apis.kubernetes.endpoints import entry_nodes
 from client.reflector import Reflector
 from client.resources import ENDPOINT_SLICES
 from client.rest import RestClient
@@ -48,17 +49,13 @@ class EndpointSlices(Table[Slice]):
             self._wanted = frozenset(services)
             self._wake.set()
 
-    def nodes(self, service: str, version: int) -> frozenset[str] | None:
-        """Return the Nodes with a usable endpoint of this IP family, or None if not synced yet."""
+    def nodes(
+        self, service: str, version: int, among: Collection[str] | None = None
+    ) -> frozenset[str] | None:
+        """Return a Service's ``entry_nodes`` in one IP family, or None if not synced yet."""
         if not (self.synced if self._everything else service in self._listed):
             return None
-        return frozenset(
-            endpoint.node
-            for part in self.of(service)
-            if part.version == version
-            for endpoint in part.endpoints
-            if endpoint.usable and endpoint.node
-        )
+        return entry_nodes(endpoints_of(self.of(service), version), among)
 
     def _sort(self, key: str, before: Slice | None, now: Slice | None) -> None:
         if before is not None:

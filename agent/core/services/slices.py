@@ -9,17 +9,12 @@ import msgspec
 
 from agent.core.services import checks
 from agent.net.model import IPAddress
+from apis.kubernetes.endpoints import Conditions, can_serve
 from runtime import log
 
 logger = log.get(__name__)
 
 SERVICE_LABEL = "kubernetes.io/service-name"
-
-
-class _Conditions(msgspec.Struct):
-    ready: bool | None = None
-    serving: bool | None = None
-    terminating: bool | None = None
 
 
 class _Named(msgspec.Struct):
@@ -34,7 +29,7 @@ class _Hints(msgspec.Struct, rename="camel"):
 class _Endpoint(msgspec.Struct, rename="camel"):
     addresses: list[str] | None = None
     node_name: str | None = None
-    conditions: _Conditions | None = None
+    conditions: Conditions | None = None
     hints: _Hints | None = None
 
 
@@ -83,8 +78,8 @@ class SliceEndpoint(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def usable(self) -> bool:
-        """Whether the endpoint is ready or serving. A terminating endpoint can still be serving."""
-        return self.ready or self.serving
+        """Whether the endpoint can get new connections, at least as a last resort."""
+        return can_serve(self)
 
 
 class Slice(msgspec.Struct, frozen=True, gc=False):
@@ -94,6 +89,11 @@ class Slice(msgspec.Struct, frozen=True, gc=False):
     version: int  # of IP
     ports: tuple[SlicePort, ...]
     endpoints: tuple[SliceEndpoint, ...]
+
+
+def endpoints_of(slices: Iterable[Slice], version: int) -> Iterator[SliceEndpoint]:
+    """Yield the entries of one IP family, whatever their ports."""
+    return (each for part in slices if part.version == version for each in part.endpoints)
 
 
 def read_slice(raw: bytes | msgspec.Raw) -> Slice | None:
@@ -128,17 +128,18 @@ def _endpoint(endpoint: _Endpoint, address_type: str) -> SliceEndpoint:
     ip = checks.address(endpoint.addresses[0])
     if address_type != f"IPv{ip.version}":
         raise ValueError(f"the endpoint {ip} is not of its addressType {address_type}")
-    conditions, hints = endpoint.conditions or _Conditions(), endpoint.hints or _Hints()
+    ready, serving, terminating = (endpoint.conditions or Conditions()).with_defaults()
+    hints = endpoint.hints or _Hints()
     return SliceEndpoint(
         ip,
         sys.intern(endpoint.node_name or ""),
-        conditions.ready is not False,
-        conditions.serving is not False,
-        conditions.terminating is True,
+        ready,
+        serving,
+        terminating,
         _names(hints.for_zones),
         _names(hints.for_nodes),
     )
 
 
 def _names(named: Iterable[_Named] | None) -> tuple[str, ...]:
-    return tuple(sys.intern(each.name) for each in named or ())
+    return tuple(sys.intern(each.name) for each in named) if named else ()

@@ -7,9 +7,12 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 
 from agent.core.context import Agent
+from agent.core.problems import Problem, ProblemReporter
 from agent.core.providers import EgressProvider, ServiceProxy
+from agent.core.services import exclusion
 from agent.features.bgp import birdconfig
 from agent.features.bgp.bird import Bird, BirdError
+from agent.features.bgp.draining import RoleFinder, Roles
 from agent.features.bgp.peering import SECRET, Passwords, Peering, read_passwords
 from agent.features.bgp.policy import Advertisements, Node, Policy, effective_policy, read_node, read_policy
 from agent.features.bgp.routes import (
@@ -60,6 +63,12 @@ class BGPController:
         self._secret: Table[Passwords] = Table("Secret", read_passwords)
         for source in (self._policies, self._node, self._secret, agent.nodes):
             source.on_change(self._invalidate)
+        self._role_finder: RoleFinder | None = None
+        self._roles: Roles = {}
+        self._policies.on_change(self._policies_changed)
+        self._problems = ProblemReporter(
+            agent.kube, agent.node.name, "bgp-problems", BGP_POLICIES.api_version, "BGPPolicy"
+        )
         self._services = ServiceRoutes(agent.services, agent.node.name, self._loop.trigger)
         provider = agent.find(EgressProvider)
         self._egress_ips = provider.local_ips if provider else None
@@ -77,6 +86,7 @@ class BGPController:
         for name, reflector in watches.items():
             supervisor.start(name, reflector.run)
         supervisor.start("bgp", self._run)
+        supervisor.start("bgp-problems", self._problems.run)
         self.sessions.start(supervisor)
 
     async def _run(self) -> None:
@@ -87,6 +97,9 @@ class BGPController:
     def _invalidate(self) -> None:
         self._stale = True
         self._loop.trigger_now()
+
+    def _policies_changed(self) -> None:
+        self._role_finder = None
 
     async def _reconcile(self) -> float | None:
         inputs = self._policies, self._node, self._secret, self._services
@@ -101,8 +114,7 @@ class BGPController:
         advertised = policy.spec.advertisements
         if advertised.egress is not None and self._egress_ips and self._egress_ips.names is None:
             return None
-        draining = node.is_draining(policy.spec.drain_on_taints)
-        stale |= await self._services.update(frozenset() if draining else advertised.service.ip_types)
+        stale |= await self._update_services(node, policy, stale)
         if not stale and self._loaded and self._bird.config.exists():
             return None
         passwords: Passwords = next(iter(self._secret.objects.values()), {})
@@ -115,6 +127,22 @@ class BGPController:
         )
         self._publish(peering, routes)
         return await self._configure_bird(await asyncio.to_thread(birdconfig.render, peering, routes))
+
+    async def _update_services(self, node: Node, policy: Policy, stale: bool) -> bool:
+        """Update the Service routes and their Events. Return whether a route has changed."""
+        name, known = node.metadata.name, self._agent.nodes.known or {}
+        if stale:
+            self._role_finder = self._role_finder or RoleFinder(self._policies.objects.values())
+            self._roles = await asyncio.to_thread(self._role_finder.roles, node, policy, list(known.values()))
+        drain, ip_types = policy.spec.drain_on_taints, policy.spec.advertisements.service.ip_types
+        if drain is not None and node.is_draining(drain):  # an explicit setting applies even to the last Node
+            ip_types = frozenset()
+        changed = await self._services.update(ip_types, self._roles)
+        notes = [exclusion.stranded(name, service) for service in self._services.stranded]
+        if self._services.by_service and any(role.label_ignored for role in self._roles.values()):
+            notes.append(exclusion.ignored(name))
+        self._problems.update({Problem(policy.metadata.name, policy.metadata.uid, *each) for each in notes})
+        return changed
 
     def _node_routes(self, advertised: Advertisements) -> Iterator[Route]:
         if advertised.pod is not None:
@@ -155,6 +183,7 @@ class BGPController:
 
     async def _stop_bird(self) -> None:
         self._publish(None, [])
+        self._problems.update(frozenset())
         self._bird.config.unlink(missing_ok=True)
         await self._services.update(frozenset())
 

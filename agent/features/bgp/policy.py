@@ -121,7 +121,7 @@ class Node(Struct, frozen=True):
     spec: _NodeSpec = field(default_factory=_NodeSpec)
 
     def is_draining(self, drain: DrainOnTaints | None) -> bool:
-        """Return whether the Node must withdraw its Service routes."""
+        """Return whether the Node's taints call for withdrawing its Service routes."""
         taints = [taint for taint in self.spec.taints or () if taint.effect != "PreferNoSchedule"]
         if self.spec.unschedulable:  # Kubernetes adds the taint a moment later
             taints.append(Taint(CORDON_TAINT, effect="NoSchedule"))
@@ -142,10 +142,11 @@ def read_policy(raw: bytes | msgspec.Raw) -> Policy:
     return policy
 
 
+def oldest_first(policies: Iterable[Policy]) -> list[Policy]:
+    """Return the policies in order of precedence. The name breaks ties."""
+    return sorted(policies, key=lambda each: (each.metadata.creation_timestamp or "", each.metadata.name))
+
+
 def effective_policy(policies: Iterable[Policy], node: Node) -> Policy | None:
-    """Return the oldest policy that selects the Node. The name breaks ties."""
-    return min(
-        (policy for policy in policies if policy.selects(node.metadata.labels or {})),
-        key=lambda policy: (policy.metadata.creation_timestamp or "", policy.metadata.name),
-        default=None,
-    )
+    """Return the oldest policy that selects the Node."""
+    return next((each for each in oldest_first(policies) if each.selects(node.metadata.labels or {})), None)

@@ -7,12 +7,14 @@ from ipaddress import IPv6Address
 from typing import NamedTuple
 
 from agent.core.services.objects import Service
-from agent.core.services.slices import Slice
+from agent.core.services.slices import Slice, endpoints_of
 from agent.core.services.watches import ServiceWatches
+from agent.features.bgp.draining import Role, Roles
 from agent.net.model import IPAddress
 from runtime.pace import paced
 
 CLUSTER_IP, EGRESS_IP, POD_CIDR = "ServiceClusterIP", "EgressIP", "NodeIPAMPodCIDR"
+_DEFAULT_ROLE = Role()
 
 
 class Route(NamedTuple):
@@ -37,25 +39,35 @@ def is_routable(ip: IPAddress) -> bool:
 
 
 def service_routes(
-    service: Service, slices: Collection[Slice], ip_types: Collection[str], node: str
+    service: Service,
+    slices: Collection[Slice],
+    ip_types: Collection[str],
+    node: str,
+    roles: Roles | None = None,
 ) -> Iterator[Route]:
-    """Yield a route for each address that has a ready endpoint, on this Node if its policy is Local."""
+    """Yield a route for each address of the Service that this Node advertises."""
+    for ip_type, ip, local, role in _addresses(service, ip_types, roles or {}):
+        if role.advertises(node, endpoints_of(slices, ip.version), local):
+            yield host_route(ip, f"Service{ip_type}", f"{service.namespace}/{service.name}")
+
+
+def _addresses(
+    service: Service, ip_types: Collection[str], roles: Roles
+) -> Iterator[tuple[str, IPAddress, bool, Role]]:
+    """Yield each address of these types: its type, its IP, whether its policy is Local, and the role."""
     ingress_ips = service.ingress_ips if service.type == "LoadBalancer" else ()
     for ip_type, ips, local in (
         ("ClusterIP", service.cluster_ips, service.internal_local),
         ("ExternalIP", service.external_ips, service.external_local),
         ("LoadBalancerIP", ingress_ips, service.external_local),
     ):
-        if not ips or ip_type not in ip_types:
-            continue
-        families = {
-            part.version
-            for part in slices
-            if any(each.ready and (not local or each.node == node) for each in part.endpoints)
-        }
-        for ip in ips:
-            if ip.version in families and is_routable(ip):
-                yield host_route(ip, f"Service{ip_type}", f"{service.namespace}/{service.name}")
+        if ip_type in ip_types:
+            for ip in filter(is_routable, ips):
+                yield ip_type, ip, local, roles.get((ip_type, ip.version), _DEFAULT_ROLE)
+
+
+def _withdrawn(roles: Roles) -> set[tuple[str, int]]:
+    return {key for key, role in roles.items() if role.withdrawn}
 
 
 class ServiceRoutes:
@@ -63,6 +75,8 @@ class ServiceRoutes:
 
     def __init__(self, watches: ServiceWatches, node: str, on_change: Callable[[], None]) -> None:
         self.by_service: dict[str, tuple[Route, ...]] = {}
+        self.stranded: set[str] = set()  # Services that have no route because of this Node's label
+        self._roles: Roles = {}
         self._services, self._endpoints = watches.services, watches.endpoints
         self._node = node
         self._ip_types: frozenset[str] = frozenset()
@@ -80,17 +94,29 @@ class ServiceRoutes:
         if self._ip_types:
             self._dirty.add(key)
 
-    async def update(self, ip_types: frozenset[str]) -> bool:
+    async def update(self, ip_types: frozenset[str], roles: Roles | None = None) -> bool:
         """Bring the cache up to date for these address types. Return whether it changed."""
         dirty, self._dirty = self._dirty, set()
-        if ip_types != self._ip_types:
-            self._ip_types = ip_types
-            dirty.update(self._services.objects, self.by_service)
+        roles, services = roles or {}, self._services.objects
+        if ip_types != self._ip_types or _withdrawn(roles) != _withdrawn(self._roles):
+            dirty.update(services, self.by_service)
+        elif roles != self._roles:
+            dirty.update(key for key, each in services.items() if each.external_local or each.internal_local)
+        self._ip_types, self._roles = ip_types, roles
         changed = False
         async for key in paced(dirty):
-            service, slices = self._services.objects.get(key), self._endpoints.of(key)
-            routes = tuple(service_routes(service, slices, ip_types, self._node)) if service else ()
+            service, slices = services.get(key), self._endpoints.of(key)
+            routes = tuple(service_routes(service, slices, ip_types, self._node, roles)) if service else ()
             changed |= routes != self.by_service.pop(key, ())
             if routes:
                 self.by_service[key] = routes
+            self.stranded.discard(key)
+            if service and self._is_stranded(service, slices):
+                self.stranded.add(key)
         return changed
+
+    def _is_stranded(self, service: Service, slices: Collection[Slice]) -> bool:
+        return (service.external_local or service.internal_local) and any(
+            local and role.strands(self._node, endpoints_of(slices, ip.version))
+            for _, ip, local, role in _addresses(service, self._ip_types, self._roles)
+        )

@@ -81,6 +81,20 @@ def place(
     return places
 
 
+def needs_node(
+    node: str,
+    claims: Collection[Claim],
+    rings: Mapping[str, Ring],
+    limit: Callable[[str], int],
+    occupied: Callable[[str], str],
+    refused: Callable[[str, str], str],
+) -> bool:
+    """Return whether an Egress IP that has a Node now would have none without ``node``."""
+    others = {name: ring.changed(ring.members - {node}) for name, ring in rings.items()}
+    now, then = (place(claims, each, limit, occupied, refused) for each in (rings, others))
+    return any(now[name].node and not then[name].node for name in now)
+
+
 def choose_standbys(
     claims: Collection[Claim],
     places: Mapping[str, Placement],

@@ -76,6 +76,10 @@ class Pools:
         """Register a listener for possible changes of a ring or limit. It must not block or raise."""
         self._listeners.append(listener)
 
+    @property
+    def nodes(self) -> Mapping[str, NodeFacts]:
+        return self._nodes.known or {}
+
     def _changed(self) -> None:
         self._stale = True
         self._change.set()

@@ -2,6 +2,10 @@
 
 The controller allocates a pool IP in the Service's status. The pool's hash ring picks one Node, as for
 Egress; with externalTrafficPolicy Local, it must have an endpoint. The Service proxy does the load balancing.
+
+A Node with the label exclude-from-external-load-balancers passes the IP on, unless all live Nodes of the pool
+have the label. Older agents ignore the label, so the IP moves only once both Nodes have EXCLUSION_ANNOTATION.
+Otherwise no Node might answer during an upgrade.
 """
 
 from __future__ import annotations
@@ -12,13 +16,19 @@ from typing import Protocol
 
 import msgspec
 
-from agent.core.services import objects
+from agent.core.nodes.objects import EXCLUSION_ANNOTATION
+from agent.core.problems import Problem, ProblemReporter
+from agent.core.services import exclusion, objects
 from agent.core.services.endpoints import EndpointSlices
 from agent.features.egress.pools import ALL_NODES, JOINING, Pools
 from agent.features.egress.ring import Ring
 from agent.host.gateway import LinkNotFound
 from agent.net.model import IPAddress
+from client.errors import ApiError, ConnectionFailed
+from client.resources import NODES
+from client.rest import RestClient
 from client.table import Part
+from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
 RESYNC = 60.0  # seconds
@@ -52,6 +62,35 @@ class NeighborResponder(Protocol):
     async def answer_for(self, ips: Collection[IPAddress]) -> None: ...
 
 
+class ExclusionReporter:
+    """Sets this Node's EXCLUSION_ANNOTATION when it is needed, and writes the Events about the label."""
+
+    def __init__(self, kube: RestClient, node: str) -> None:
+        self._kube, self._node = kube, node
+        self._problems = ProblemReporter(kube, node, "service-external-ip-events", "v1", "Node")
+        self._loop = ReconcileLoop(
+            "exclusion-annotation",
+            self._annotate,
+            expected=(ApiError, ConnectionFailed),
+            at_start=False,
+            cooldown=1,
+        )
+
+    def start(self, supervisor: Supervisor) -> None:
+        supervisor.start("service-external-ip-events", self._problems.run)
+        supervisor.start("exclusion-annotation", self._loop.run)
+
+    def report(self, notes: Collection[tuple[str, str]], annotate: bool) -> None:
+        # As in the kubelet's Events, the name stands for the UID. kubectl describe looks for both.
+        self._problems.update({Problem(self._node, self._node, *each) for each in notes})
+        if annotate:
+            self._loop.trigger()
+
+    async def _annotate(self) -> None:
+        patch = {"metadata": {"annotations": {EXCLUSION_ANNOTATION: "true"}}}
+        await self._kube.patch(NODES.path(self._node, subresource="status"), patch)
+
+
 class ServiceController:
     """The ServiceExternalIP reconciler. Start it with ``run``."""
 
@@ -62,6 +101,7 @@ class ServiceController:
         endpoints: EndpointSlices,
         pools: Pools,
         addresses: NeighborResponder,
+        reporter: ExclusionReporter | None = None,
     ) -> None:
         self.services = services
         self.owners: Mapping[str, str] = {}  # assigned Node, if any, by namespace/name
@@ -69,6 +109,7 @@ class ServiceController:
         self._endpoints = endpoints
         self._pools = pools
         self._addresses = addresses
+        self._reporter = reporter
         self._loop = ReconcileLoop(
             "service-external-ips", self._sync, expected=(LinkNotFound, OSError), resync=RESYNC
         )
@@ -103,19 +144,38 @@ class ServiceController:
         }
         self._local = frozenset(key for key, one in managed.items() if one.pool and one.local)
         self._endpoints.follow(self._local)
-        owners = {}
-        for key, service in managed.items():
-            if service.pool and (owner := self._owner(key, service, rings[service.pool])):
-                owners[key] = owner
-        self.owners = owners
+        owners = self.owners = self._place({key: one for key, one in managed.items() if one.pool}, rings)
         await self._addresses.answer_for(
             {ip_address(managed[key].ip) for key, owner in owners.items() if owner == self._node}
         )
 
-    def _owner(self, key: str, service: Service, ring: Ring) -> str | None:
-        if not service.local:
-            return ring.owner(service.ip)
-        nodes = self._endpoints.nodes(key, ip_address(service.ip).version)
+    def _place(self, services: Mapping[str, Service], rings: Mapping[str, Ring]) -> dict[str, str]:
+        """Return the Services' Nodes, and report what this Node's label does to them."""
+        excluded = {name for name, node in self._pools.nodes.items() if node.excluded}
+        honoring = {name for name, node in self._pools.nodes.items() if node.honors_exclusion}
+        eligible = {pool: rings[pool].members - excluded for pool in {one.pool for one in services.values()}}
+        owners: dict[str, str] = {}
+        notes, annotate = set(), False
+        for key, service in services.items():
+            ring = rings[service.pool]
+            owner = self._owner(key, service, ring, ring.members)
+            if owner in excluded and eligible[service.pool]:
+                annotate |= self._node in ring.members
+                successor = self._owner(key, service, ring, eligible[service.pool])
+                if successor is None and owner == self._node:
+                    notes.add(exclusion.stranded(self._node, key))
+                if successor is None or {owner, successor} <= honoring:
+                    owner = successor
+            elif owner in excluded and owner == self._node:
+                notes.add(exclusion.ignored(self._node))
+            if owner:
+                owners[key] = owner
+        if self._reporter is not None:
+            self._reporter.report(notes, annotate and self._node not in honoring)
+        return owners
+
+    def _owner(self, key: str, service: Service, ring: Ring, among: frozenset[str]) -> str | None:
+        nodes = self._endpoints.nodes(key, ip_address(service.ip).version, among) if service.local else among
         if nodes is None:  # not known yet
             return self.owners.get(key)
-        return next((name for name in ring.walk(service.ip) if name in nodes), None)
+        return next((name for name in ring.walk(service.ip) if name in nodes), None) if nodes else None

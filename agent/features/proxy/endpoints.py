@@ -1,13 +1,8 @@
-"""Select the endpoints that this Node uses for a Service port (Antrea v2.7, Kubernetes topology hints).
-
-The first non-empty set wins: ready and hinted for this Node; ready and hinted for its zone; all ready;
-serving and terminating. Hints apply only if every ready endpoint has one.
-"""
+"""Select the endpoints that this Node uses for a Service port, by the rule in apis.kubernetes.endpoints."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
-from operator import attrgetter
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
@@ -15,6 +10,7 @@ from agent.core.services.objects import Port
 from agent.core.services.slices import Slice, SliceEndpoint
 from agent.features.proxy.model import Endpoint, Frontend
 from agent.net.model import IPAddress
+from apis.kubernetes.endpoints import deduplicate, select_cluster, select_local
 
 
 class NodeTopology(msgspec.Struct, frozen=True):
@@ -38,67 +34,25 @@ def chosen(
     the latter, because the endpoint's Node sends the replies.
     """
     frontends = tuple(frontends)
-    found = _found(port, version, slices, place)
+    found = deduplicate(_entries(port, version, slices), place.node)
     cluster = local = None
     if any(each.external or not each.local_only for each in frontends):
-        cluster = _endpoints(_everywhere(found, place), place)
+        cluster = _endpoints(select_cluster(found, place.node, place.zone, place.same_node), place)
     if any(each.local_only or each.direct_return for each in frontends):
-        here = {key: each for key, each in found.items() if each.node == place.node}
-        local = _endpoints(_ready(here) or _leaving(here), place)
+        local = _endpoints(select_local(found, place.node), place)
     return cluster, local
 
 
-def _found(port: Port, version: int, slices: Collection[Slice], place: NodeTopology) -> Found:
-    """Collect a port's endpoints from the slices. Among duplicates, the highest ``_rank`` wins."""
-    found: dict[tuple[IPAddress, int], SliceEndpoint] = {}
+def _entries(
+    port: Port, version: int, slices: Collection[Slice]
+) -> Iterator[tuple[tuple[IPAddress, int], SliceEndpoint]]:
+    """Yield a port's endpoints in one IP family, each with its address and target port."""
+    name = port.name, port.protocol
     for part in slices:
-        if part.version != version:
-            continue
-        name = port.name, port.protocol
-        for number in {each.port for each in part.ports if (each.name, each.protocol) == name}:
-            for endpoint in part.endpoints:
-                key = endpoint.ip, number
-                other = found.get(key)
-                if other is None or _rank(other, place) < _rank(endpoint, place):
-                    found[key] = endpoint
-    return found
-
-
-def _rank(endpoint: SliceEndpoint, place: NodeTopology) -> tuple[object, ...]:
-    return (
-        endpoint.node == place.node,
-        endpoint.ready,
-        endpoint.serving,
-        endpoint.terminating,
-        endpoint.zones,
-        endpoint.nodes,
-        endpoint.node,
-    )
-
-
-def _ready(found: Found) -> Found:
-    return {key: each for key, each in found.items() if each.ready}
-
-
-def _leaving(found: Found) -> Found:
-    """Return the endpoints that are terminating but still serving, as a last resort."""
-    return {key: each for key, each in found.items() if each.serving and each.terminating}
-
-
-def _everywhere(found: Found, place: NodeTopology) -> Found:
-    ready = _ready(found)
-    return (
-        (place.same_node and _near(ready, attrgetter("nodes"), place.node))
-        or _near(ready, attrgetter("zones"), place.zone)
-        or ready
-        or _leaving(found)
-    )
-
-
-def _near(ready: Found, hints: Callable[[SliceEndpoint], Collection[str]], name: str) -> Found:
-    if not all(map(hints, ready.values())):
-        return {}
-    return {key: each for key, each in ready.items() if name in hints(each)}
+        if part.version == version:
+            for number in {each.port for each in part.ports if (each.name, each.protocol) == name}:
+                for endpoint in part.endpoints:
+                    yield (endpoint.ip, number), endpoint
 
 
 def _endpoints(found: Found, place: NodeTopology) -> tuple[Endpoint, ...]:

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+import msgspec
+
 from antctl.checks import encryption
 from antctl.checks.results import Unclear
 from antctl.conditions import ENCRYPTED as ENCRYPTED
@@ -14,6 +16,7 @@ from antctl.conditions import heartbeat as heartbeat
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.egress.holders import holders
 from antctl.ui.widgets.parts import address
+from apis.kubernetes.services import SliceEndpoint
 
 Document = dict[str, Any]
 
@@ -44,7 +47,7 @@ def replica_name(endpoint: Document) -> str:
 
 
 def is_ready(endpoint: Document) -> bool:
-    return endpoint.get("conditions", {}).get("ready") is not False
+    return msgspec.convert(endpoint, SliceEndpoint).ready
 
 
 def findings(cluster: Cluster) -> Iterator[Finding]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator, Sequence
 from typing import Final, NamedTuple
 
+from apis.kubernetes.endpoints import can_serve, deduplicate, select_cluster, select_local
 from apis.kubernetes.services import SERVICE_NAME_LABEL, EndpointSlice, Service, ServicePort, SliceEndpoint
 from client.resources import ENDPOINT_SLICES
 from computation.graph import Graph
@@ -29,27 +30,30 @@ class Backend(NamedTuple):
 async def fetch(
     topology: Topology, service: Service, port: ServicePort | None, version: int
 ) -> list[Backend]:
-    """Return a Service port's ready and draining endpoints, sorted by IP.
+    """Return a Service port's endpoints that can serve, sorted by IP.
 
+    An endpoint that the slices put on several Nodes is returned for each, because each prefers its own entry.
     Without ``port``, their port is 0. Raises PathUnknown.
     """
     namespace, name = service.key
     selector = f"{SERVICE_NAME_LABEL}={name}"
-    found: dict[tuple[IPAddress, int], SliceEndpoint] = {}
+    entries: dict[tuple[IPAddress, int], list[SliceEndpoint]] = {}
+    found: set[tuple[IPAddress, int]] = set()
     for part in await topology.fetch(ENDPOINT_SLICES, EndpointSlice, namespace, labelSelector=selector):
         numbers = {(each.name or "", each.protocol or "TCP"): each.port for each in part.ports or ()}
         number = numbers.get((port.name, port.protocol)) if port else 0
         async for endpoint in paced(part.endpoints or ()):
             for ip in parse_ips(endpoint.addresses[:1], version):
-                if number is not None and (
-                    _is_ready(endpoint) or (_is_draining(endpoint) and (ip, number) not in found)
-                ):
-                    found[ip, number] = endpoint
+                if number is not None:
+                    entries.setdefault((ip, number), []).append(endpoint)
+                    if can_serve(endpoint):
+                        found.add((ip, number))
         if len(found) > MAX_PATHS:
             raise PathUnknown(f"the Service has more than {MAX_PATHS} endpoints: ask about one of them")
     backends, searches = [], 0
     async for ip, number in paced(sorted(found, key=lambda key: (int(key[0]), key[1]))):
-        endpoint = found[ip, number]
+        by_node = deduplicate((each.node, each) for each in entries[ip, number])
+        [endpoint] = deduplicate((ip, each) for each in by_node.values()).values()
         place = await topology.ask(_referenced_pod(topology.graph, endpoint, namespace, ip))
         place = place or places.remote(topology.graph, str(ip))
         if place is None:
@@ -59,7 +63,7 @@ async def fetch(
                     f"more than {MAX_SEARCHES} endpoints of the Service name no Pod: ask about one of them"
                 )
             place = await topology.place(ConnectionEnd(ip=str(ip)))
-        backends.append(Backend(place, number, endpoint))
+        backends += [Backend(place, number, each) for each in by_node.values()]
     return backends
 
 
@@ -78,29 +82,15 @@ def _referenced_pod(
 
 
 def ready(backends: Sequence[Backend]) -> list[Backend]:
-    return [each for each in backends if _is_ready(each.endpoint)]
+    return [each for each in backends if each.endpoint.ready]
 
 
 def select(backends: Sequence[Backend], node: NodeView, local_only: bool) -> Sequence[Backend]:
     """Apply the traffic policy and topology hints. Terminating endpoints are used if none is ready."""
+    keyed = [((each.endpoint.addresses[0], each.port), each) for each in backends]
+    found = deduplicate(((key, each.endpoint) for key, each in keyed), node.name)
     if local_only:
-        local = [each for each in backends if each.endpoint.node_name == node.name]
-        return ready(local) or local
-    usable = ready(backends)
-    preferences = [(node.zone, [each.endpoint.hints.for_zones for each in usable])]
-    if node.settings.node_hints:
-        preferences.insert(0, (node.name, [each.endpoint.hints.for_nodes for each in usable]))
-    for name, hints in preferences:
-        pairs = zip(usable, hints, strict=True)
-        near = [each for each, targets in pairs if any(target.name == name for target in targets or ())]
-        if near and all(hints):
-            return near
-    return usable or backends
-
-
-def _is_ready(endpoint: SliceEndpoint) -> bool:
-    return endpoint.conditions.ready is not False
-
-
-def _is_draining(endpoint: SliceEndpoint) -> bool:
-    return endpoint.conditions.serving is not False and bool(endpoint.conditions.terminating)
+        used = select_local(found, node.name)
+    else:
+        used = select_cluster(found, node.name, node.zone, node.settings.node_hints)
+    return [each for key, each in keyed if used.get(key) is each.endpoint]

@@ -134,7 +134,10 @@ def slices(imported: Document, groups: Iterable[EndpointGroup], has_service: boo
 
 def _endpoint(address: Address) -> Document:
     fields = msgspec.to_builtins(address)
-    return {"addresses": [fields.pop("ip")], "conditions": {"ready": True}, **fields}
+    conditions = {"ready": True}
+    if fields.pop("terminating", False):  # proxies use it only while no cluster has a ready endpoint
+        conditions = {"ready": False, "serving": True, "terminating": True}
+    return {"addresses": [fields.pop("ip")], "conditions": conditions, **fields}
 
 
 def stored_endpoints(endpoint_slice: Document) -> Subset:

@@ -95,7 +95,9 @@ class ServiceImporter:
         endpoints, notes = {}, []
         async for cluster in paced(sorted(exports.keys() - {self._member.cluster_id})):
             subsets, note = routes.usable(
-                cluster, offered.get(cluster, ExportedEndpoints()), merged.properties.headless
+                cluster,
+                offered.get(cluster, ExportedEndpoints()).with_terminating(),
+                merged.properties.headless,
             )
             endpoints[cluster] = map_ports(subsets, exports[cluster].ports, merged.ports)
             notes.append(

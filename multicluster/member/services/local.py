@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from apis.kubernetes.endpoints import can_serve
+from apis.kubernetes.services import read_endpoints
 from apis.multicluster import details, names
 from computation.clusterset.exports import (
     MAX_ENDPOINTS,
@@ -16,6 +18,7 @@ from computation.clusterset.exports import (
     Subset,
     Subsets,
     convert,
+    filter_subsets,
 )
 from computation.clusterset.merge import combine
 from multicluster.store import Document, annotations_of
@@ -51,15 +54,25 @@ class LocalService:
 
 
 def read_slice(endpoint_slice: Document) -> Subset:
-    """Return the ready IPv4 endpoints."""
+    """Return the IPv4 endpoints that can serve."""
     if endpoint_slice.get("addressType") != "IPv4":
         return Subset()
     addresses = tuple(
-        Address(each["addresses"][0], each.get("hostname") or "", each.get("nodeName") or "")
-        for each in endpoint_slice.get("endpoints") or ()
-        if each.get("addresses") and (each.get("conditions") or {}).get("ready") is not False
+        Address(each.addresses[0], each.hostname or "", each.node, terminating=not each.ready)
+        for each in read_endpoints(endpoint_slice)
+        if can_serve(each)
     )
     return Subset(addresses, read_ports(endpoint_slice.get("ports")))
+
+
+def _without_unused(subsets: Subsets) -> Iterator[Subset]:
+    """Omit terminating endpoints whose ports all have a ready one. No importer's proxy would select them."""
+    served = {port.name for each in filter_subsets(subsets, terminating=False) for port in each.ports}
+    for subset in subsets:
+        if served.issuperset(port.name for port in subset.ports):
+            yield from filter_subsets((subset,), terminating=False)
+        else:
+            yield subset
 
 
 def read_ports(ports: Iterable[Document] | None) -> tuple[Port, ...]:
@@ -97,7 +110,7 @@ def read_service(export: Document, service: Document | None, slices: Iterable[Do
             read_ports(spec.get("ports")),
             convert({key: value for key, value in fields.items() if value}, Properties),
             next((each for each in spec.get("clusterIPs") or () if "." in each), ""),
-            combine(map(read_slice, slices)),
+            combine(_without_unused(tuple(map(read_slice, slices)))),
             annotations_of(export).get(names.AFFINITY) == "local",
         )
     except ValueError as error:
@@ -111,10 +124,26 @@ def service_payload(local: LocalService, service: Document) -> Payload:
 
 
 def endpoints_payload(local: LocalService, pod_endpoints: bool) -> Payload:
-    pods = [each.document() for each in local.exported_pods]
-    subsets = pods if pod_endpoints else []
-    if pods and local.cluster_ip and not pod_endpoints:
-        ports = tuple(Port(each.port, each.name, each.protocol) for each in local.ports)
-        subsets = [Subset((Address(local.cluster_ip),), ports).document()]
-    extension = details.encode(pods) if pods and not pod_endpoints else None
-    return {"endpoints": {"subsets": subsets} if subsets else {}}, {names.POD_ENDPOINTS: extension}
+    subsets, pods = _offer(local, pod_endpoints, terminating=False)
+    fallback_subsets, fallback_pods = _offer(local, pod_endpoints, terminating=True)
+    if subsets and not pod_endpoints:
+        fallback_subsets = []  # the ClusterIP is already exported as ready
+    fallback = {"subsets": fallback_subsets, "pods": fallback_pods}
+    annotations = {
+        names.POD_ENDPOINTS: details.encode(pods) if pods else None,
+        names.TERMINATING_ENDPOINTS: details.encode(fallback) if any(fallback.values()) else None,
+    }
+    return {"endpoints": {"subsets": subsets} if subsets else {}}, annotations
+
+
+def _offer(
+    local: LocalService, pod_endpoints: bool, terminating: bool
+) -> tuple[list[Document], list[Document]]:
+    """Return the ``subsets`` and ``pods`` of ExportedEndpoints, for the ready or the terminating Pods."""
+    pods = [each.document() for each in filter_subsets(local.exported_pods, terminating=terminating)]
+    if pod_endpoints:
+        return pods, []
+    if not (pods and local.cluster_ip):
+        return [], pods
+    ports = tuple(Port(each.port, each.name, each.protocol) for each in local.ports)
+    return [Subset((Address(local.cluster_ip),), ports).document()], pods

@@ -16,7 +16,7 @@ import pytest
 from agent import config
 from agent.core.api.handlers import HandlerError
 from agent.core.nodes.controller import NodeController
-from agent.core.nodes.objects import NodeFacts
+from agent.core.nodes.objects import EXCLUDE_LABEL, EXCLUSION_ANNOTATION, NodeFacts
 from agent.core.services.watches import ServiceWatches
 from agent.features.egress.externalips import ExternalIPs
 from agent.features.egress.parts import Datapath
@@ -341,3 +341,36 @@ async def test_without_the_kubernetes_api_addresses_stay_and_move(mortal_api: La
         for listener in agent.gossip.listeners:
             listener()
         await eventually(lambda: [str(ip) for ip in host.links] == ["1.1.1.1"], timeout=15, in_thread=True)
+
+
+async def test_a_cordoned_node_stays_if_no_other_can_take_its_egress_ip(
+    mortal_api: LabApi, tmp_path: Path
+) -> None:
+    mortal_api.merge(NODES.path("node1"), {"spec": {"unschedulable": True}})
+    mortal_api.merge(
+        NODES.path("node2"), {"metadata": {"annotations": {"node.antrea.io/max-egress-ips": "0"}}}
+    )
+    spec = {"appliedTo": {"podSelector": {}}, "egressIP": "1.1.1.1", "externalIPPool": "pool"}
+    mortal_api.create(EGRESSES.path(), manifest("Egress", "e", spec))
+    async with running(mortal_api, tmp_path) as agent:
+        await eventually(lambda: agent.egress("e").get("status"), in_thread=True)
+    assert not agent.gossip.left
+
+
+async def test_an_excluded_node_gives_up_a_service_ip_unless_it_is_the_last(
+    mortal_api: LabApi, tmp_path: Path
+) -> None:
+    api, label = mortal_api, {"metadata": {"labels": {EXCLUDE_LABEL: ""}}}
+    services = api.namespace("shop") + "/services"
+    metadata = {"name": "s", "annotations": {"service.antrea.io/external-ip-pool": "pool"}}
+    api.create(services, {"metadata": metadata, "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]}})
+    api.merge(f"{services}/s/status", {"status": {"loadBalancer": {"ingress": [{"ip": "1.1.1.21"}]}}})
+    api.merge(NODES.path("node2"), {"metadata": {"annotations": {EXCLUSION_ANNOTATION: "true"}}})
+    async with running(api, tmp_path) as agent:
+        await eventually(lambda: agent.addresses.answered)
+        api.merge(NODES.path("node1"), label)
+        await eventually(lambda: not agent.addresses.answered)
+        api.merge(NODES.path("node2"), label)
+        await eventually(lambda: agent.addresses.answered)
+        [event] = await eventually(lambda: api.get(GROUP_EVENTS.path()).json["items"], in_thread=True)
+        assert (event["reason"], event["regarding"]["name"]) == ("ExclusionIgnored", "node1")

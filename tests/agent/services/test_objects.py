@@ -134,7 +134,8 @@ def test_slices_that_concern_nobody() -> None:
         ({}, True),
         ({"ready": True}, True),
         ({"ready": False, "serving": True, "terminating": True}, True),
-        ({"ready": False}, True),  # nobody has said that it does not serve
+        ({"ready": False, "terminating": True}, True),
+        ({"ready": False}, False),
         ({"ready": False, "serving": False}, False),
     ],
 )
