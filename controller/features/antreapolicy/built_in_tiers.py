@@ -1,4 +1,4 @@
-"""Create the six built-in Tiers at startup and restore their priorities (Antrea v2.7, "Tier").
+"""Create the six built-in Tiers when they are missing, and restore their priorities (Antrea v2.7, "Tier").
 
 Creation goes through the controller's own webhook, so it may fail until the certificate is published or the
 CRD is installed. It is retried indefinitely with exponential backoff. Edited descriptions are preserved.
@@ -6,7 +6,6 @@ CRD is installed. It is retried indefinitely with exponential backoff. Edited de
 
 from __future__ import annotations
 
-import functools
 from typing import Final
 
 import msgspec
@@ -15,9 +14,10 @@ from apis.antrea.tiers import BUILT_IN
 from client.errors import ApiError, ConnectionFailed
 from client.resources import TIERS
 from client.rest import RestClient
+from controller.core.informers.inputs import Key
 from runtime import log
 from runtime.backoff import Backoff
-from runtime.workqueue import reconcile_until_success
+from runtime.workqueue import ReconcileLoop, reconcile_until_success
 
 logger = log.get("controller.tiers")
 
@@ -30,6 +30,8 @@ TIERS_AT_START: Final = (
     ("securityops", "SecurityOps"),
     ("emergency", "Emergency"),
 )
+RESYNC: Final = 300.0  # seconds; a Tier can be deleted before the watch has reported it
+_EXPECTED: Final = (ApiError, ConnectionFailed, msgspec.MsgspecError)
 
 
 class _Spec(msgspec.Struct):
@@ -45,6 +47,14 @@ class BuiltInTiers:
         self._client = client
         self._backoff = backoff or Backoff(initial=0.3, maximum=10)
         self._well = False
+        self._loop = ReconcileLoop(
+            "built-in-tiers", self._ensure_all, expected=_EXPECTED, backoff=self._backoff, resync=RESYNC
+        )
+
+    def seen(self, key: Key, tier: object | None) -> None:
+        """Record a Tier update, or its deletion (None). Deleting the CRD deletes the built-in Tiers too."""
+        if tier is None and key[1] in BUILT_IN:
+            self._loop.trigger()
 
     def problem(self, leading: bool = True) -> str | None:
         """Return a health error until initialization has started, or None.
@@ -58,14 +68,19 @@ class BuiltInTiers:
     async def run(self) -> None:
         """Create or repair the six Tiers, retrying until all exist."""
         self._well = True
-        for name, words in TIERS_AT_START:
-            await reconcile_until_success(
-                "built-in-tiers",
-                functools.partial(self._ensure, name, f"[READ-ONLY]: System generated {words} Tier"),
-                expected=(ApiError, ConnectionFailed, msgspec.MsgspecError),
-                backoff=self._backoff,
-            )
+        await reconcile_until_success(
+            "built-in-tiers", self._ensure_all, expected=_EXPECTED, backoff=self._backoff
+        )
         logger.info("Initialized the built-in Tiers")
+
+    async def maintain(self) -> None:
+        """Initialize the Tiers, then recreate those that ``seen`` reports as deleted, until cancelled."""
+        await self.run()
+        await self._loop.run()
+
+    async def _ensure_all(self) -> None:
+        for name, words in TIERS_AT_START:
+            await self._ensure(name, f"[READ-ONLY]: System generated {words} Tier")
 
     async def _ensure(self, name: str, description: str) -> None:
         priority = BUILT_IN[name]

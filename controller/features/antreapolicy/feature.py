@@ -84,6 +84,7 @@ class AntreaPolicy(Feature):
         watches.compute(GROUPS, antrea.GROUPS, self._group)
         watches.compute(EXTERNAL_ENTITIES, antrea.EXTERNAL_ENTITIES, external_entity)
         watches.compute(SERVICES, codec.SERVICES, service)
+        watches.also(TIERS, self._built_in.seen)
         # State for the admission checks.
         watches.also(POLICIES, self._limits.policy_seen)
         watches.also(GROUPS, self._limits.group_seen)
@@ -159,4 +160,4 @@ class AntreaPolicy(Feature):
         )
 
     def leader_tasks(self) -> Mapping[str, Work]:
-        return {"built-in-tiers": self._built_in.run, "statuses": self._statuses.run}
+        return {"built-in-tiers": self._built_in.maintain, "statuses": self._statuses.run}

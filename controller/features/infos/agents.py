@@ -2,6 +2,9 @@
 
 Writes are sequential and retried on failure. After the initial Node list, the objects of Nodes that were
 deleted while no controller ran are removed too (Antrea v2.7, "AntreaAgentInfo").
+
+The objects can be deleted at any time, for example with their CRD. A watch would deliver every agent's
+heartbeats, so the controller only counts them periodically, and lists them if the count is wrong.
 """
 
 from __future__ import annotations
@@ -15,9 +18,11 @@ from client.resources import AGENT_INFOS
 from client.rest import RestClient
 from controller.core.informers.inputs import Key
 from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 from runtime.workqueue import ReconcileLoop
 
 NO_SUCH_KIND_WAIT = 60.0  # the CustomResourceDefinition may be installed later
+RECOUNT = 60.0  # seconds
 
 
 class AgentInfos:
@@ -28,6 +33,7 @@ class AgentInfos:
         self._nodes: set[str] = set()
         self._due: dict[str, None] = {}  # names to reconcile, in order
         self._surveyed = False  # nothing needs queueing before the initial full sync
+        self._next_count = 0.0
         self._loop = ReconcileLoop(
             "agent-infos", self._reconcile, expected=(ApiError, ConnectionFailed), backoff=Backoff(1, 60)
         )
@@ -53,17 +59,27 @@ class AgentInfos:
         self._surveyed = False
         await self._loop.run()
 
-    async def _reconcile(self) -> None:
+    async def _reconcile(self) -> float:
         self._loop.cooldown = 0
         try:
             if not self._surveyed:
                 await self._survey()
             while self._due:
                 await self._settle(next(iter(self._due)))
+            if loop_time() >= self._next_count:
+                if await self._count() != len(self._nodes):
+                    self._surveyed = False
+                    return 0
+                self._next_count = loop_time() + RECOUNT
         except ApiError as error:
             if error.status == 404:
                 self._loop.cooldown = NO_SUCH_KIND_WAIT
             raise
+        return self._next_count - loop_time()
+
+    async def _count(self) -> int:
+        page = json.loads(await self._client.get(AGENT_INFOS.path(), {"limit": 1}))
+        return len(page.get("items") or ()) + int(page["metadata"].get("remainingItemCount") or 0)
 
     async def _survey(self) -> None:
         """Queue the Nodes without an AntreaAgentInfo, and the AntreaAgentInfos without a Node."""
@@ -71,6 +87,7 @@ class AgentInfos:
         present = {item["metadata"]["name"] for item in json.loads(body).get("items") or ()}
         self._due = dict.fromkeys(sorted(self._nodes ^ present))
         self._surveyed = True
+        self._next_count = loop_time() + RECOUNT
 
     async def _settle(self, name: str) -> None:
         exists = name in self._nodes
