@@ -27,6 +27,7 @@ from agent.features.networkpolicy.feature import NetworkPolicies
 from agent.features.nodelatency.feature import NodeLatencyMonitor
 from agent.features.nodeportlocal.feature import NodePortLocal
 from agent.features.packetcapture.feature import PacketCapture
+from agent.features.pathmtu.feature import PathMTU
 from agent.features.peers.feature import Peers
 from agent.features.pods.feature import Pods
 from agent.features.proxy.feature import AntreaProxy
@@ -61,6 +62,7 @@ FEATURES: tuple[type[Feature], ...] = (
     NodePortLocal,
     SecondaryNetwork,
     NodeLatencyMonitor,
+    PathMTU,
     PolicyStatistics,
     FlowExporter,
     SupportBundleCollections,

@@ -21,14 +21,19 @@ def heartbeat(conditions: list[Document]) -> str:
     return max((each.get("lastHeartbeatTime") or "" for each in conditions), default="")
 
 
-def ailment(conditions: list[Document]) -> str:
-    """Describe a controller's or agent's unhealthy condition, or return "" if there is none."""
+def silence(conditions: list[Document]) -> str:
+    """Describe a missing or old heartbeat, or return "" if it is recent."""
     if not (heard := heartbeat(conditions)):
         return "It has never reported: see whether its Pod runs."
-    silence = (datetime.now(UTC) - datetime.fromisoformat(heard)).total_seconds()
-    if silence > encryption.SILENT.total_seconds():
-        return f"It has not reported for {silence // 60:.0f} minutes: it does not run, or a clock is off."
-    return " ".join(
+    seconds = (datetime.now(UTC) - datetime.fromisoformat(heard)).total_seconds()
+    if seconds > encryption.SILENT.total_seconds():
+        return f"It has not reported for {seconds // 60:.0f} minutes: it does not run, or a clock is off."
+    return ""
+
+
+def ailment(conditions: list[Document]) -> str:
+    """Describe a controller's or agent's unhealthy condition, or return "" if there is none."""
+    return silence(conditions) or " ".join(
         each.get("message") or _DOWN.get(each["type"], f"{each['type']} is {each['status']}.")
         for each in conditions
         if each["status"] != "True" and each["type"] != ENCRYPTED

@@ -15,6 +15,7 @@ import msgspec
 from agent.core.cni.dependencies import PoolIPAM
 from agent.core.cni.requests import Request
 from agent.net.model import IPAddress, PolicyRule
+from apis.antrea import pathmtu
 from apiserver.diagnostics.bundles import SupportBundles
 
 
@@ -89,6 +90,12 @@ class NodePortProvider(ABC):
     @abstractmethod
     def service_name(self, protocol: int, pod_ip: bytes, node_port: int) -> str:
         """Return the names of the Services behind a NodePortLocal port, or an empty string."""
+
+
+class PathMTUProvider(ABC):
+    @abstractmethod
+    def mtu_report(self) -> pathmtu.Report:
+        """Return the latest measurements of the paths to other Nodes."""
 
 
 class RuleCounters(ABC):

@@ -55,6 +55,11 @@ class Problem:
 class Component:
     summary: str
     problems: list[Problem]
+    complete: bool = True  # false if a part could not be checked, which is not a failure
+
+    @property
+    def state(self) -> str:
+        return "Problem" if self.problems else "OK" if self.complete else "Unknown"
 
 
 def workload(kube: Kube, path: str, *, rolls: bool = True) -> Component | None:

@@ -9,7 +9,7 @@ from functools import partial
 
 from antctl.controller import CONTROLLER_INFO
 from antctl.errors import CommandError, Forbidden
-from antctl.install import health
+from antctl.install import health, pathmtu
 from antctl.install.health import Component, Problem
 from antctl.install.kube import (
     AGENT,
@@ -49,7 +49,8 @@ def collect(kube: Kube, policies: bool = True) -> Report:
         "Flow aggregator": partial(health.workload, path=AGGREGATOR),
         "APIServices": health.api_services,
     }
-    if policies:
+    if policies:  # and the other checks that must not fail an installation
+        checks["Path MTU"] = pathmtu.between_nodes
         checks["Policies"] = health.policies
         checks["Feature gates"] = health.feature_gates
     report = {}
@@ -96,9 +97,7 @@ def wait(kube: Kube, timeout: float, progress: Progress, policies: bool = True) 
 
 
 def to_text(report: Report, command: str = "antctl status") -> str:
-    lines = [
-        f"{name:<17}{'Problem' if each.problems else 'OK':<9}{each.summary}" for name, each in report.items()
-    ]
+    lines = [f"{name:<17}{each.state:<9}{each.summary}" for name, each in report.items()]
     for component in report.values():
         if component.problems:
             lines.append("")

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 
 import msgspec
 
+from antctl.checks.encryption import SILENT
+from antctl.install import pathmtu
 from antctl.install.health import Component, Problem
 from antctl.install.kube import Kube, Object, abbreviate, annotation, condition, name_of
 from apis.multicluster import details, names
@@ -88,6 +90,26 @@ def peers(
         if problem := _diagnose(peer, imported):
             problems.append(Problem(f"Cluster {cluster_id}", *problem))
     return Component(f"{len(found) - len(problems)}/{len(found)} healthy", problems), found
+
+
+def path_mtu(members: list[Peer], reports: dict[str, details.GatewayReport]) -> Component:
+    """Return whether full-size Pod packets pass between this cluster's gateways and the other members'."""
+    oldest = (datetime.now(UTC) - SILENT).timestamp()
+    recent = {
+        name for name, each in reports.items() if datetime.fromisoformat(each.time).timestamp() > oldest
+    }
+    paths = [
+        pathmtu.Path(
+            f"{name} to {peer.cluster_id} ({probe.gateway_ip})",
+            reports[name].mtu,
+            probe.mtu if name in recent else None,
+        )
+        for peer in members
+        for name, probes in peer.probes.items()
+        for probe in probes
+    ]
+    unprobed = [f"this cluster to {peer.cluster_id}" for peer in members if not any(peer.probes.values())]
+    return pathmtu.judge(paths, "paths between gateways", "every member's antrea-agent.conf", unprobed)
 
 
 def _diagnose(peer: Peer, imported: Object) -> tuple[str, str] | None:

@@ -101,6 +101,7 @@ def _status(kube: Kube, cluster_set: Object) -> Status:
         components["Leader"] = _leader(cluster_set)
         components["Gateways"], reports = gateways.local(kube, namespace)
         components["Peers"], peers = gateways.peers(kube, namespace, reports)
+        components["Path MTU"] = gateways.path_mtu(peers, reports)
         components["Services"] = _services(kube)
     else:
         components["Members"] = _members(cluster_set)

@@ -59,6 +59,7 @@ class PeerReport(msgspec.Struct, frozen=True, rename="camel"):
     gateway_ip: Text = msgspec.field(name="gatewayIP")
     reachable: bool = False
     round_trip_milliseconds: float | None = None
+    mtu: UInt16 | None = None  # the largest Pod packet that passes, up to the Pod MTU; None if not measured
 
 
 class GatewayReport(_Tunnel, frozen=True, kw_only=True):

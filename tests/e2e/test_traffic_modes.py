@@ -19,6 +19,7 @@ from lab.addressing import routers
 from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.nodes import netns
+from lab.nodes.topology import SWITCHES
 from tests.e2e.policysets import Generator
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import policy
@@ -26,6 +27,7 @@ from tests.e2e.test_policy_sets import BASE
 from tests.e2e.test_restarts import kill_and_wait, list_messages, settled_mods
 from tests.e2e.underlay import Wiretap
 from tests.support.lab import running_lab
+from tests.support.pathmtu import narrowed, wait_for_status
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.waiting import eventually, wait_until
@@ -76,7 +78,7 @@ def configure(lab: Lab, mode: str, no_snat: bool = False) -> None:
 
 def start_agents(lab: Lab, **wanted: Any) -> None:
     """Those that are configured otherwise are started again; what is not said has its default."""
-    defaults = {"noSNAT": False, "transportInterface": ""}
+    defaults = {"noSNAT": False, "transportInterface": "", "defaultMTU": 0}
     for node in NODES:
         path = lab.directory.node(node).agent_config
         before = defaults | yaml.safe_load(path.read_text())
@@ -237,6 +239,15 @@ async def test_a_change_of_mode_leaves_nothing_behind(arena: Arena) -> None:
         elif mode == "noEncap":
             await settled_mods(lab, "node-1")
             before[mode] = flows(lab, "node-1")
+
+
+def test_status_names_the_mtu_for_a_narrow_router_and_then_the_pods_to_recreate(arena: Arena) -> None:
+    lab = arena.lab
+    with narrowed(lab, SWITCHES[1], 1400):
+        start_agents(lab, trafficEncapMode="encap")
+        wait_for_status(lab, "Problem full-size packets pass on 4/12 .* Set defaultMTU to 1330 ")
+        start_agents(lab, trafficEncapMode="encap", defaultMTU=1330)
+        wait_for_status(lab, f"Problem .* on 12/12 .* a larger one: .*{pod_on(arena, 'node-1').key}")
 
 
 async def test_peers_route_to_the_configured_interface(arena: Arena) -> None:

@@ -2,7 +2,7 @@
 
 The gateway's OVS reflects a probe without its agent. So a probe tests the path that Pod traffic takes, and an
 agent's restart causes no failover. Silence is counted in probes, not seconds, so a stall of this process
-does not look like a failure either.
+does not look like a failure either. Larger probes measure the MTU, and never count as silence.
 """
 
 from __future__ import annotations
@@ -17,6 +17,8 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from typing import NamedTuple
 
+from agent.core.probing.icmp import NONCE_SIZE
+from agent.core.probing.mtu import MTUMeter
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
@@ -27,13 +29,14 @@ from agent.features.multicluster.flows import ITSELF, PROBE_MAC
 from agent.net.frame import frame
 
 INTERVAL = 0.15  # seconds
+MTU_INTERVAL = 5.0  # seconds
 FAILOVER_AFTER = 3  # unanswered probes before traffic moves to other gateways, which is harmless if wrong
 UNREACHABLE_AFTER = 20  # unanswered probes before a gateway is reported, which removes endpoints
 FAILURE_TIMEOUT = FAILOVER_AFTER * INTERVAL  # the default; a longer one adds to both counts
 
 _PROTOCOL = 253  # reserved for experiments (RFC 3692); the packet never leaves the tunnel
 _PAYLOAD = struct.Struct("!4s4s16sQ")  # the target, its token, and the time of sending in nanoseconds
-_HEADERS = 34
+_IP_HEADER, _HEADERS = 20, 34
 _MAC = bytes.fromhex(PROBE_MAC.replace(":", ""))
 
 
@@ -50,6 +53,8 @@ class Health:
     unanswered: int = 0
     round_trip: float | None = None  # seconds; None until the first reply
     extra_probes: int = 0  # that may go unanswered; they do not delay `known`, and so the agent's start
+    reported: bool = False  # whether this Node's report lists the gateway; only then is its MTU measured
+    mtu: int | None = None
 
     @property
     def usable(self) -> bool:
@@ -67,6 +72,8 @@ class Health:
         """Count a probe as unanswered until a reply arrives. Return whether that changes a verdict."""
         before = self.usable, self.reachable, self.known
         self.unanswered += 1
+        if not self.reachable:
+            self.mtu = None
         return before != (self.usable, self.reachable, self.known)
 
 
@@ -84,6 +91,9 @@ class Prober:
         self._on_change = on_change
         self._extra_probes = round(failure_timeout / INTERVAL) - FAILOVER_AFTER
         self._has_targets = asyncio.Event()
+        self._meter = MTUMeter(
+            "multicluster-mtu", programmer.node.mtu, MTU_INTERVAL, self._send_padded, self._record_mtu
+        )
 
     def set_targets(self, targets: Collection[Target]) -> None:
         self.health = {
@@ -93,21 +103,41 @@ class Prober:
             self._has_targets.set()
         else:
             self._has_targets.clear()
+        self._choose_measured()
+
+    def _choose_measured(self) -> None:
+        self._meter.set_targets(
+            [target for target, health in self.health.items() if health.reported and health.reachable]
+        )
 
     def is_usable(self, target: Target) -> bool:
         return target in self.health and self.health[target].usable
 
     async def run(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._meter.queue.run())
+            group.create_task(self._probe())
+
+    async def _probe(self) -> None:
         while await self._has_targets.wait():
             for target, health in self.health.items():
                 # A backlogged OpenFlow connection is no evidence, but a stopped OVS reaches no gateway.
                 counts = self._send(target, health.token) or not self._programmer.connected
                 if counts and health.count_probe():
                     self._on_change()
+            self._choose_measured()
             await asyncio.sleep(INTERVAL)
 
-    def _send(self, target: Target, token: bytes) -> bool:
+    def _record_mtu(self, target: Target) -> None:
+        self.health[target].mtu = self._meter.results[target]
+        self._on_change()
+
+    def _send_padded(self, target: Target, size: int, nonce: bytes) -> None:
+        self._send(target, nonce, size)
+
+    def _send(self, target: Target, token: bytes, size: int = 0) -> bool:
         payload = _PAYLOAD.pack(target.address.packed, target.subject.packed, token, time.monotonic_ns())
+        payload = payload.ljust(size - _IP_HEADER, b"\0")
         packet = frame(_MAC, _MAC, bytes(4), target.subject.packed, _PROTOCOL, payload, 1)
         actions = a.set_address(f.TUN_DST, target.address) + a.output(self._programmer.node.tunnel_ofport)
         message = functools.partial(packet_out, packet=packet, actions=actions, match=m.in_port(a.CONTROLLER))
@@ -118,6 +148,7 @@ class Prober:
         if len(event.packet) < _HEADERS + _PAYLOAD.size:
             raise ValueError("the probe is truncated")
         address, subject, token, sent = _PAYLOAD.unpack_from(event.packet, _HEADERS)
+        self._meter.receive(token[:NONCE_SIZE])
         health = self.health.get(Target(IPv4Address(address), IPv4Address(subject)))
         round_trip = (time.monotonic_ns() - sent) / 1e9
         longest = INTERVAL * (UNREACHABLE_AFTER + self._extra_probes)

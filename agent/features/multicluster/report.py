@@ -37,7 +37,10 @@ class Reporter:
     def update(self, topology: Topology, health: Mapping[Target, Health], public_key: str) -> None:
         """Publish a report if more than round-trip times have changed."""
         self._topology, self._health, self._key = topology, health, public_key
-        verdicts = [(peer.cluster_id, peer.gateway_ip, peer.reachable) for peer in self._peers()]
+        remote = {Target(gateway.tunnel_ip) for peer in topology.served_peers for gateway in peer.gateways}
+        for target, each in health.items():
+            each.reported = target in remote
+        verdicts = [(peer.cluster_id, peer.gateway_ip, peer.reachable, peer.mtu) for peer in self._peers()]
         summary = topology.own, public_key, list(self._live_gateways()), verdicts
         if summary != self._summary:
             self._summary = summary
@@ -55,7 +58,7 @@ class Reporter:
                 if (health := self._health.get(Target(gateway.tunnel_ip))) and health.known:
                     milliseconds = round((health.round_trip or 0) * 1000, 2) if health.reachable else None
                     yield details.PeerReport(
-                        peer.cluster_id, str(gateway.gateway_ip), health.reachable, milliseconds
+                        peer.cluster_id, str(gateway.gateway_ip), health.reachable, milliseconds, health.mtu
                     )
 
     async def _publish(self) -> float | None:

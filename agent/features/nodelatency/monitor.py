@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Iterable, Iterator
 from typing import Annotated
 
 import msgspec
 
 from agent.core.context import Agent
-from agent.core.nodes.objects import NodeFacts
+from agent.core.probing.peers import peer_addresses
 from agent.features.nodelatency.prober import TICK, Prober
 from agent.features.nodelatency.report import build_report
-from agent.net.model import IPAddress, NodeConfig
 from apis.stats.latency import MONITOR_NAME, report_interval
 from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector
@@ -34,16 +32,6 @@ class _Monitor(msgspec.Struct):
 
 def _read_interval(raw: bytes | msgspec.Raw) -> int:
     return msgspec.json.decode(raw, type=_Monitor).spec.ping_interval_seconds
-
-
-def peer_addresses(own: NodeConfig, nodes: Iterable[NodeFacts]) -> Iterator[tuple[str, IPAddress]]:
-    """Yield the peers' gateway IPs, so that probes take the Pods' path; in chained mode, Node IPs."""
-    families = {ip.version for ip in own.gateway_ips}
-    for node in nodes:
-        if node.name != own.name:
-            gateways = (cidr[1] for cidr in node.pod_cidrs if cidr.prefixlen < cidr.max_prefixlen)
-            addresses: Iterable[IPAddress] = node.transport_ips if own.traffic_mode.chained else gateways
-            yield from ((node.name, ip) for ip in addresses if ip.version in families)
 
 
 class Monitor:

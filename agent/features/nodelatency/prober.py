@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from agent.features.nodelatency.icmp import NONCE_SIZE, EchoSocket
+from agent.core.probing.icmp import NONCE_SIZE, EchoSocket
 from agent.net.model import IPAddress
 from runtime.pace import paced
 

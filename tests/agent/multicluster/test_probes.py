@@ -30,7 +30,7 @@ async def test_silent_gateway_is_avoided_after_the_timeout_and_then_unreachable(
         changes.append((round(loop_time(), 2), health.reachable))
 
     changes = []
-    black_hole = SimpleNamespace(node=SimpleNamespace(tunnel_ofport=1), send=lambda message: True)
+    black_hole = SimpleNamespace(node=SimpleNamespace(tunnel_ofport=1, mtu=1450), send=lambda message: True)
     prober = Prober(black_hole, record, timeout)
     prober.set_targets([Target(IPv4Address("192.0.2.1"))])
     [health] = prober.health.values()

@@ -20,6 +20,7 @@ from tests.docs.reader import LabReader
 from tests.e2e.multicluster import traffic
 from tests.e2e.multicluster.testbed import Bed
 from tests.e2e.multicluster.traffic import NODES, PORT, Connection
+from tests.support.pathmtu import narrowed, wait_for_status
 from tests.support.waiting import eventually
 
 CLUSTER_MAC, NODE_MAC = bytes.fromhex("aabbccddeef0"), bytes.fromhex("aabbccddeeff")
@@ -106,6 +107,17 @@ class TestGateways:
         await traffic.use_one_gateway(bed)
         east, west = await start_pods(bed, 1, "east"), await start_pods(bed, 2, "west")
         await check_direct_path(bed, east, west)
+
+    async def test_status_names_the_mtu_of_a_narrow_link_and_no_gateway_fails(self, bed: Bed) -> None:
+        lab = bed.lab(2)
+        await traffic.wait_connected(bed)
+        log = lab.directory.node("node-1").log / "antrea-agent.log"
+        failures = log.read_text().count("does not answer probes")
+        with narrowed(lab, "wan", 1400):
+            expected = "Problem .* Set defaultMTU to 1350 in every member.* 2/2 reachable"
+            await asyncio.to_thread(wait_for_status, lab, expected, "mc status")
+        await asyncio.to_thread(wait_for_status, lab, "OK full-size packets pass on 4/4", "mc status")
+        assert log.read_text().count("does not answer probes") == failures
 
     async def test_translated_peers_exchange_upstreams_packets(self, bed: Bed) -> None:
         await traffic.use_one_gateway(bed)

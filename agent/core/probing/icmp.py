@@ -14,6 +14,9 @@ from agent.net.frame import checksum
 
 NONCE_SIZE = 8
 _SO_SNDBUFFORCE, _SO_RCVBUFFORCE, _SO_TIMESTAMPNS = 32, 33, 35
+_IP_MTU_DISCOVER, _IPV6_MTU_DISCOVER, _IPV6_DONTFRAG = 10, 23, 62
+_PMTUDISC_PROBE = 3  # never fragment, and ignore the path MTU that the kernel has learned
+_IP_HEADER = {4: 20, 6: 40}
 _BUFFER = 4 << 20  # bytes; replies stay queued for a second, and requests until a neighbor is resolved
 _MAX_READS = 2000
 _REQUEST, _REPLY = {4: 8, 6: 128}, {4: 0, 6: 129}
@@ -24,23 +27,26 @@ _TIMESPEC = struct.Struct("ll")
 class Reply(NamedTuple):
     source: str
     nonce: bytes
-    time_ns: int
+    time_ns: int  # 0 without timestamps
 
 
 class EchoSocket:
     """A raw socket for one IP family. The kernel queues only packets that carry its random cookie."""
 
-    def __init__(self, version: int) -> None:
-        """Raises OSError, for example without CAP_NET_RAW."""
+    def __init__(self, version: int, *, timestamps: bool = True) -> None:
+        """Raises OSError, for example without CAP_NET_RAW. ``timestamps`` slow all the Node's packets."""
         self._version = version
         self._id, self._cookie = secrets.randbits(16), secrets.randbits(32)
         if version == 4:
             self._socket = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
+            self._socket.setsockopt(socket.IPPROTO_IP, _IP_MTU_DISCOVER, _PMTUDISC_PROBE)
         else:
             self._socket = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
+            self._socket.setsockopt(socket.IPPROTO_IPV6, _IPV6_MTU_DISCOVER, _PMTUDISC_PROBE)
+            self._socket.setsockopt(socket.IPPROTO_IPV6, _IPV6_DONTFRAG, 1)
         self._socket.setblocking(False)
         self._attach_filter()
-        self._socket.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
+        self._socket.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, timestamps)
         for option in (socket.SO_SNDBUF, socket.SO_RCVBUF, _SO_SNDBUFFORCE, _SO_RCVBUFFORCE):
             with suppress(PermissionError):  # in a user namespace, the system's maximum applies
                 self._socket.setsockopt(socket.SOL_SOCKET, option, _BUFFER)
@@ -57,10 +63,11 @@ class EchoSocket:
         )
         attach_filter(self._socket, list(program))
 
-    def request(self, sequence: int, nonce: bytes) -> bytes:
-        """Build an echo request. For IPv6, the kernel replaces the checksum."""
+    def request(self, sequence: int, nonce: bytes, size: int = 0) -> bytes:
+        """Build a request, padded to an IP packet of ``size``. In IPv6, the kernel sets the checksum."""
         kind, rest = _REQUEST[self._version], (self._id, sequence & 0xFFFF, self._cookie, nonce)
-        return _ECHO.pack(kind, 0, checksum(_ECHO.pack(kind, 0, 0, *rest)), *rest)
+        request = _ECHO.pack(kind, 0, checksum(_ECHO.pack(kind, 0, 0, *rest)), *rest)
+        return request.ljust(size - _IP_HEADER[self._version], b"\0")
 
     def send(self, address: str, request: bytes) -> None:
         """Raises OSError."""
@@ -73,8 +80,12 @@ class EchoSocket:
                 data, ancillary, _, source = self._socket.recvmsg(128, socket.CMSG_SPACE(_TIMESPEC.size))
             except BlockingIOError:
                 return
-            seconds, nanoseconds = _TIMESPEC.unpack(ancillary[0][2])
-            yield Reply(source[0], data[-NONCE_SIZE:], seconds * 10**9 + nanoseconds)
+            seconds, nanoseconds = _TIMESPEC.unpack(ancillary[0][2]) if ancillary else (0, 0)
+            end = _ECHO.size + (4 * (data[0] & 0xF) if self._version == 4 else 0)
+            yield Reply(source[0], data[end - NONCE_SIZE : end], seconds * 10**9 + nanoseconds)
+
+    def fileno(self) -> int:
+        return self._socket.fileno()
 
     def close(self) -> None:
         self._socket.close()

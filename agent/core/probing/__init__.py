@@ -1,0 +1,1 @@
+"""Probes of the paths to other Nodes and clusters."""

@@ -1,0 +1,1 @@
+"""Check that full-size Pod packets reach other Nodes."""

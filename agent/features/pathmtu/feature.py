@@ -1,0 +1,96 @@
+"""Measure the MTU of the paths to a sample of Nodes with ICMP echo requests, for ``antctl status``."""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import socket
+import struct
+from collections.abc import Iterable
+from contextlib import suppress
+
+from agent.core.context import Agent
+from agent.core.feature import Feature
+from agent.core.probing.icmp import EchoSocket
+from agent.core.probing.mtu import MTUMeter
+from agent.core.probing.peers import peer_addresses, sample
+from agent.core.providers import PathMTUProvider
+from agent.net.model import IPAddress, PodInterface
+from apis.antrea.pathmtu import NodePath, Report
+from runtime import version
+from runtime.tasks import Supervisor
+from runtime.workqueue import ReconcileLoop
+
+INTERVAL = 60.0  # seconds
+SETTLE = 2.0  # seconds for the routes and keys of a new Node
+
+_SIOCGIFMTU = 0x8921
+_IFREQ = struct.Struct("16si20x")
+
+
+class PathMTU(Feature, PathMTUProvider):
+    def __init__(self, agent: Agent) -> None:
+        super().__init__(agent)
+        self._meter = MTUMeter("path-mtu", agent.node.mtu, INTERVAL, self._send)
+        self._sockets: dict[int, EchoSocket] = {}
+        self._oversized: tuple[str, ...] = ()
+
+    def start(self, supervisor: Supervisor) -> None:
+        if self.agent.node.traffic_mode.chained:
+            return
+        peers = ReconcileLoop("path-mtu-peers", self._choose_peers, debounce=SETTLE)
+        pods = ReconcileLoop("pod-mtu", self._check_pods, expected=(OSError,), resync=INTERVAL, cooldown=1)
+        self.agent.nodes.on_change(peers.trigger)
+        self.agent.interfaces.subscribe(lambda _: pods.trigger())
+        supervisor.start("path-mtu-peers", peers.run)
+        supervisor.start("pod-mtu", pods.run)
+        supervisor.start("path-mtu", self._measure)
+
+    def mtu_report(self) -> Report:
+        if self.agent.node.traffic_mode.chained:
+            return Report(version.FULL)
+        paths = tuple(NodePath(name, ip.version, mtu) for (name, ip), mtu in self._meter.results.items())
+        return Report(version.FULL, self.agent.node.mtu, paths, self._oversized)
+
+    async def _choose_peers(self) -> None:
+        own, nodes = self.agent.node, dict(self.agent.nodes.known or {})
+        names = await sample(own.name, (name for name, node in nodes.items() if node.pod_cidrs))
+        self._meter.set_targets(list(peer_addresses(own, (nodes[name] for name in names))))
+
+    async def _check_pods(self) -> None:
+        self._oversized = await asyncio.to_thread(
+            _oversized, list(self.agent.interfaces), self.agent.node.mtu
+        )
+
+    async def _measure(self) -> None:
+        try:
+            await self._meter.queue.run()
+        finally:
+            while self._sockets:
+                _, sock = self._sockets.popitem()
+                asyncio.get_running_loop().remove_reader(sock.fileno())
+                sock.close()
+
+    def _send(self, target: tuple[str, IPAddress], size: int, nonce: bytes) -> None:
+        _, ip = target
+        if (sock := self._sockets.get(ip.version)) is None:
+            sock = self._sockets[ip.version] = EchoSocket(ip.version, timestamps=False)
+            asyncio.get_running_loop().add_reader(sock.fileno(), self._receive, sock)
+        with suppress(OSError):  # without a route, or if a policy denies it, the probe counts as lost
+            sock.send(str(ip), sock.request(0, nonce, size))
+
+    def _receive(self, sock: EchoSocket) -> None:
+        for reply in sock.replies():
+            self._meter.receive(reply.nonce)
+
+
+def _oversized(pods: Iterable[PodInterface], mtu: int) -> tuple[str, ...]:
+    """Return the Pods whose veth pair has a larger MTU. Blocks."""
+    names = set()
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        for pod in pods:
+            with suppress(OSError):  # the Pod has just been deleted
+                _, found = _IFREQ.unpack(fcntl.ioctl(sock, _SIOCGIFMTU, _IFREQ.pack(pod.name.encode(), 0)))
+                if found > mtu:
+                    names.add(f"{pod.namespace}/{pod.pod}")
+    return tuple(sorted(names))
