@@ -73,7 +73,7 @@ def run(session: Session, flags: dict[str, str], arguments: list[str], form: str
             return "".join(f"{capture.kind} Name: {capture.name}\n" for capture in captures)
         collect.wait_started(captures)
         try:
-            problems = _wait(captures, timeout, live=output == STDOUT)
+            problems = _wait(api.session, captures, timeout, live=output == STDOUT)
             path = Path(output) if _names_file(output) else Path(output, f"{name}.pcapng")
             text = "" if output == STDOUT else _save(captures, path)
         except CommandError as error:
@@ -122,16 +122,16 @@ def _check_output(output: str) -> None:
         raise CommandError(f"{output} is not a writable directory: choose another with -o")
 
 
-def _wait(captures: Sequence[RemoteCapture], timeout: int, *, live: bool) -> list[str]:
+def _wait(session: Session, captures: Sequence[RemoteCapture], timeout: int, *, live: bool) -> list[str]:
     """Wait for the end of the captures or for Ctrl-C. Return their error messages."""
     try:
         click.echo(f"Capturing at {' and '.join(str(capture.pod) for capture in captures)}", err=True)
         if live:
             collect.write_header(captures, sys.stdout.buffer)
         collect.wait_complete(captures, timeout, sys.stdout.buffer if live else None)
+        return list(collect.problems(captures, session))
     except KeyboardInterrupt:
         return []
-    return list(collect.problems(captures))
 
 
 def _save(captures: Sequence[RemoteCapture], path: Path) -> str:

@@ -8,13 +8,17 @@ from collections.abc import Iterator, Sequence
 from typing import BinaryIO
 
 from antctl.errors import CommandError
+from antctl.packetcapture.diagnosis import diagnose
 from antctl.packetcapture.remote import RemoteCapture
+from antctl.session import Session
 from apis import pcapng
 from apis.antrea.packetcaptures import COMPLETE, STARTED
 from runtime.interrupts import pause
 
 POLL = 0.3  # seconds
 GRACE = 30.0  # seconds for an agent to start a capture, or to report its end
+_TOO_FEW = "raise --timeout or lower --number"
+_NONE = "no packet matched: check the filter, send traffic during the capture, or try antctl traceflow"
 
 
 def wait_started(captures: Sequence[RemoteCapture]) -> None:
@@ -49,16 +53,25 @@ def write_packets(captures: Sequence[RemoteCapture], output: BinaryIO) -> None:
     output.flush()
 
 
-def problems(captures: Sequence[RemoteCapture]) -> Iterator[str]:
-    """Yield a message for each capture that did not get all its packets."""
+def problems(captures: Sequence[RemoteCapture], session: Session | None = None) -> Iterator[str]:
+    """Yield a message for each capture that did not get all its packets. ``session`` looks for the cause."""
+    timeouts = []
     for capture in captures:
         complete = capture.status.condition(COMPLETE)
         if complete.status != "True":
             yield f"timeout while waiting for PacketCapture to complete on Node {capture.status.node_name}"
         elif complete.reason == "Timeout":
-            yield f"{complete.message} at {capture.pod}: raise --timeout or lower --number"
+            timeouts.append(f"{complete.message} at {capture.pod}")
         elif complete.reason != "Succeed":
             yield complete.message
+    if timeouts:
+        captured = {
+            capture.spec["capturePoint"]: capture.status.number_captured
+            for capture in captures
+            if capture.status.condition(COMPLETE).reason in ("Succeed", "Timeout")
+        }
+        cause = diagnose(session, captures[0].spec, captured) if session else ""
+        yield f"{'; '.join(timeouts)}: {cause or (_TOO_FEW if any(captured.values()) else _NONE)}"
 
 
 def _poll(captures: Sequence[RemoteCapture], condition: str, seconds: float) -> Iterator[None]:

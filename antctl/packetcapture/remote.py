@@ -76,7 +76,7 @@ class RemoteCapture:
         self.received = 0  # packets
         self.download_path = PACKET_CAPTURE_FILES.path(name, "", "download")
         self._api = api
-        self._spec = spec
+        self.spec = spec
         self._resource, self._namespace = PACKET_CAPTURES, ""
         self._offset = 0
 
@@ -104,7 +104,7 @@ class RemoteCapture:
             "apiVersion": self._resource.api_version,
             "kind": self.kind,
             "metadata": {"name": self.name},
-            "spec": self._spec,
+            "spec": self.spec,
         }
         path = self._resource.path(namespace=self._namespace)
         self._api.send(f"error when creating {self.kind}", path, "POST", body=body)

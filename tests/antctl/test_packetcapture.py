@@ -10,7 +10,10 @@ import pytest
 from antctl.commands.packetcapture import _check_output
 from antctl.connection import SERVICE
 from antctl.errors import CommandError
+from antctl.mode import Mode
 from antctl.packetcapture import flow, request
+from antctl.packetcapture.diagnosis import diagnose
+from antctl.session import Session
 
 
 def specs(flags: dict[str, str]) -> list[dict[str, Any]]:
@@ -76,3 +79,31 @@ def test_an_output_file_is_neither_made_a_directory_nor_overwritten(tmp_path: Pa
     file.touch()
     with pytest.raises(CommandError, match="exists: remove it"):
         _check_output(str(file))
+
+
+@pytest.mark.parametrize(
+    ("fields", "denied", "captured", "expected"),
+    [
+        ("udp_dst=53", "egress", {"Source": 2}, "new connections (UDP port 53) stop as they leave shop/a"),
+        ("icmp", "ingress", {"Destination": 0}, "new connections (ICMP) stop before shop/b"),
+        ("", "ingress", {"Destination": 2}, ""),  # packets do arrive
+        ("tcp_src=80", "ingress", {"Source": 2}, ""),  # replies
+        ("", "", {"Source": 2}, ""),
+        ("", None, {"Source": 2, "Destination": 0}, "packets were seen at shop/a, but none at shop/b"),
+    ],
+)
+def test_a_timeout_says_where_packets_stop(
+    fields: str, denied: str | None, captured: dict[str, int], expected: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def ask(*_: object) -> dict[str, Any]:
+        if denied is None:
+            raise CommandError("forbidden")
+        sides = {
+            side: {"verdict": "Denied" if side == denied else "Allowed", "reason": "a rule"}
+            for side in ("egress", "ingress")
+        }
+        return {"status": {"verdict": "Denied" if denied else "Allowed", **sides}}
+
+    monkeypatch.setattr("antctl.explain.question.ask", ask)
+    [spec] = specs({"destination": "b", "flow": fields})
+    assert diagnose(Session(Mode("controller", in_pod=False)), spec, captured).partition(":")[0] == expected

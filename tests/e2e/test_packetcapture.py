@@ -316,6 +316,8 @@ async def test_both_ends_show_a_loss_in_the_file_of_a_timeout(shop: Shop, tmp_pa
     assert (process.returncode, out.decode()) == (1, f"Captured packets file: {path}\n")
     assert b"shop/db: 0 packets captured, 0 dropped by the capture" in errors
     assert b"context deadline exceeded" in errors
+    assert b"stop before shop/db: Pod shop/db is isolated by K8sNetworkPolicy:shop/db" in errors
+    assert b"--timeout" not in errors
     assert set(tshark(path.read_bytes(), "frame.interface_name")) == {("shop/client",)}
     assert await shop.names() == []
 
