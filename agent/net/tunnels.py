@@ -7,6 +7,7 @@ from ipaddress import IPv4Address, IPv6Address
 from agent.net.wellknown import STT_PORT, TUNNEL_PORTS
 
 _DEFAULT_PORTS = {**TUNNEL_PORTS, "stt": STT_PORT}
+_PROTOCOLS = {"tcp": 6, "udp": 17, "gre": 47}
 _FIRST_UNPRIVILEGED = 1024
 
 
@@ -16,6 +17,7 @@ class Tunnels:
     def __init__(self, kind: str, port: int) -> None:
         self.port = _DEFAULT_PORTS.get(kind, 0) and (port or _DEFAULT_PORTS[kind])
         self.protocol = "tcp" if kind == "stt" else "udp" if self.port else "gre"
+        self.protocol_number = _PROTOCOLS[self.protocol]
 
     @property
     def match(self) -> str:

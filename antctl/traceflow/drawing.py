@@ -63,6 +63,8 @@ def step_text(step: Document, source: str) -> str:
     if component == "Egress":
         where = f" on Node {step['egressNode']}" if step.get("egressNode") else ""
         return f"leaves with {step.get('egressIP')} of Egress {step.get('egress')}{where}"
+    if step.get("componentInfo") == "TunnelGuard":
+        return "dropped: Pods may not send tunnel packets"
     if action == "Received":
         return "comes in"
     if action == "Delivered":

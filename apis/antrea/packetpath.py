@@ -27,6 +27,7 @@ class PacketPath(msgspec.Struct, frozen=True, rename="camel"):
     exempt_ports: tuple[str, ...] = ()  # such as "10350/TCP": policies for Nodes never filter these
     filters_masqueraded: bool = False  # earlier agents exempt such connections on the userspace datapath
     multicast: bool = False
+    guarded_tunnel_port: str = ""  # such as "6081/UDP": Pods cannot connect to it through the host
 
     def handles(self, service: Service, protocol: str) -> bool:
         """Return whether AntreaProxy balances the Service, rather than leaving it to kube-proxy."""

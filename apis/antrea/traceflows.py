@@ -60,6 +60,7 @@ class Action(enum.StrEnum):
 
 
 TO_OTHER_CLUSTER: Final = "Multicluster"  # the componentInfo of a packet that leaves through a gateway
+TUNNEL_GUARD: Final = "TunnelGuard"  # the componentInfo of a Pod's tunnel packet, which Nodes drop
 DENIED: Final = frozenset({Action.DROPPED, Action.REJECTED})
 ENDS: Final = DENIED | {Action.DELIVERED, Action.OUT_OF_NETWORK}
 

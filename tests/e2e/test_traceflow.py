@@ -16,6 +16,7 @@ import pytest
 import pytest_asyncio
 
 from agent.core.services.objects import PROXY_LABEL
+from antctl.explain.question import PATH as REVIEWS
 from apis.antrea.traceflows import TAGS
 from client.resources import EGRESSES, SERVICES, TRACEFLOWS
 from lab import apply, pods
@@ -36,6 +37,7 @@ pytestmark = [
 
 API = "crd.antrea.io/v1beta1"
 SERVICE_PORT = 8080
+GENEVE = 6081
 TCP = {"transportHeader": {"tcp": {"dstPort": 80}}}
 Document = dict[str, Any]
 
@@ -84,13 +86,13 @@ class Tracing:
 
     @asynccontextmanager
     async def traffic(
-        self, source: str, target: str, port: int = 80, timeout: float = 0.3
+        self, source: str, target: str, port: int = 80, timeout: float = 0.3, protocol: str = "TCP"
     ) -> AsyncIterator[set[Outcome]]:
         """New connections, one after the other, and what has become of them. The target is a pod or an
         address."""
         known = {pod.key: pod for pod in self._arena.pods}
         address, expected = (known[target].ips[0], target) if target in known else (target, None)
-        probe = Probe(source, str(known[source].netns), address, port, "TCP", expected)
+        probe = Probe(source, str(known[source].netns), address, port, protocol, expected)
         found: set[Outcome] = set()
         stop = asyncio.Event()
 
@@ -152,6 +154,32 @@ async def test_the_ways_of_packets(arena: Arena, tracing: Tracing) -> None:
         "node-2 Forwarding Received",
         "node-2 Forwarding Delivered",
     ]
+
+
+async def test_traceflow_and_explain_show_the_drop_of_tunnel_packets(arena: Arena, tracing: Tracing) -> None:
+    def udp(port: int) -> Document:
+        return {"transportHeader": {"udp": {"dstPort": port}}}
+
+    async def check(destination: str, port: int, dropped: bool) -> None:
+        reason = await tracing.reason("x/a", destination, packet=udp(port))
+        assert reason.startswith("Dropped") == (setting in reason) == dropped, (destination, reason)
+        end = (
+            {"pod": {"namespace": "x", "name": destination[2:]}} if "/" in destination else _end(destination)
+        )
+        source = {"pod": {"namespace": "x", "name": "a"}}
+        spec = {"source": source, "destination": end, "protocol": "UDP", "port": port}
+        status = (await arena.client.request("POST", REVIEWS, body={"spec": spec})).json()["status"]
+        assert (status["verdict"] == "Denied") == (setting in status["egress"]["reason"]) == dropped, status
+
+    setting = "allowTunnelPacketsFromPods"
+    await asyncio.gather(
+        *(check(host, GENEVE, True) for host in (*OUTSIDE.values(), "10.10.1.1", "10.10.2.1")),
+        *(check(pod, GENEVE, False) for pod in ("x/b", "x/c")),
+        check(OUTSIDE[4], GENEVE + 1, False),
+    )
+    live = await tracing.begin("x/a", OUTSIDE[4], packet=udp(GENEVE), liveTraffic=True, droppedOnly=True)
+    async with tracing.traffic("x/a", OUTSIDE[4], GENEVE, protocol="UDP"):
+        assert setting in (await tracing.end(live))["reason"]
 
 
 async def test_a_pod_that_is_just_starting(arena: Arena, tracing: Tracing) -> None:

@@ -11,6 +11,7 @@ from apis.antrea.packetpath import PacketPath
 def packet_path(settings: Settings, node: NodeConfig) -> PacketPath:
     proxy = settings.config.antrea_proxy
     exempt = exempt_ports(settings.config, node.traffic_mode)
+    guarded = None if node.tunnel_packets_from_pods else node.tunnels
     return PacketPath(
         traffic_mode=node.traffic_mode.value,
         userspace_datapath=node.userspace_datapath,
@@ -27,4 +28,5 @@ def packet_path(settings: Settings, node: NodeConfig) -> PacketPath:
         node_policies=settings.gates.enabled("NodeNetworkPolicy"),
         exempt_ports=tuple(f"{port}/{name.upper()}" for name in exempt for port in sorted(exempt[name])),
         filters_masqueraded=True,
+        guarded_tunnel_port=f"{guarded.port}/{guarded.protocol.upper()}" if guarded and guarded.port else "",
     )

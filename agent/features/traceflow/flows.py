@@ -22,7 +22,7 @@ from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.openflow.packetins import CONTROLLER_ID, Category
-from agent.datapath.pipeline import cookies
+from agent.datapath.pipeline import cookies, tunnel_guard
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH, LOW, MISS, NORMAL, Builder
@@ -98,6 +98,7 @@ class TraceFlows:
             if self.services:
                 yield self._unanswered(trace, *tagged)
             yield from self._leaving(trace, version, *tagged)
+        yield from self._tunnel_packets(trace)
 
     def untag(self, tag: int) -> Iterator[Flow]:
         """Build flows that clear this DSCP tag in Pods' own packets, so they are not treated as traced.
@@ -167,6 +168,23 @@ class TraceFlows:
         yield self._build.flow(
             t.INGRESS_RULE, MISS + 1, *tagged, do=(self._copy,), goto=t.INGRESS_DEFAULT_RULE
         )
+
+    def _tunnel_packets(self, trace: Trace) -> Iterator[Flow]:
+        """Yield flows that report a Pod's tunnel packets, which the bridge or the host drops."""
+        node, flow, tagged = self._node, self._build.flow, m.ip_dscp(trace.tag)
+        if (tunnels := node.tunnels) is None or node.tunnel_packets_from_pods:
+            return
+        for match in tunnel_guard.dropped_requests(node):
+            yield flow(t.L2_FORWARDING_CALC, tunnel_guard.PRIORITY + 1, *match, tagged, do=(self._copy,))
+        if not trace.dropped_only:  # ``_leaving`` reports those for the host
+            return
+        to_host = [r.OUTPUT.match(r.TO_PORT), r.TARGET_PORT.match(node.gateway_ofport)]
+        if trace.by_host:  # kube-proxy can still change the destination
+            to_host += m.ct_state("+trk"), r.SERVICE_MARK.match(1)
+        onward = (self._copy, a.set_field(f.IP_DSCP, 0), self._build.deliver())
+        for version in self._families:
+            packet = TracedPacket(version, None, None, tunnels.protocol_number, destination_port=tunnels.port)
+            yield flow(t.OUTPUT, NORMAL + 6, *_header_matches(packet), tagged, *to_host, do=onward)
 
     def _unanswered(self, trace: Trace, *tagged: bytes) -> Flow:
         """Return the flow that reports a Service without endpoints. Live traffic is still rejected."""

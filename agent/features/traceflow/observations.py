@@ -19,7 +19,7 @@ from agent.features.traceflow.near_matches import Refused
 from agent.net.model import Action as RuleAction
 from agent.net.model import Address, Direction, IPAddress, NodeConfig, OFPort
 from agent.net.packet import Packet, address
-from apis.antrea.traceflows import TO_OTHER_CLUSTER, Action, Component, NodeResult, Observation
+from apis.antrea.traceflows import TO_OTHER_CLUSTER, TUNNEL_GUARD, Action, Component, NodeResult, Observation
 
 SENDER, RECEIVER = "Sender", "Receiver"
 KUBE_PROXY = "kube-proxy"
@@ -108,6 +108,8 @@ class Observer:
         """Return the observation for a dropped or rejected packet, or None if it continues."""
         if table is t.ENDPOINT_DNAT:  # no endpoint
             return Observation(Component.LB, table.name, Action.REJECTED)
+        if table is t.L2_FORWARDING_CALC:
+            return Observation(Component.FORWARDING, TUNNEL_GUARD, Action.DROPPED)
         direction = next(one for one, tables in TABLES.items() if table in (tables.metric, tables.kubernetes))
         if table is TABLES[direction].metric:
             decider = self._policies.by_number(r.DENIED_CONJUNCTION.read(registers))
@@ -146,6 +148,8 @@ class Observer:
         elif port not in (node.gateway_ofport, node.uplink_ofport):
             pod = self._interfaces.by_ofport(port)
             step.action, step.pod = Action.DELIVERED, f"{pod.namespace}/{pod.pod}" if pod is not None else ""
+        elif not by_host and self._is_guarded(packet):
+            step.action, step.component_info = Action.DROPPED, TUNNEL_GUARD
         elif target in node.gateway_ips:
             step.action = Action.DELIVERED
         elif by_host:
@@ -158,6 +162,12 @@ class Observer:
                 yield from self._egress(packet, mark)
             step.action = Action.FORWARDED if not mark and self._is_pod(target) else Action.OUT_OF_NETWORK
         yield step
+
+    def _is_guarded(self, packet: Packet) -> bool:
+        """Return whether the host drops this request as a tunnel packet (see agent.host.hostrules)."""
+        if (tunnels := self._node.tunnels) is None or self._node.tunnel_packets_from_pods:
+            return False
+        return packet.protocol == tunnels.protocol_number and tunnels.port in (0, packet.destination_port)
 
     def _egress(self, packet: Packet, mark: int) -> Iterator[Observation]:
         """Yield the Egress observation: SNAT on this Node if ``mark`` is set, else forwarding to another."""

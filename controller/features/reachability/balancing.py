@@ -62,7 +62,7 @@ class Balancing:
         if own is not None and not elsewhere and not self._is_proxied(own):
             return await self._from_own_node(path, own)
         clients = await self._forwarding.source_addresses(path.destination)
-        path = await self._forwarding.leave(path)
+        path = await self._forwarding.guard_tunnels(await self._forwarding.leave(path))
         if not self._admits(clients):
             return [path.step(frontend.text).check(OUT_OF_RANGE)]
         found: list[Path] = []
@@ -160,7 +160,7 @@ class Balancing:
 
     async def _from_pod(self, path: Path, node: NodeView, service: Place) -> Path:
         forwarding = self._forwarding
-        path = await forwarding.leave(path)
+        path = await forwarding.guard_tunnels(await forwarding.leave(path))
         if path.destination.text == self._source.text:
             return path.check(HAIRPIN)
         path = self._with_service_policies(path, node, service, forwarding.untranslated)
@@ -200,6 +200,8 @@ class Balancing:
         forwarding, endpoint = self._forwarding, path.destination
         if local_client and self._source.is_node:
             return await forwarding.direct(path)
+        if local_client:
+            path = await forwarding.guard_tunnels(path)
         hairpin = local_client and endpoint.text == self._source.text
         masquerade = hairpin or (self._frontend.is_external and not self._frontend.is_local)
         same_node = endpoint.node == node.name

@@ -11,6 +11,12 @@ from controller.features.reachability.places import Place
 from controller.features.reachability.topology import NodeView, Topology, to_ip
 
 OWN_ADDRESS = "its own address"
+TUNNEL_PORT = FixedCheck(
+    EGRESS,
+    False,
+    "Nodes drop what Pods send to the port of their tunnels: "
+    "use another port, or see allowTunnelPacketsFromPods in antrea-agent.conf",
+)
 
 
 class Forwarding:
@@ -25,7 +31,7 @@ class Forwarding:
         if self.source.text == path.destination.text:
             reason = f"{self.source.text} always reaches itself"
             return path.check(FixedCheck(EGRESS, True, reason)).check(FixedCheck(INGRESS, True, reason))
-        path = await self.leave(path)
+        path = await self.guard_tunnels(await self.leave(path))
         if self.source.is_node and path.destination.pod and path.destination.node == self.source.node:
             return self.from_own_node(path)
         return await self.arrive(path, await self.source_addresses(path.destination))
@@ -37,6 +43,21 @@ class Forwarding:
         """Append a check of the source's egress policies against the path's current destination."""
         peers = {path.destination.text: path.destination.side.end}
         return path.check(await self.policies(EGRESS, self.source, peers, path.traffic))
+
+    async def guard_tunnels(self, path: Path) -> Path:
+        """Deny a Pod's connection to the tunnel port, unless it stays in Open vSwitch and its tunnels.
+
+        Call it after any destination NAT on the Pod's own Node.
+        """
+        source, destination, traffic = self.source, path.destination, path.traffic
+        if not source.pod or destination.cluster or (destination.pod and destination.node == source.node):
+            return path
+        node = await self.topology.node(source.node)
+        if f"{traffic.port}/{traffic.protocol}" != node.settings.guarded_tunnel_port:
+            return path
+        if destination.pod and await self.is_tunnelled(node, destination):
+            return path
+        return path.check(TUNNEL_PORT)
 
     async def arrive(self, path: Path, sources: Arrivals) -> Path:
         """Append a check of the destination's ingress policies against the possible source addresses."""

@@ -120,6 +120,8 @@ class Router:
             return [await forwarding.direct(path)]
         if source.text != place.text:
             path = await forwarding.leave(path)
+        if source.node != node.name:
+            path = await forwarding.guard_tunnels(path)
         path = path.step(f"{place.text} forwards port {path.traffic.port} (hostPort or NodePortLocal)")
         path = path.to(forwarded[0].in_family(ip.version), forwarded[1])
         if source.text == place.text:

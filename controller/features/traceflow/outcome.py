@@ -9,6 +9,7 @@ from apis.antrea.traceflows import (
     DENIED,
     ENDS,
     TO_OTHER_CLUSTER,
+    TUNNEL_GUARD,
     Action,
     Component,
     End,
@@ -58,6 +59,11 @@ def _denial_cause(step: Observation, destination: End) -> str:
         return (
             f"because {service} has no endpoint for it: none is ready, or none on this Node if its traffic "
             "policy is Local"
+        )
+    if step.component_info == TUNNEL_GUARD:
+        return (
+            "because it looks like a packet of the tunnels between Nodes, which Pods may not send: "
+            "use another port, or see allowTunnelPacketsFromPods in antrea-agent.conf"
         )
     direction = "ingress" if step.component_info.startswith("Ingress") else "egress"
     if not step.network_policy:

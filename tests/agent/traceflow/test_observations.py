@@ -155,3 +155,20 @@ async def test_a_hint_is_for_packets_that_no_rule_allows() -> None:
     assert await observer().hint(refused) == f"{OFPort(WEB0.ofport)} {CLIENT} TCP 80"
     event = shown(t.INGRESS_METRIC, WEB, DENIED_CONJUNCTION=6)
     assert observer().refused(event, Packet(event.packet)) is None
+
+
+@pytest.mark.parametrize(
+    ("kind", "allowed", "by_host", "dropped"),
+    [
+        ("stt", False, False, True),
+        ("stt", True, False, False),
+        ("stt", False, True, False),
+        ("geneve", False, False, False),
+        ("gre", False, False, False),
+        ("", False, False, False),
+    ],
+)
+def test_tcp_to_the_tunnel_port(kind: str, allowed: bool, by_host: bool, dropped: bool) -> None:
+    node = replace(NODE, tunnel_type=kind, tunnel_port=80, tunnel_packets_from_pods=allowed)
+    found = steps(shown(t.OUTPUT, OUTSIDE, TARGET_PORT=GATEWAY), node, by_host=by_host)
+    assert (found == [SENT, "Forwarding TunnelGuard Dropped"]) == dropped
