@@ -69,9 +69,9 @@ class Cluster:
             ignoring=API_ERRORS,
         )
 
-    async def pool(self, name: str, prefix: str, length: int, vlan: int) -> None:
+    async def pool(self, name: str, prefix: str, length: int, vlan: int, last: int = 30) -> None:
         subnet = {"gateway": f"{prefix}1", "prefixLength": length, "vlan": vlan}
-        spec = {"ipRanges": [{"start": f"{prefix}10", "end": f"{prefix}30"}], "subnetInfo": subnet}
+        spec = {"ipRanges": [{"start": f"{prefix}10", "end": f"{prefix}{last}"}], "subnetInfo": subnet}
         await self.apply("crd.antrea.io/v1beta1", "IPPool", name, spec)
 
     async def network(self, name: str, *pools: str, metadata: Any = None, **keys: Any) -> None:
@@ -392,6 +392,28 @@ async def test_crashes_neither_duplicate_nor_leak_addresses(cluster: Cluster) ->
     assert await cluster.status("old", "eth1") == before
 
 
+async def test_a_reboot_leaks_no_address_with_or_without_cni_del(cluster: Cluster) -> None:
+    await cluster.bridge("all")
+    await cluster.pool("single", "10.105.0.", 24, 105, last=10)
+    await cluster.network("single", "single")
+    for name, network in (("with-del", "red"), ("without-del", "single")):
+        await cluster.pod(name, 1, network)
+        await cluster.run(name, "true")
+    old_mac = (await cluster.status("without-del", "eth1"))["eth1"]["mac"]
+    cluster.lab.power_off("node-1")
+    await cluster.annotate("with-del", None)  # so that its new sandbox does not use the pools
+    sandboxes = (cluster.lab.directory.node("node-1").path / "kubelet/sandboxes").glob("*.json")
+    next(path for path in sandboxes if "without-del" in path.read_text()).unlink()
+    cluster.lab.reboot("node-1")
+
+    async def has_new_interface() -> bool:
+        return (await cluster.status("without-del", "eth1"))["eth1"]["mac"] != old_mac
+
+    await eventually(has_new_interface, "the Pod has a new sandbox", timeout=TIMEOUT)
+    await cluster.allocates(["10.105.0.10"])
+    assert await cluster.status("with-del") == {}
+
+
 async def test_a_static_bridge_overrides_node_configs_and_is_removed_with_the_gate(cluster: Cluster) -> None:
     def restart(**keys: Any) -> None:
         cluster.lab.stop_process("node-2/antrea-agent")
@@ -403,5 +425,6 @@ async def test_a_static_bridge_overrides_node_configs_and_is_removed_with_the_ga
     restart(secondaryNetwork={"ovsBridges": [{"bridgeName": "br-static", "physicalInterfaces": ["trunk0"]}]})
     await cluster.reports(2, "antrea-agent.conf: bridge br-static with trunk0")
     assert cluster.on_node(2, "ovs-vsctl list-ports br-static") == "trunk0\n"
+    (cluster.lab.directory.node("node-2").run / "secondary-network").rmdir()  # only OVSDB has a record
     restart(featureGates={})  # so this test must be the last
     await cluster.has_no_rows("Bridge name=br-static")

@@ -52,19 +52,15 @@ class SecondaryNetworkController:
         self._pods = Table("Pod", read_pod)
         self._pods.on_object(self._on_pod)
         self._reported: dict[str, set[str]] = {}  # the notes of each sandbox's current Events
-        self._managed: set[str] = (
-            set()
-        )  # sandboxes that have had an interface; Multus may annotate the others
 
     async def restore(self) -> None:
         await asyncio.to_thread(self._store.load)
-        self._managed = {interface.container_id for interface in self._store}
 
     def start(self, supervisor: Supervisor) -> None:
         self._bridge.start(supervisor)
         self._agent.interfaces.subscribe(self._on_primary)
-        for container_id in self._managed:
-            self._queue.add(container_id)
+        for interface in self._store:
+            self._queue.add(interface.container_id)
         local = f"spec.nodeName={self._agent.node.name}"
         reflector = Reflector(self._agent.kube, PODS.path(), self._pods, field_selector=local)
         supervisor.start("secondary-network-pods", reflector.run)
@@ -111,19 +107,12 @@ class SecondaryNetworkController:
         return next((pod for pod in pods if pod.owns(primary)), None)
 
     async def _apply(self, pod: Pod, primary: PodInterface, netns: str) -> None:
-        try:
-            await self._attacher.apply(
-                primary, netns, parse_selections(pod.annotations.networks, pod.namespace)
-            )
-        finally:
-            if self._store.of_container(primary.container_id):
-                self._managed.add(primary.container_id)
+        await self._attacher.apply(primary, netns, parse_selections(pod.annotations.networks, pod.namespace))
 
     async def _delete_all(self, container_id: str) -> None:
         for interface in self._store.of_container(container_id):
             await self._attacher.delete(interface)
         self._reported.pop(container_id, None)
-        self._managed.discard(container_id)
 
     async def _reconcile(self, container_id: str) -> None:
         async with self._locks.hold(container_id):
@@ -151,7 +140,7 @@ class SecondaryNetworkController:
         if ready := [each for each in self._store.of_container(primary.container_id) if each.ready]:
             gateways = await self._agent.host.run(lambda ipr: _default_gateways(ipr, primary), netns)
             status = network_status(primary, gateways, ready)
-        if primary.container_id in self._managed and status != pod.annotations.status:
+        if status != pod.annotations.status and (status or pod.has_own_status):
             metadata = {"uid": pod.uid, "annotations": {NETWORK_STATUS: status or None}}
             await self._agent.kube.patch(
                 PODS.path(pod.name, pod.namespace, subresource="status"), {"metadata": metadata}

@@ -26,12 +26,25 @@ class Annotations(msgspec.Struct, frozen=True):
     config_hash: str = msgspec.field(name="kubernetes.io/config.hash", default="")
 
 
+class _StatusEntry(msgspec.Struct):
+    name: str = ""
+
+
 class Pod(msgspec.Struct, frozen=True):
     namespace: str
     name: str
     uid: str
     annotations: Annotations = Annotations()
     has_ip: bool = False  # from the status; all CNI plugins have finished by then
+
+    @property
+    def has_own_status(self) -> bool:
+        """Whether an agent wrote network-status. Multus adds the Namespace to the names of networks."""
+        try:
+            entries = msgspec.json.decode(self.annotations.status, type=list[_StatusEntry])
+        except (msgspec.DecodeError, RecursionError):
+            return False
+        return len(entries) > 1 and entries[0].name == "antrea" and not any("/" in e.name for e in entries)
 
     def owns(self, primary: PodInterface) -> bool:
         """Return whether the sandbox is this Pod's. The runtime knows a static Pod by its hash."""

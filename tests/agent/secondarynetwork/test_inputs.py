@@ -129,6 +129,15 @@ def test_another_plugins_network_is_reported_unless_multus_attaches_it(
     assert len(network_warnings(pod, [])) == count
 
 
+@pytest.mark.parametrize(
+    ("names", "own"),
+    [(["antrea", "a"], True), (["antrea", "ns/a"], False), (["antrea"], False), ([1], False)],
+)
+def test_the_agent_tells_its_network_status_from_that_of_multus(names: list[Any], own: bool) -> None:
+    annotations = Annotations(status=json.dumps([{"name": name} for name in names]))
+    assert Pod("ns", "pod", "uid", annotations).has_own_status is own
+
+
 def test_networks_are_shared_unless_restricted() -> None:
     plain, restricted = definition({}), definition({ALLOWED_NAMESPACES: "a, b"})
     assert read_network(plain, "c", False)
