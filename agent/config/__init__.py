@@ -35,7 +35,7 @@ from agent.net.wellknown import TUNNEL_PORTS
 from runtime import config, log, periods, tls
 from runtime.config import Inert, Section, check
 from runtime.configkeys import spellings
-from runtime.features import GATES, FeatureGates
+from runtime.features import GATES, REMOVED, FeatureGates
 from runtime.settings import DaemonConfig, check_address, check_server, notes
 
 DEFAULT_PATH = "/etc/antrea/antrea-agent.conf"
@@ -45,6 +45,7 @@ TUNNEL_TYPES = ("geneve", "vxlan", "gre", "stt")
 NODE_TYPES = ("k8sNode", "externalNode")
 DATAPATHS = ("system", "netdev")
 ENCRYPTION_MODES = ("none", "ipsec", "wireGuard")
+_ALL_GATES = (*GATES, *REMOVED)
 NEW_POD_ACTIONS = ("Wait", "Start")
 
 
@@ -226,7 +227,7 @@ class Settings:
         return self.run_dir / "apiserver" / "loopback-client-token"
 
 
-def load(path: str, heeded: Collection[str] = GATES, *, strict: bool = True) -> Settings:
+def load(path: str, heeded: Collection[str] = _ALL_GATES, *, strict: bool = True) -> Settings:
     """Read and validate the file; an empty path means the defaults. Raises ConfigurationError.
 
     ``heeded``: the feature gates that have an effect; setting any other produces a warning. ``strict``:
@@ -242,7 +243,7 @@ def parse(text: str, source: str) -> Settings:
     Unknown keys and feature gates are reported in ``notes``. The environment is not read, so ``node_name`` is
     empty unless the file sets it.
     """
-    return _checked(config.parse(text, AgentConfig, source, strict=False), source, GATES, strict=False)
+    return _checked(config.parse(text, AgentConfig, source, strict=False), source, _ALL_GATES, strict=False)
 
 
 def _with_environment(settings: Settings) -> Settings:
