@@ -84,7 +84,7 @@ class ProxyController:
         self._behind: dict[PortKey, BalancedPort | None] = {}  # what has not reached host and conntrack yet
         # Host and conntrack need a pass even without port changes, as at startup.
         self._owed = True
-        self._complaints: dict[str, int] = {}  # Services whose affinity is too long
+        self._complaints: dict[str, list[str]] = {}  # the warnings that were logged, by Service
         self._readdressed = False  # the NodePort flows have outdated Node IPs
         self._loop = ReconcileLoop(
             "services", self._sync, expected=(OSError, ProgrammerError), debounce=GATHER, at_start=False
@@ -209,17 +209,22 @@ class ProxyController:
                     port.protocol, won, cluster, local, affinity, self._options.health_port(service)
                 ),
             )
-        self._limited(name, service.affinity)
+        self._warn(name, service)
 
-    def _limited(self, name: str, affinity: int) -> None:
-        if affinity <= LONGEST_AFFINITY:
-            self._complaints.pop(name, None)
-        elif self._complaints.get(name) != affinity:
-            self._complaints[name] = affinity
-            logger.warning(
-                "Service %s: session affinity lasts %d s, the OpenFlow maximum, instead of %d s",
-                name, LONGEST_AFFINITY, affinity,
-            )  # fmt: skip
+    def _warn(self, name: str, service: Service) -> None:
+        """Log once what the Service asks for and does not get."""
+        problems = []
+        if service.affinity > LONGEST_AFFINITY:
+            limit = f"{LONGEST_AFFINITY} s, the OpenFlow maximum"
+            problems.append(f"session affinity lasts {limit}, instead of {service.affinity} s")
+        if problem := self._options.mode_problem(service):
+            problems.append(problem)
+        logged = self._complaints.pop(name, [])
+        if problems:
+            self._complaints[name] = problems
+        for problem in problems:
+            if problem not in logged:
+                logger.warning("Service %s: %s", name, problem)
 
     def _claim(self, key: PortKey, created: str, protocol: str, wanted: Iterable[Frontend]) -> None:
         """Update a port's address claims, and queue the Services that may gain or lose an address."""

@@ -47,6 +47,21 @@ class Options(msgspec.Struct, frozen=True):
         """Return whether the Service uses direct server return (DSR), which applies only to IPv4."""
         return self.dsr and {"nat": False, "dsr": True}.get(service.mode, self.dsr_by_default)
 
+    def mode_problem(self, service: Service) -> str | None:
+        """Return why an address of the Service uses NAT although it should use direct server return."""
+        if service.mode == "dsr" and not self.dsr:
+            return (
+                "it uses NAT, because direct server return needs the feature gate LoadBalancerModeDSR and "
+                "trafficEncapMode encap; set both, or remove its load-balancer-mode annotation"
+            )
+        external = (*service.external_ips, *service.virtual_ips)
+        if self.direct_return(service) and any(ip.version == 6 for ip in external):
+            return (
+                "its IPv6 addresses use NAT, because direct server return supports only IPv4; "
+                "to keep the clients' addresses, set externalTrafficPolicy to Local"
+            )
+        return None
+
     def health_port(self, service: Service) -> int:
         """Return the Service's healthCheckNodePort if this proxy should serve it, otherwise 0."""
         local = service.type == "LoadBalancer" and service.external_local

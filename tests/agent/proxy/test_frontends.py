@@ -85,6 +85,13 @@ def test_load_balancer_modes(mode: str, options: Options, direct: bool) -> None:
     assert found(one, options) == {4: ["ClusterIP 10.96.0.1 80", expected]}
 
 
+def test_dsr_annotation_without_effect_is_reported() -> None:
+    one = service(mode="dsr", externalIPs=["192.0.2.9"])
+    assert "trafficEncapMode encap" in Options().mode_problem(one)
+    assert Options(dsr=True).mode_problem(one) is None
+    assert Options().mode_problem(service()) is None
+
+
 def test_dsr_is_for_ipv4() -> None:
     one = service(mode="dsr", ips=["2001:db8::1"])
     assert found(one, Options((6,), dsr=True)) == {6: ["ClusterIP fd00::1 80", "LoadBalancer 2001:db8::1 80"]}
