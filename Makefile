@@ -140,6 +140,7 @@ chaos:
 generate: setup
 	$(PY) -m openapi.generate
 	$(PY) -m deploy.helm.generate
+	$(PY) -m tests.combinations.page
 
 # Locks the image's Python packages at the versions of tools/constraints.txt, with the hashes for all architectures.
 lock: setup

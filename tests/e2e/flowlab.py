@@ -42,8 +42,8 @@ class _Session(socketserver.StreamRequestHandler):
 class Collector(socketserver.ThreadingTCPServer):
     daemon_threads = allow_reuse_address = True
 
-    def __init__(self, port: int) -> None:
-        super().__init__((OUTSIDE[4], port), _Session)
+    def __init__(self, port: int, address: str) -> None:
+        super().__init__((address, port), _Session)
         self.heard: list[tuple[bytes, list[Flow]]] = []
         self.sessions = threading.Semaphore(0)
 
@@ -75,9 +75,9 @@ def outside(lab: Lab) -> Iterator[None]:
 
 
 @contextmanager
-def collecting(lab: Lab, port: int = 0) -> Iterator[Collector]:
+def collecting(lab: Lab, port: int = 0, address: str = OUTSIDE[4]) -> Iterator[Collector]:
     with outside(lab):
-        collector = Collector(port)
+        collector = Collector(port, address)
     threading.Thread(target=collector.serve_forever, args=(0.05,), daemon=True).start()
     with collector:
         try:
