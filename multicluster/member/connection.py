@@ -76,7 +76,16 @@ class Connection:
         self._ca = b""
         self._has_credentials = asyncio.Event()
         self._problem: str | None = None
+        self._reported: dict[str, Document] = {}  # false conditions of the components, by type
         self.loop = reconcile_loop("mc-announce", self._reconcile)
+
+    def report(self, type_: str, reason: str, problem: str) -> None:
+        """Show a problem as a false condition of the ClusterSet. An empty problem withdraws it."""
+        before = self._reported.pop(type_, None)
+        if problem:
+            self._reported[type_] = condition(type_, False, reason, problem)
+        if self._reported.get(type_) != before:
+            self.loop.trigger_now()
 
     async def _authorize(self) -> dict[str, str]:
         await self._has_credentials.wait()
@@ -163,11 +172,14 @@ class Connection:
         else:
             leads = condition("IsLeader", False)
         overall = condition("Ready", not problem, message=problem and "Disconnected from leader")
+        conditions = {"Ready": overall} | self._reported
+        if problem:
+            conditions["Ready"] = overall
         status = {
             "totalClusters": 1,
             **({} if problem else {"readyClusters": 1}),
             "observedGeneration": current["metadata"].get("generation", 0),
-            "conditions": with_times(old, [overall]),
+            "conditions": with_times(old, conditions.values()),
             "clusterStatuses": [cluster_status(old, self.membership.leader_id, ready, leads)],
         }
         await self._sets.set_status(current, status)

@@ -25,6 +25,7 @@ class Node:
     candidate: bool  # annotated as a gateway, and Ready
     internal_ip: str
     gateway_ip: str  # empty if the Node has no usable address
+    invalid_annotation: str | None = None  # a value of the gateway annotation other than true or false
 
 
 def _ipv4(texts: Iterable[str]) -> tuple[IPv4Network, ...]:
@@ -50,13 +51,15 @@ def read_node(precedence: str, raw: bytes | msgspec.Raw) -> Node:
     if names.GATEWAY_IP in annotations:
         chosen = [annotations[names.GATEWAY_IP]]
     conditions = {each.get("type"): each.get("status") for each in status.get("conditions") or ()}
+    value = annotations.get(names.GATEWAY, "false")  # other values count as true, as in Antrea
     return Node(
         node["metadata"]["name"],
         _ipv4(_first_address([each]) for each in {*internal, *external, *chosen}),
         _ipv4(spec.get("podCIDRs") or [spec.get("podCIDR", "")]),
-        names.GATEWAY in annotations and conditions.get("Ready") == "True",
+        value.lower() != "false" and conditions.get("Ready") == "True",
         _first_address(internal),
         _first_address(chosen),
+        None if value.lower() in ("true", "false") else value[:40],
     )
 
 

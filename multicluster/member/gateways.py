@@ -84,6 +84,7 @@ class Gateways:
         for problem in sorted(problems - self._problems):
             logger.warning("%s", problem)
         self._problems = problems
+        self._member.connection.report("GatewaysValid", "InvalidConfiguration", "; ".join(sorted(problems)))
 
         probed = liveness.reachability(reports)
         self._dead.update(liveness.dead_gateways(reports))
@@ -118,6 +119,12 @@ class Gateways:
         if not self._service_cidr:
             problems.add("No Gateway is created, because the Service range is unknown: set serviceCIDR")
             return []
+        problems.update(
+            f"The Node {each.name} has {names.GATEWAY}={each.invalid_annotation!r}, which counts as true: "
+            "set it to true or false"
+            for each in nodes
+            if each.invalid_annotation is not None
+        )
         usable: list[Node] = []
         for node in sorted((each for each in nodes if each.candidate), key=self._rank):
             if not (node.internal_ip and node.gateway_ip):
