@@ -7,7 +7,7 @@ those ranges are free here. Each member publishes the paths that it cannot use, 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
@@ -18,6 +18,7 @@ from apis.multicluster.tunnels import TUNNEL_RANGE, tunnel_address
 from computation.clusterset.claims import RESERVED, Claims
 
 SHORTEST_PREFIX = 8
+NO_GATEWAY = "NoGateway"
 Networks = tuple[IPv4Network, ...]
 
 
@@ -46,6 +47,7 @@ class Decision:
     message: str
     ranges: Networks = ()  # routed to the peer
     unusable: tuple[str, ...] = ()  # the paths that this cluster rules out
+    guarded: Networks = ()  # dropped while no tunnel leads to the peer
 
 
 def parse_cluster(
@@ -83,20 +85,35 @@ def decide(
     peers: Iterable[Cluster],
     accepted: Iterable[tuple[Cluster, str]] = (),
     pod_endpoints: bool = False,
+    guarded: Mapping[str, Networks] | None = None,
 ) -> dict[str, Decision]:
     """Return the decision for each peer, by cluster ID.
 
     ``accepted`` has the peers and paths now in use. Their addresses stay theirs, so a member cannot displace
     another by changing its export. Free addresses go to the oldest claimant.
     ``pod_endpoints`` means that translated paths need the Pod ranges too.
+    ``guarded`` has the ranges now guarded for each member. A member keeps them while it is refused, or is
+    missing from ``peers`` because it has no gateway.
     """
     ordered = sorted(peers, key=lambda peer: (peer.created, peer.id))
     present = {peer.id for peer in ordered}
-    planner = _Planner(local, pod_endpoints)
+    planner, guarded = _Planner(local, pod_endpoints), guarded or {}
+    disconnected = set(guarded)
     for peer, path in sorted(accepted, key=lambda pair: pair[0].id):
         if peer.id in present and path != REFUSED:
             planner.claim(peer, peer.ranges(path))
-    return {peer.id: planner.decide(peer) for peer in ordered}
+            disconnected.discard(peer.id)
+    for name in sorted(disconnected):
+        planner.claim(Cluster(name), guarded[name])
+    decisions = {peer.id: planner.decide(peer) for peer in ordered}
+    for name in sorted(guarded.keys() - present):
+        message = f"Cluster {name} has no Gateway. Annotate a Ready Node there with {names.GATEWAY}=true."
+        decisions[name] = Decision(REFUSED, NO_GATEWAY, message)
+    services = {peer.id: peer.services for peer in ordered}
+    for name, decision in decisions.items():
+        ranges = guarded.get(name, ()) if decision.path == REFUSED else decision.ranges + services[name]
+        decisions[name] = replace(decision, guarded=planner.foreign(ranges))
+    return decisions
 
 
 class _Planner:
@@ -131,6 +148,14 @@ class _Planner:
         if decision.path != REFUSED:
             self.claim(peer, decision.ranges)
         return decision
+
+    def foreign(self, networks: Networks) -> Networks:
+        """Return the valid ranges that overlap nothing in this cluster."""
+        return tuple(
+            each
+            for each in dict.fromkeys(networks)
+            if each.prefixlen >= SHORTEST_PREFIX and not any(claims.overlap(each) for claims in self._fixed)
+        )
 
     def _choose(self, peer: Cluster) -> Decision:
         if problem := tunnel_mismatch(self._local, peer):

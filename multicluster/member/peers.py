@@ -1,14 +1,19 @@
-"""Export this cluster's ClusterInfo, and import those of the other members with the path to each."""
+"""Export this cluster's ClusterInfo, and import those of the other members with the path to each.
+
+A member without a gateway exports no ClusterInfo. Its import stays, without a path, for as long as the leader
+has its MemberClusterAnnounce, so that agents keep dropping the packets for its ranges.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 
-from apis.multicluster import details, names
-from client.resources import CLUSTER_INFO_IMPORTS
-from computation.clusterset.peers import Cluster, Decision, decide, parse_cluster
+from apis.multicluster import details, guarded, names
+from client.resources import CLUSTER_INFO_IMPORTS, MEMBER_CLUSTER_ANNOUNCES
+from computation.clusterset.peers import NO_GATEWAY, Cluster, Decision, Networks, decide, parse_cluster
 from computation.clusterset.routes import Routes
 from multicluster.conditions import condition, with_times
 from multicluster.member.context import Member
@@ -35,6 +40,10 @@ class Peers:
         self._loop = reconcile_loop("mc-peers", self._evaluate)
         self._queue = work_queue("mc-clusterinfo-imports", self._write)
         self._exports = Index(member.exports, self._peer_id, lambda _: self._loop.trigger_now())
+        self._announces = member.store(
+            MEMBER_CLUSTER_ANNOUNCES, "MemberClusterAnnounce", member.leader_namespace, member.leader
+        )
+        self._announces.on_change(self._on_announces)
         self._plan: Plan = {}
         self._planned = asyncio.Event()
         self._imports.on_event(lambda changed: self._queue.add(changed.name))
@@ -47,6 +56,7 @@ class Peers:
             group.create_task(self._queue.run())
             await self._member.wait_synced()
             if not self._imports.objects:  # no tunnel exists yet
+                self._member.joining.set()
                 await self._member.may_connect.wait()
             group.create_task(self._loop.run())
             await self._planned.wait()
@@ -60,6 +70,20 @@ class Peers:
         ):
             return None
         return export.cluster_id if export.name == names.cluster_info_name(export.cluster_id) else None
+
+    def _is_member(self, imported: Document) -> bool:
+        """Return whether an import's cluster is still a member. Deleting the import ends a guard early."""
+        cluster_id = _cluster_id(imported)
+        if cluster_id in self._exports.groups:
+            return True
+        if not self._imports.get(names.cluster_info_name(cluster_id)):
+            return False
+        announce = self._announces.get(names.announce_name(cluster_id))
+        return not announce.deleting if announce else not self._announces.synced
+
+    def _on_announces(self) -> None:
+        if not all(self._is_member(imported) for imported, _ in self._plan.values()):
+            self._loop.trigger_now()
 
     def _on_local_change(self) -> None:
         self._loop.trigger_now()
@@ -85,6 +109,7 @@ class Peers:
             in_use = [document for document, _ in self._plan.values()]
         else:
             in_use = [each.document() for each in self._imports.objects.values()]
+        in_use = list(filter(self._is_member, in_use))
         plan, routes = await asyncio.to_thread(
             _plan, local, exports, in_use, self._member.config.exports_pod_ips
         )
@@ -130,6 +155,9 @@ class Peers:
     async def _write(self, name: str) -> None:
         if name in self._plan:
             desired, decision = self._plan[name]
+            if decision.reason == NO_GATEWAY and not self._is_member(desired):
+                self._loop.trigger_now()
+                return
             accepted = condition(
                 "Accepted", decision.path != names.REFUSED, decision.reason, decision.message
             )
@@ -151,40 +179,48 @@ class Peers:
         await self._imports.set_status(current, {"conditions": with_times(current.get("status"), conditions)})
 
 
+def _cluster_id(imported: Document) -> str:
+    return str(imported.get("spec", {}).get("clusterID", ""))
+
+
 def _plan(
     local: Cluster, exports: list[Snapshot], in_use: list[Document], pod_endpoints: bool
 ) -> tuple[Plan, Routes]:
-    accepted, peers, decisions = [], {}, {}
+    accepted, peers, specs, invalid = [], {}, {}, {}
+    ranges: dict[str, Networks] = {each.cluster_id: () for each in exports}
     for document in in_use:
         annotations = annotations_of(document)
+        path = annotations.get(names.PATH, names.TRANSLATED)
         with suppress(ValueError):
-            accepted.append(
-                (
-                    parse_cluster(document.get("spec", {}), annotations),
-                    annotations.get(names.PATH, names.TRANSLATED),
-                )
-            )
+            ranges[_cluster_id(document)] = guarded.decode(annotations)
+        with suppress(ValueError):
+            peer = parse_cluster(document.get("spec", {}), annotations)
+            accepted.append((peer, path))
+            ranges[peer.id] = ranges.get(peer.id) or peer.ranges(path)  # older imports lack the annotation
     for export in exports:
         try:
             peers[export.cluster_id] = parse_cluster_export(export)
+            specs[export.cluster_id] = export.document()["spec"]["clusterInfo"]
         except ValueError as error:
-            message = f"The ResourceExport {export.name} is invalid: {str(error)[:300]}."
-            decisions[export.cluster_id] = Decision(names.REFUSED, "InvalidExport", message)
-    decisions |= decide(local, peers.values(), accepted, pod_endpoints)
+            invalid[export.cluster_id] = f"The ResourceExport {export.name} is invalid: {str(error)[:300]}."
+    decisions = decide(local, peers.values(), accepted, pod_endpoints, ranges)
+    for name, message in invalid.items():
+        decisions[name] = replace(decisions[name], reason="InvalidExport", message=message)
     plan = {}
-    for export in exports:
-        decision = decisions[export.cluster_id]
-        plan[export.name] = _import(export, peers.get(export.cluster_id), decision), decision
+    for name, decision in decisions.items():
+        imported = _import(specs.get(name, {"clusterID": name}), peers.get(name), decision)
+        plan[imported["metadata"]["name"]] = imported, decision
     return plan, Routes.build(local, decisions, pod_endpoints)
 
 
-def _import(export: Snapshot, peer: Cluster | None, decision: Decision) -> Document:
-    spec = export.document()["spec"]["clusterInfo"] if peer else {"clusterID": export.cluster_id}
+def _import(spec: Document, peer: Cluster | None, decision: Decision) -> Document:
     spec.pop("podCIDRs", None)
     if peer and peer.announced_pods and set(peer.announced_pods) <= set(decision.ranges):
         spec["podCIDRs"] = list(map(str, peer.announced_pods))
     annotations = {
         names.PATH: decision.path,
+        guarded.ANNOTATION: guarded.encode(decision.guarded),
         names.CLUSTER_DETAILS: details.encode(peer.details) if peer and peer.details else None,
     }
-    return {"metadata": {"name": export.name, "annotations": annotations}, "spec": spec}
+    name = names.cluster_info_name(spec["clusterID"])
+    return {"metadata": {"name": name, "annotations": annotations}, "spec": spec}

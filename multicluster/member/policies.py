@@ -7,6 +7,7 @@ repaired while the leader is unreachable.
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 
 from apis.antrea.tiers import tier_name
 from apis.kubernetes.enforcement import ANNOTATION as ENFORCEMENT
@@ -19,11 +20,12 @@ from multicluster.member.context import Member
 from multicluster.store import Document, Index, Snapshot, annotations_of, work_queue
 from runtime import log
 from runtime.clock import stamp
+from runtime.loopclock import loop_time
 
 logger = log.get(__name__)
 
 FAILED = "ACNPImportFailed"
-REALIZE_SECONDS = 60.0  # limited, so that one dead Node cannot keep its cluster from joining
+REALIZE_SECONDS = 60.0  # the wait for slow Nodes, so that a dead one cannot keep its cluster from joining
 
 
 def _copy_name(found: Snapshot) -> str | None:
@@ -36,7 +38,24 @@ def _realized(policy: Document) -> Document:
     status = policy.get("status") or {}
     current = status.get("observedGeneration") == policy["metadata"].get("generation")
     phase = status.get("phase", "Pending") if current else "Pending"
+    if phase == "Realizing" and any(
+        each.get("type") == "RealizationFailure" and each.get("status") == "True"
+        for each in status.get("conditions") or ()
+    ):
+        phase = "Failed"  # a slow Node must not hide the failure of another
     return condition("Realized", phase == "Realized", phase)
+
+
+def _obstacle(name: str, conditions: list[Document] | None) -> str:
+    """Return why a copy is not realized, or "" if it only waits for slow Nodes."""
+    match conditions:
+        case [{"message": message}]:
+            return str(message)
+        case [_, {"reason": "Realizing"}]:
+            return ""
+        case [_, {"reason": phase}]:
+            return f"ACNP {name} is {phase}: check its status, and that antrea-controller runs"
+    return f"ACNP {name} has not been created yet"
 
 
 class PolicyImports:
@@ -64,18 +83,25 @@ class PolicyImports:
 
     async def _allow_connecting(self) -> None:
         """Hold back a joining member's tunnels, so that no packet arrives before its policy."""
-        try:
-            async with asyncio.timeout(REALIZE_SECONDS):
-                while self._unrealized():
-                    self._progress.clear()
+        await self._member.joining.wait()
+        deadline = None
+        while unrealized := self._unrealized():
+            obstacles = "; ".join(filter(None, (_obstacle(n, self._conditions.get(n)) for n in unrealized)))
+            deadline = None if obstacles else deadline or loop_time() + REALIZE_SECONDS
+            slow = f"some Nodes have not realized {', '.join(unrealized)}"
+            if deadline and loop_time() >= deadline:
+                logger.warning("Connecting to other clusters although %s. Run antctl status", slow)
+                break
+            self._set_ready(f"Not connected to other clusters: {obstacles or slow}")
+            self._progress.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(deadline):
                     await self._progress.wait()
-        except TimeoutError:
-            logger.warning(
-                "Connecting to other clusters although these policies are not realized: %s. "
-                "Run antctl mc status in the leader",
-                ", ".join(self._unrealized()),
-            )
+        self._set_ready("")
         self._member.may_connect.set()
+
+    def _set_ready(self, problem: str) -> None:
+        self._member.connection.report("Ready", "PoliciesNotRealized", problem)
 
     def _unrealized(self) -> list[str]:
         realized = condition("Realized", True, "Realized")
@@ -127,6 +153,7 @@ class PolicyImports:
 
     def _fail(self, name: str, message: str) -> None:
         self._conditions[name] = [condition("Succeeded", False, FAILED, message)]
+        self._progress.set()
         self._reports.add(name)
 
     async def _report(self, name: str) -> None:

@@ -7,9 +7,11 @@ from pathlib import Path
 import pytest
 
 from agent.features.multicluster.wireguard import DEVICE
-from client.resources import GATEWAYS
+from client.resources import CLUSTER_INFO_IMPORTS, GATEWAYS
+from lab.probing import Outcome
 from tests.e2e.multicluster import traffic
 from tests.e2e.multicluster.gateways import check_direct_path, check_translated_path
+from tests.e2e.multicluster.guards import leaked
 from tests.e2e.multicluster.testbed import open_bed, running_clusterset
 from tests.support.waiting import eventually
 
@@ -28,6 +30,8 @@ async def test_wireguard_encrypts_both_paths_and_fails_closed(tmp_path: Path) ->
             await traffic.wait_connected(bed, (1, 1))
             await check_direct_path(bed, [east], [west])
 
+            assert await leaked(bed, [lab.node_netns("node-1")], west.ips[:1]) == set()
+
             async def link(name: str) -> str:
                 return await traffic.run_on(lab, "node-1", "ip", "link", "show", *name.split())
 
@@ -35,6 +39,11 @@ async def test_wireguard_encrypts_both_paths_and_fails_closed(tmp_path: Path) ->
                 int((await link(name)).split()[4]) for name in ("eth0", DEVICE, "antrea-gw0")
             ]
             assert (uplink - device, uplink - pods) == (60, 110)
+
+            async def measured() -> int | None:
+                return traffic.report((await traffic.gateways(bed, 1))[0])["peers"][0]["mtu"]
+
+            await eventually(measured, equals=pods, timeout=90)
 
             # Without its device and agent, the gateway sends nothing in the clear. Then it gets a new key.
             lab.kill("node-1/antrea-agent", "SIGSTOP")
@@ -52,6 +61,13 @@ async def test_wireguard_encrypts_both_paths_and_fails_closed(tmp_path: Path) ->
             assert 51821 in ports
             assert 6081 not in ports
             assert not any(b"payload payload" in each for each in frames)
+
+            # Without the peer's key, its ranges lose their routes and keep their guard.
+            imported = CLUSTER_INFO_IMPORTS.path("cluster-2-clusterinfo", "kube-system")
+            await bed.clients[1].patch(imported, {"spec": {"wireGuard": None}})
+            await bed.expect(east, west, Outcome.TIMEOUT)
+            senders = [east.netns, lab.node_netns("node-1")]
+            assert await leaked(bed, senders, [west.ips[0], "10.97.0.9"]) == set()
 
             async def removed() -> bool:
                 tables = await traffic.run_on(lab, "node-1", "nft", "list", "tables")

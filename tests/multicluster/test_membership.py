@@ -7,7 +7,7 @@ import base64
 
 import pytest
 
-from apis.multicluster import names
+from apis.multicluster import guarded, names
 from client.resources import (
     CLUSTER_INFO_IMPORTS,
     CLUSTER_SETS,
@@ -46,6 +46,16 @@ async def expect_nothing_imported(member: Cluster) -> None:
         await member.expect_names(resource)
     for resource in (SERVICES, ENDPOINT_SLICES, SERVICE_EXPORTS):
         await member.expect_names(resource, "web")
+
+
+async def annotate(member: Cluster, node: str, value: str) -> None:
+    await member.patch(NODES, node, metadata={"annotations": {names.GATEWAY: value}})
+
+
+async def expect_guarded(west: Cluster, reason: str, ranges: str = '["10.1.1.0/24","10.101.0.0/16"]') -> None:
+    name = "east-clusterinfo"
+    await west.expect_condition(CLUSTER_INFO_IMPORTS, name, f"Accepted False {reason}")
+    await west.expect(CLUSTER_INFO_IMPORTS, name, f"metadata.annotations.{guarded.ANNOTATION}", ranges)
 
 
 async def expect_gateways(clusters: ClusterSet, *ips: str) -> None:
@@ -208,6 +218,53 @@ async def test_the_elected_gateway_changes_only_when_it_fails(clusters: ClusterS
     await west.expect_condition(SERVICE_IMPORTS, "web", "Ready True Ready", "east has no Gateway")
 
 
+async def test_only_the_annotation_false_removes_a_ready_gateway(clusters: ClusterSet) -> None:
+    east = clusters.east
+    drained = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
+    await east.patch(NODES, "node-1", spec={"unschedulable": True, "taints": [drained]})
+    await east.add_node(2, {names.GATEWAY: "no"})
+    await east.expect_names(GATEWAYS, "node-1", "node-2")
+    problem = f"node-2 has {names.GATEWAY}='no', which counts as true"
+    await east.expect_condition(CLUSTER_SETS, "set", "GatewaysValid False InvalidConfiguration", problem)
+    await annotate(east, "node-2", "false")
+    await east.expect_names(GATEWAYS, "node-1")
+
+    async def types() -> list[str]:
+        return [each["type"] for each in await east.get(CLUSTER_SETS, "set", "status", "conditions")]
+
+    await expect(types, ["Ready"])
+
+
+async def test_a_member_without_a_gateway_keeps_its_ranges_until_it_leaves(clusters: ClusterSet) -> None:
+    east, west = clusters.members
+    await annotate(east, "node-1", "false")
+    await expect_guarded(west, "NoGateway")
+    await west.restart()
+    await clusters.announce("north", "10.1.0.0/16", "192.168.3.1")
+    await west.expect_condition(CLUSTER_INFO_IMPORTS, "north-clusterinfo", "Accepted False RangeOverlap")
+    await expect_guarded(west, "NoGateway")
+    await annotate(east, "node-1", "true")
+    await west.expect_condition(CLUSTER_INFO_IMPORTS, "east-clusterinfo", "Accepted True Direct")
+    await east.delete(NODES, "node-1")
+    await expect_guarded(west, "NoGateway")
+    await east.delete(CLUSTER_SETS, "set")
+    await west.expect_names(CLUSTER_INFO_IMPORTS, "north-clusterinfo")
+
+
+async def test_pod_endpoints_use_the_underlay_only_after_the_import_is_deleted(clusters: ClusterSet) -> None:
+    east, west = clusters.members
+    for member in clusters.members:
+        member.config.endpoint_ip_type = "PodIP"
+        await member.restart()
+    await export_from_both(clusters)
+    await annotate(east, "node-1", "false")
+    await expect_guarded(west, "NoGateway")
+    await west.expect_endpoints("web", WEST)
+    await west.delete(CLUSTER_INFO_IMPORTS, "east-clusterinfo")
+    await west.expect_endpoints("web", EAST, WEST)
+    await west.expect_names(CLUSTER_INFO_IMPORTS)
+
+
 async def test_the_service_range_comes_from_the_service_cidr_object(clusters: ClusterSet) -> None:
     """Since Kubernetes 1.33, no error message names the range."""
     east = clusters.east
@@ -234,6 +291,7 @@ async def test_overlapping_pods_are_translated_and_other_tunnels_refused(cluster
         CLUSTER_INFO_IMPORTS, "east-clusterinfo", "Accepted False TunnelMismatch", "vxlan"
     )
     await west.expect_endpoints("web")
+    await expect_guarded(west, "TunnelMismatch", '["10.101.0.0/16"]')
 
 
 async def test_an_older_member_cannot_take_a_range_that_is_in_use(clusters: ClusterSet) -> None:

@@ -126,28 +126,45 @@ async def expect_reports(leader: Cluster, **expected: str) -> None:
     await expect(read, expected)
 
 
-async def test_a_joining_member_connects_after_its_policies_are_realized_or_overdue(
+async def set_phase(member: Cluster, phase: str, *conditions: Document) -> None:
+    status = {"phase": phase, "observedGeneration": 1, "conditions": conditions}
+    await member.client.patch(r.CLUSTER_POLICIES.path(COPY, "", "status"), {"status": status})
+
+
+async def expect_disconnected(member: Cluster, text: str) -> None:
+    await member.expect_condition(r.CLUSTER_SETS, "set", "Ready False PoliciesNotRealized", text)
+    assert await member.list_names(r.CLUSTER_INFO_IMPORTS) == set()
+
+
+async def test_a_joining_member_waits_for_its_policies_and_times_out_only_for_slow_nodes(
     stretched: ClusterSet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leader, east, west = stretched.all
     for member in stretched.members:
         await member.stop()
         await member.delete(r.CLUSTER_INFO_IMPORTS, "")
-        await member.create(r.TIERS, "application", spec={"priority": 250})
+    await east.create(r.TIERS, "application", spec={"priority": 250})
     await export_policy(leader, "first", SPEC)
     await leader.expect(r.RESOURCE_IMPORTS, IMPORT, "spec.name", "deny")
 
     monkeypatch.setattr(policies, "REALIZE_SECONDS", 3600)
     east.start()
     await expect_reports(leader, east="")
-    monkeypatch.setattr(policies, "REALIZE_SECONDS", 0.1)
-    west.start()
-    await west.expect_names(r.CLUSTER_INFO_IMPORTS, "east-clusterinfo")
-    assert await east.list_names(r.CLUSTER_INFO_IMPORTS) == set()
-
-    status = {"phase": "Realized", "observedGeneration": 1}
-    await east.client.patch(r.CLUSTER_POLICIES.path(COPY, "", "status"), {"status": status})
+    await set_phase(east, "Realizing")
+    await expect_disconnected(east, f"some Nodes have not realized {COPY}")
+    await set_phase(east, "Realized")
     await east.expect_names(r.CLUSTER_INFO_IMPORTS, "west-clusterinfo")
+
+    monkeypatch.setattr(policies, "REALIZE_SECONDS", 0)
+    west.start()
+    await expect_disconnected(west, "Tier application does not exist")
+    await west.create(r.TIERS, "application", spec={"priority": 250})
+    await expect_disconnected(west, f"{COPY} is Pending")
+    await set_phase(west, "Realizing", {"type": "RealizationFailure", "status": "True"})
+    await expect_disconnected(west, f"{COPY} is Failed")
+    await set_phase(west, "Realizing")
+    await west.expect_names(r.CLUSTER_INFO_IMPORTS, "east-clusterinfo")
+    await west.expect_condition(r.CLUSTER_SETS, "set", "Ready True")
 
 
 async def test_replication_reports_each_cluster_and_retries(stretched: ClusterSet) -> None:

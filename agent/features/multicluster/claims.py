@@ -62,4 +62,7 @@ def resolve_claims(
                 gateways.append(gateway)
         claims.add([*ranges, *(ip for each in gateways for ip in (each.gateway_ip, each.tunnel_ip))], owner)
         accepted.append(replace(peer, ranges=tuple(collapse_addresses(ranges)), gateways=tuple(gateways)))
+    for index, peer in enumerate(accepted):  # last, so that a guard covers no range that is in use
+        free = tuple(each for each in peer.guarded if not claims.conflict(each))
+        accepted[index] = replace(peer, guarded=free)
     return tuple(accepted), problems

@@ -18,6 +18,7 @@ from agent.features.multicluster import saved
 from agent.features.multicluster.claims import resolve_claims
 from agent.features.multicluster.failover import Failover
 from agent.features.multicluster.flows import GatewayFlows
+from agent.features.multicluster.guard import RangeGuard
 from agent.features.multicluster.model import Topology
 from agent.features.multicluster.objects import read_gateway, read_peer
 from agent.features.multicluster.owners import KeyedFlows
@@ -50,6 +51,9 @@ class GatewayController:
         self._routes = KeyedFlows(programmer, "peer", flows.peer)
         self._locations = KeyedFlows(programmer, "location", flows.location)
         self._problems: set[str] = set()
+        self._may_have_encryption = True  # a device or rules, also from the previous agent
+        self.guard = RangeGuard(agent, flows)
+        self.guarded = asyncio.Event()  # the other members' ranges are known, and have their drop flows
         self.synced = asyncio.Event()
         self.loop = ReconcileLoop("multicluster", self._sync, expected=_EXPECTED, resync=60.0, cooldown=0.05)
         self.gateways = Table("Gateway", read_gateway)
@@ -68,6 +72,8 @@ class GatewayController:
         topology = await asyncio.to_thread(saved.load, self._file)
         if topology is not None and topology.node == self._agent.node.name:
             self.failover.set_topology(topology)
+            await self.guard.set_topology(topology)
+            self.guarded.set()
 
     def declare_static(self) -> None:
         self._programmer.set_flows("multicluster", list(self._flows.static()))
@@ -79,17 +85,22 @@ class GatewayController:
 
     async def _sync(self) -> None:
         if (known := self._agent.nodes.known) is None:
+            await self._guard_tunnels(self.failover.topology)
             return
         nodes = dict(known)
         senders = {ip async for node in paced(nodes.values()) for ip in _addresses(node)}
         await self._senders.replace({ip: (ip,) for ip in senders})
         self.declare_static()
         await self._programmer.commit()  # traffic within the cluster must not depend on the rest
+        if not self.synced.is_set():  # the previous agent's flows still use the saved topology
+            await self._guard_tunnels(self.failover.topology)
         if not (self.gateways.synced and self.peers.synced):
             return
         topology = await self._topology(nodes.values(), senders)
-        if self._encryption:
-            await self._encryption.guard(topology)
+        await self.guard.set_topology(topology)
+        await self._programmer.commit()
+        self.guarded.set()
+        await self._guard_tunnels(topology)
         complete = await self._declare_locations(topology, nodes)
         await self._declare(topology)
         before = self.failover.topology
@@ -101,9 +112,15 @@ class GatewayController:
             self.synced.set()
         if self._encryption and topology.own:
             await self._encryption.configure(topology)
-        elif not self._programmer.has_unclaimed:
+        elif self._may_have_encryption and not self._programmer.has_unclaimed:
             await remove_encryption(self._agent.host)
+            self._may_have_encryption = False
         self._report()
+
+    async def _guard_tunnels(self, topology: Topology) -> None:
+        if self._encryption and topology.own:
+            self._may_have_encryption = True
+            await self._encryption.guard(topology)
 
     async def _topology(self, nodes: Collection[NodeFacts], node_ips: Collection[IPAddress]) -> Topology:
         gateways = sorted(self.gateways.objects.values(), key=lambda each: (not each.elected, each.name))

@@ -8,12 +8,16 @@ from agent.core.feature import Feature
 from agent.datapath.openflow.packetins import Category
 from agent.datapath.pipeline.packet_in_flows import GATEWAY_PROBE_METER, meter
 from agent.features.multicluster import saved
+from agent.features.multicluster.guard import remove_guard
 from agent.features.multicluster.wireguard import remove_encryption
 from client.reflector import Reflector
 from client.resources import CLUSTER_INFO_IMPORTS, GATEWAYS
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
+from runtime.timeouts import wait_for
+
+GUARD_TIMEOUT = 10.0  # seconds that a new Pod waits until the other members are known
 
 
 class Multicluster(Feature):
@@ -30,6 +34,7 @@ class Multicluster(Feature):
         while agent.switch.programmer.has_unclaimed:  # stale flows would send unencrypted packets
             await backoff.wait()
         await remove_encryption(agent.host)
+        await remove_guard()
 
     def __init__(self, agent: Agent) -> None:
         from agent.features.multicluster.controller import GatewayController
@@ -65,6 +70,7 @@ class Multicluster(Feature):
         supervisor.start("multicluster-peers", peers.run)
         supervisor.start("multicluster-pods", controller.pods.run)
         supervisor.start("multicluster", controller.loop.run)
+        supervisor.start("multicluster-guard", controller.guard.loop.run)
         supervisor.start("multicluster-failover", controller.failover.loop.run)
         supervisor.start("multicluster-probes", controller.failover.prober.run)
         supervisor.start("multicluster-report", controller.reporter.loop.run)
@@ -72,6 +78,17 @@ class Multicluster(Feature):
     async def wait_synced(self) -> None:
         await self._controller.synced.wait()
         await self._controller.failover.settled.wait()
+
+    async def before_traffic(self, pod_uid: str) -> bool:
+        """Delay a Pod of a new or rebooted Node until the other members' ranges are guarded.
+
+        Without encryption it starts after the timeout, so that the cluster does not depend on the ClusterSet.
+        """
+        try:
+            await wait_for(self._controller.guarded.wait(), GUARD_TIMEOUT)
+        except TimeoutError:
+            return not self.agent.settings.config.multicluster.encrypted
+        return True
 
     async def after_prune(self) -> None:
         self._controller.loop.trigger_now()

@@ -89,11 +89,15 @@ class GatewayFlows:
     def known_node(self, ip: IPAddress) -> Iterator[Flow]:
         yield self._flow(t.TUNNEL_SENDER, NORMAL, _sender(ip), goto=t.FROM_NODE)
 
+    def guard(self, ranges: Sequence[IPv4Network]) -> Iterator[Flow]:
+        """Yield drop flows that rank below a peer's routes, and above those of Egress and the uplink."""
+        for network in ranges:
+            yield self._flow(t.L3_FORWARDING, NORMAL - 1, m.nw_dst(network))
+
     def peer(self, topology: Topology, peer: Peer) -> Iterator[Flow]:
         """Yield the routes to a peer and, on a gateway, the flows that accept its packets."""
         flow, served = self._flow, topology.serves(peer)
-        if not peer.gateways or not topology.gateways:  # do not let the packets take the default route
-            yield from (flow(t.L3_FORWARDING, NORMAL, m.nw_dst(network)) for network in peer.ranges)
+        if not topology.reaches(peer):
             return
         remote = peer.gateways[0].tunnel_ip
         route = self._tunnel_to(remote if served else topology.gateways[0].internal_ip)

@@ -36,6 +36,7 @@ class Peer(msgspec.Struct, frozen=True):
     gateways: tuple[RemoteGateway, ...]  # at most one, unless direct
     answers_probes: bool = True  # false for upstream's agents
     created: str = ""  # RFC 3339; the older peer keeps a contested address
+    guarded: tuple[IPv4Network, ...] = ()  # further ranges, dropped while no tunnel leads to it
 
 
 class Topology(msgspec.Struct, frozen=True):
@@ -55,6 +56,14 @@ class Topology(msgspec.Struct, frozen=True):
     @property
     def other_gateways(self) -> list[LocalGateway]:
         return [gateway for gateway in self.gateways if gateway.name != self.node]
+
+    def reaches(self, peer: Peer) -> bool:
+        """Return whether both clusters have a gateway."""
+        return bool(self.gateways and peer.gateways)
+
+    def guarded_ranges(self, peer: Peer) -> tuple[IPv4Network, ...]:
+        """Return the peer's ranges whose packets must take a tunnel or be dropped."""
+        return peer.ranges if self.reaches(peer) else peer.ranges + peer.guarded
 
     def serves(self, peer: Peer) -> bool:
         """Return whether this Node exchanges tunnel packets with the peer's gateways."""

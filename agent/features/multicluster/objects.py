@@ -10,7 +10,7 @@ from agent.config.multicluster import Multicluster
 from agent.features.multicluster.model import LocalGateway, Peer, RemoteGateway
 from agent.host.wireguard import PUBLIC_KEY
 from apis.kubernetes.meta import AnnotatedMeta
-from apis.multicluster import names
+from apis.multicluster import guarded, names
 from apis.multicluster.details import MAX_POD_CIDRS, cluster_details
 from apis.multicluster.tunnels import tunnel_address
 
@@ -65,15 +65,18 @@ def read_gateway(raw: bytes | msgspec.Raw) -> LocalGateway:
 
 
 def read_peer(config: Multicluster, raw: bytes | msgspec.Raw) -> Peer | None:
-    """Decode a ClusterInfoImport; return None for a refused cluster. Raises ValueError.
+    """Decode a ClusterInfoImport. Raises ValueError.
 
+    A refused cluster has only guarded ranges; without any, return None.
     With WireGuard, gateways without a valid key are left out.
     """
     imported = msgspec.json.decode(raw, type=_Import)
     spec, annotations = imported.spec, imported.metadata.annotations or {}
     path = annotations.get(names.PATH, names.TRANSLATED)
+    created, dropped = imported.metadata.creation_timestamp or "", guarded.decode(annotations)
     if path not in (names.DIRECT, names.TRANSLATED):
-        return None
+        # Direct, because it needs no NAT flows.
+        return Peer(spec.cluster_id, True, (), (), created=created, guarded=dropped) if dropped else None
     details = cluster_details(annotations)
     if path == names.DIRECT:
         if details is None:
@@ -92,5 +95,6 @@ def read_peer(config: Multicluster, raw: bytes | msgspec.Raw) -> Peer | None:
             gateways.append(RemoteGateway(ip, ip))
         elif PUBLIC_KEY.fullmatch(key):
             gateways.append(RemoteGateway(ip, services[0][0] if services else tunnel_address(ip), key))
-    created = imported.metadata.creation_timestamp or ""
-    return Peer(spec.cluster_id, path == names.DIRECT, ranges, tuple(gateways), details is not None, created)
+    return Peer(
+        spec.cluster_id, path == names.DIRECT, ranges, tuple(gateways), details is not None, created, dropped
+    )

@@ -30,10 +30,10 @@ def load(path: Path) -> Topology | None:
 
 
 def save(path: Path, topology: Topology) -> None:
-    """Write the file, or delete it if the cluster has no gateway. A failure is only logged."""
+    """Write the file, or delete it if the cluster has no gateway or peer. A failure is only logged."""
     try:
         path.unlink(missing_ok=True)  # a full disk must not preserve an outdated topology
-        if topology.gateways:
+        if topology.gateways or topology.peers:
             replace_file(path, msgspec.json.encode(topology, enc_hook=str), 0o600)
     except OSError as error:
         logger.warning("Failed to write %s: %s", path, error)

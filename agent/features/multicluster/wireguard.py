@@ -113,6 +113,7 @@ class GatewayEncryption:
 
 async def remove_encryption(host: Netlink) -> None:
     """Delete the device, its routes and the rules. Call it when no flow uses them any more."""
+    if await (table := Table(TABLE)).exists():
+        await table.remove()
     if indexes := await host.run(lambda ipr: ipr.link_lookup(ifname=DEVICE)):
-        await Table(TABLE).remove()
         await host.run(lambda ipr: ipr.link("del", index=indexes[0]))

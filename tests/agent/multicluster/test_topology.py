@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.features.multicluster import saved
+from agent.features.multicluster import guard, saved
 from agent.features.multicluster.claims import resolve_claims
 from agent.features.multicluster.model import LocalGateway, Peer, RemoteGateway, Topology
 
@@ -49,6 +49,19 @@ def test_a_gateway_cannot_take_an_address_or_key_that_is_in_use(address: str, ke
     (old, new), [problem] = resolve_claims([peer("new", "2026", address, key=key), OLD], LOCAL)
     assert (old, new.gateways) == (OLD, ())
     assert address in problem
+
+
+def test_a_guard_covers_no_range_that_is_in_use() -> None:
+    free = IPv4Network("10.12.0.0/16")
+    lost = Peer("lost", True, (), (), created="2024", guarded=(LOCAL[2], *OLD.ranges, free))
+    (lost, old), problems = resolve_claims([lost, OLD], LOCAL)
+    assert (lost.guarded, old, problems) == ((free,), OLD, set())
+
+
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_the_host_is_kept_from_a_connected_peer_only_with_encryption(encrypted: bool) -> None:
+    topology = Topology("a", (LocalGateway("a", NODE, NODE),), (OLD,))
+    assert ("10.11.0.0/16" in guard.chains(topology, encrypted, "antrea-gw0", [443])) == encrypted
 
 
 def test_the_saved_topology_is_read_whole_or_not_at_all(tmp_path: Path) -> None:

@@ -5,6 +5,7 @@
 import pytest
 
 from tests.e2e.multicluster.failures import TestLeaving
+from tests.e2e.multicluster.guards import TestGuards
 from tests.e2e.multicluster.manual import TestManual
 from tests.e2e.multicluster.outages import TestOutages
 
