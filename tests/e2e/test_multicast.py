@@ -8,7 +8,7 @@ import re
 import socket
 import struct
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +22,17 @@ from tests.docs.pages import ROOT
 from tests.docs.reader import LabReader
 from tests.e2e.test_restarts import list_messages, wait_until_up
 from tests.support.lab import command, running_lab
-from tests.support.multicast import Host, delivers_once, drain, new_group, reach
+from tests.support.multicast import (
+    BLOCK_SOURCE,
+    DROP_SOURCE,
+    UNBLOCK_SOURCE,
+    Host,
+    Router,
+    delivers_once,
+    drain,
+    new_group,
+    reach,
+)
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.waiting import wait_until
@@ -32,7 +42,6 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 NODES = {"a": "node-1", "a2": "node-1", "b": "node-2", "c": "node-3"}
 POLICIES = "/apis/crd.antrea.io/v1beta1/namespaces/default/networkpolicies"
 STATS = "/apis/stats.antrea.io/v1alpha1"
-IP_ADD_SOURCE_MEMBERSHIP = 39
 
 
 class Cluster:
@@ -164,13 +173,41 @@ def test_a_membership_ends_with_a_leave_or_with_the_pod(cluster: Cluster, versio
     wait_until(lambda: group not in cluster.run("node-2", "ip maddr show dev br-phy").split())
 
 
-def test_a_source_specific_membership(cluster: Cluster) -> None:
-    with cluster.b.open() as receiver:
-        receiver.bind(("232.1.1.1", 5000))
-        request = b"".join(map(socket.inet_aton, ("232.1.1.1", cluster.b.ip, cluster.a.ip)))
-        receiver.setsockopt(socket.IPPROTO_IP, IP_ADD_SOURCE_MEMBERSHIP, request)
-        delivers_once(cluster.a, receiver)
-    wait_until(lambda: cluster.flows("node-2", "232.1.1.1"), equals=0)
+def test_each_pod_receives_its_own_sources_and_the_node_requests_them_all(cluster: Cluster) -> None:
+    a, a2, b, outside, group = cluster.a, cluster.a2, cluster.b, cluster.outside, "232.1.1.1"
+    silent = [f"192.0.2.{n}" for n in range(1, 11)]  # they fill one of the Node's sockets
+    with closing(Router(outside, cluster.node1, group)) as router:
+        with a.join(group, outside.ip) as first, a2.join(group, b.ip) as second:
+            with a.join(group, *silent) as third:
+                router.expect("include", outside.ip, b.ip, *silent)
+                router.history.clear()
+                a.change(third, DROP_SOURCE, silent[0])
+                router.expect("include", outside.ip, b.ip, *silent[1:])
+            router.expect("include", outside.ip, b.ip)
+            assert all(sources >= {outside.ip, b.ip} for _, sources in router.history)
+            for sender, receiver in ((outside, first), (b, second)) * 2:
+                assert {source for _, source in reach(sender, receiver)} == {sender.ip}
+            with a2.join(group):  # routers would ignore a report for any source
+                router.expect("include", outside.ip)
+            router.expect("include", outside.ip, b.ip)
+        router.expect("include")
+    wait_until(lambda: cluster.flows("node-1", group), equals=0)
+
+
+def test_the_node_excludes_only_the_sources_that_no_pod_wants(cluster: Cluster) -> None:
+    a, outside, other, group = cluster.a, cluster.outside, "192.0.2.1", new_group()
+    with closing(Router(outside, cluster.node1, group)) as router, a.join(group) as excluding:
+        a.change(excluding, BLOCK_SOURCE, outside.ip, other)
+        router.expect("exclude", outside.ip, other)
+        with cluster.a2.join(group, outside.ip) as including:
+            router.expect("exclude", other)
+            delivers_once(outside, including)
+            assert {source for _, source in reach(cluster.b, excluding)} == {cluster.b.ip}
+            a.change(excluding, UNBLOCK_SOURCE, other)
+            router.expect("exclude")
+            excluding.close()
+            router.expect("include", outside.ip)
+        router.expect("include")
 
 
 def test_policies_and_statistics(cluster: Cluster) -> None:
@@ -314,6 +351,19 @@ def test_an_agents_restart_interrupts_no_stream(cluster: Cluster) -> None:
         wait_until_up(lab, "node-2/ovs-vswitchd", restarts)
         for sender, receiver in ((cluster.a, b), (cluster.outside, b), (cluster.b, outside)):
             reach(sender, receiver)
+
+
+def test_an_agents_restart_neither_leaves_nor_widens_a_source_specific_join(cluster: Cluster) -> None:
+    b, outside, group = cluster.b, cluster.outside, "232.1.1.2"
+    packed, stored = socket.inet_aton(group), cluster.lab.directory.node("node-2").run / "multicast"
+    with closing(Router(outside, cluster.node2, group)) as router, b.join(group, outside.ip):
+        router.expect("include", outside.ip)
+        wait_until(lambda: str(int.from_bytes(packed)) in (stored / "memberships.json").read_text())
+        wait_until(lambda: packed.hex() in cluster.run("node-2", "nft list table ip antrea-multicast"))
+        cluster.restart("node-2")
+        with b.join(group, "192.0.2.1"):
+            router.expect("include", outside.ip, "192.0.2.1")
+    assert all(mode == "include" and outside.ip in sources for mode, sources in router.history)
 
 
 def test_10000_joins_and_malformed_igmp_harm_no_other_pod(cluster: Cluster) -> None:

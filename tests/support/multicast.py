@@ -9,14 +9,17 @@ import time
 from contextlib import suppress
 from typing import NamedTuple
 
+from agent.features.multicast import igmp
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.nodes import netns
 from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.waiting import wait_until
 
 PORT = 5000
+UNBLOCK_SOURCE, BLOCK_SOURCE, ADD_SOURCE, DROP_SOURCE = range(37, 41)  # socket options
 _serials = itertools.count(1)
 
 
@@ -40,18 +43,61 @@ class Host(NamedTuple):
         made.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 3)
         return made
 
-    def join(self, group: str) -> socket.socket:
-        """Return a socket that is a member until it is closed."""
+    def join(self, group: str, *sources: str) -> socket.socket:
+        """Return a socket that is a member, by default for any source, until it is closed."""
         made = self.open()
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         made.bind((group, PORT))
-        request = socket.inet_aton(group) + socket.inet_aton(self.ip)
-        made.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, request)
+        if sources:
+            self.change(made, ADD_SOURCE, *sources)
+        else:
+            request = socket.inet_aton(group) + socket.inet_aton(self.ip)
+            made.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, request)
         return made
+
+    def change(self, member: socket.socket, option: int, *sources: str) -> None:
+        for source in sources:
+            request = b"".join(map(socket.inet_aton, (member.getsockname()[0], self.ip, source)))
+            member.setsockopt(socket.IPPROTO_IP, option, request)
 
     def send(self, group: str, *payloads: bytes) -> None:
         with self.open() as sender:
             for payload in payloads:
                 sender.sendto(payload, (group, PORT))
+
+
+class Router:
+    """Follows one host's IGMPv3 reports for a group. Sends no queries, so it needs every change."""
+
+    def __init__(self, at: Host, reporter: Host, group: str) -> None:
+        self._reporter, self._group = reporter.ip, socket.inet_aton(group)
+        self._mode, self._sources = "include", set[str]()
+        self._socket = at.open(socket.SOCK_RAW, socket.IPPROTO_IGMP)
+        request = socket.inet_aton("224.0.0.22") + socket.inet_aton(at.ip)
+        self._socket.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, request)
+        self.history: list[tuple[str, set[str]]] = []
+
+    def state(self) -> tuple[str, set[str]]:
+        for packet, sender in drain(self._socket):
+            for record in igmp.parse(bytes(12) + b"\x08\0" + packet).records:
+                if (sender, record.group.to_bytes(4)) == (self._reporter, self._group):
+                    self._apply(record.type, {socket.inet_ntoa(each.to_bytes(4)) for each in record.sources})
+        return self._mode, self._sources
+
+    def _apply(self, kind: int, sources: set[str]) -> None:
+        if kind in (igmp.TO_INCLUDE, igmp.TO_EXCLUDE):
+            self._mode, self._sources = "include" if kind == igmp.TO_INCLUDE else "exclude", sources
+        elif (kind == igmp.ALLOW_SOURCES) == (self._mode == "include"):
+            self._sources = self._sources | sources
+        else:
+            self._sources = self._sources - sources
+        self.history.append((self._mode, self._sources))
+
+    def expect(self, mode: str, *sources: str) -> None:
+        wait_until(self.state, equals=(mode, set(sources)))
+
+    def close(self) -> None:
+        self._socket.close()
 
 
 def new_group() -> str:

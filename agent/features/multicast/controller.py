@@ -18,6 +18,7 @@ from agent.datapath.openflow.packetins import Category
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline.client import ProgrammerError
 from agent.features.multicast import igmp, peers, state
+from agent.features.multicast.filters import Filter, socket_filters
 from agent.features.multicast.flows import MAX_NODES, MulticastFlows, igmp_meter
 from agent.features.multicast.host import HostForwarding
 from agent.features.multicast.members import Members, Membership
@@ -43,7 +44,7 @@ class MulticastController:
         self._peer_members = peers.PeerMembers(self._group_changed)
         self._querier = Querier(agent, self._flows, self._members)
         self._announcer = peers.Announcer(agent.node, self._members.by_group, self._flows.send_to_peers)
-        self._host = HostForwarding(agent, directory, self._members.by_group)
+        self._host = HostForwarding(agent, directory, self._members.by_group, self._filters)
         self.policy = self._querier.policy
         self.statistics = Statistics(agent, self._flows, self._members)
         self._changed: set[int] = set()
@@ -65,9 +66,11 @@ class MulticastController:
         self._agent.interfaces.subscribe(self._interface_changed)
         for pod in self._agent.interfaces:
             self._interface_changed(InterfaceChange(None, pod))
+            filters = stored.filters.get(pod.container_id, {})
             with suppress(QuotaExceeded):  # the limit was lowered; the Pod's next report logs a warning
                 for group, report_type in stored.pods.get(pod.container_id, {}).items():
-                    self._members.join(pod, group, Membership(report_type, None, now))
+                    sources, excluded = filters.get(group, (None, frozenset()))
+                    self._members.join(pod, group, Membership(report_type, sources, now, excluded))
         if self._agent.node.traffic_mode.tunnels:
             async for peer, groups in paced(stored.peers.items()):
                 for group in groups:
@@ -139,10 +142,13 @@ class MulticastController:
         self._querier.queue.add(name)
         self._flow_loop.trigger()
 
+    def _filters(self, group: int) -> set[Filter]:
+        return socket_filters(group, self._members.of_group(group))
+
     def _local_group_changed(self, group: int) -> None:
         if len(self._members.by_group.get(group, ())) <= 1:
             self._announcer.group_changed(group)
-            self._host.groups_changed()
+        self._host.groups_changed()
         self._group_changed(group)
         self.statistics.reports.trigger()
 
@@ -196,10 +202,10 @@ class MulticastController:
         self._peers_synced.set()
 
     async def _save(self) -> None:
-        pods = {
-            pod.container_id: {group: membership.report_type for group, membership in groups.items()}
-            for pod in self._agent.interfaces
-            if (groups := self._members.by_interface.get(pod.name))
-        }
-        remote = {peer: list(groups) for peer, groups in self._peer_members.by_peer.items()}
-        await asyncio.to_thread(state.save, self._path, state.State(pods, remote))
+        stored = state.State({}, {peer: list(groups) for peer, groups in self._peer_members.by_peer.items()})
+        for pod in self._agent.interfaces:
+            for group, each in self._members.by_interface.get(pod.name, {}).items():
+                stored.pods.setdefault(pod.container_id, {})[group] = each.report_type
+                if each.sources or each.excluded:
+                    stored.filters.setdefault(pod.container_id, {})[group] = each.sources, each.excluded
+        await asyncio.to_thread(state.save, self._path, stored)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -17,6 +17,7 @@ from pyroute2.netlink.rtnl.ifinfmsg import IFF_ALLMULTI
 
 from agent.core.context import Agent
 from agent.features.multicast import igmp
+from agent.features.multicast.filters import ANY_SOURCE, Filter
 from agent.features.multicast.sockets import MembershipSockets
 from agent.host.gateway import link_index
 from agent.host.hostwatch import HostSubscription
@@ -24,6 +25,7 @@ from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
 from agent.host.transport import transport_devices
 from agent.net.model import NodeConfig, TrafficMode
+from runtime.pace import paced
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
@@ -35,20 +37,27 @@ _EXPECTED = (LookupError, NftError, OSError)
 
 
 class HostForwarding:
-    """``groups`` is a live view of the groups that have local members."""
+    """``groups`` is a live view of the groups that have local members. ``filters`` gives their sources."""
 
-    def __init__(self, agent: Agent, directory: Path, groups: Collection[int]) -> None:
+    def __init__(
+        self,
+        agent: Agent,
+        directory: Path,
+        groups: Collection[int],
+        filters: Callable[[int], Iterable[Filter]] = lambda _: (ANY_SOURCE,),
+    ) -> None:
         self._node = agent.node
         self._netlink = agent.host
         self._configured = agent.settings.config.multicast.multicast_interfaces
         self._encrypted = agent.settings.encryption != "none"
         self._directory = directory
         self._groups = groups
+        self._filters = filters
         self._table = Table(TABLE)
         self._sockets = MembershipSockets()
         self._interfaces: dict[str, int] = {}
         self._transport = ""
-        self._protected: set[int] = set()  # the groups whose leave messages the table drops
+        self._protected: set[tuple[int, Filter]] = set()  # the joins whose leave messages the table drops
         self._links = ReconcileLoop("multicast-interfaces", self._sync_links, expected=_EXPECTED, resync=60)
         self._joins = ReconcileLoop("multicast-joins", self._sync_joins, expected=_EXPECTED, cooldown=0.01)
         self._rules = ReconcileLoop(
@@ -94,38 +103,48 @@ class HostForwarding:
         _reset_allmulti(ipr, self._directory, keep=interfaces)
         return str(links[transport].get("ifname")), interfaces
 
-    def _routable_groups(self) -> set[int]:
-        return {group for group in self._groups if group >= _FIRST_ROUTABLE}
+    async def _desired(self) -> set[tuple[int, Filter]]:
+        routable = [group for group in self._groups if group >= _FIRST_ROUTABLE]
+        return {(group, each) async for group in paced(routable) for each in self._filters(group)}
 
     async def _sync_joins(self) -> None:
-        # A group is left only after the table has stopped dropping its leave message.
-        groups, indexes = self._routable_groups() | self._protected, list(self._interfaces.values())
+        # A group or source is left only after the table has stopped dropping its leave message.
+        desired, indexes = await self._desired() | self._protected, list(self._interfaces.values())
 
         def update() -> None:
-            joins = {(index, group) for index in indexes for group in groups}
-            self._sockets.retain(joins)
-            self._sockets.join(joins)
+            joins = {(index, *each) for index in indexes for each in desired}
+            try:
+                self._sockets.join(joins)  # first, so that a source that moves between sockets stays joined
+            finally:
+                self._sockets.retain(joins)
 
         await asyncio.to_thread(update)
 
     async def _sync_rules(self) -> None:
         if not self._interfaces:
             return
-        names, groups = sorted(self._interfaces), self._routable_groups()
+        desired = await self._desired()
+        names, groups = sorted(self._interfaces), {group for group, _ in desired}
+        sources = {(group, source) for group, each in desired for source in each.included}
         # With encryption, Pods' packets leave in plain text only through explicitly listed interfaces.
         outbound = [name for name in names if name in self._configured or not self._encrypted]
-        self._protected |= groups
+        self._protected |= desired
         try:
-            await self._table.replace(chains(self._node, self._transport, names, outbound, groups))
+            await self._table.replace(chains(self._node, self._transport, names, outbound, groups, sources))
         except NftError as error:
             raise NftError(f"{error}; multicast needs the kernel module nft_dup_ipv4") from error
         finally:
-            self._protected = groups
+            self._protected = desired
             self._joins.trigger()
 
 
 def chains(
-    node: NodeConfig, transport: str, inbound: list[str], outbound: list[str], groups: Collection[int]
+    node: NodeConfig,
+    transport: str,
+    inbound: list[str],
+    outbound: list[str],
+    groups: Collection[int],
+    sources: Collection[tuple[int, int]] = (),
 ) -> str:
     """Return the table's chains. ``dup`` decrements the TTL in prerouting, and never copies a copy."""
     pods = next(cidr for cidr in node.pod_cidrs if cidr.version == 4)
@@ -144,13 +163,17 @@ def chains(
     if node.traffic_mode is TrafficMode.ENCAP:
         address = next(ip for ip in node.transport_ips if ip.version == 4)
         output.append(f'{_ROUTABLE} oifname "{transport}" ip saddr {pods} ip saddr set {address}')
+    message = f"ip protocol 2 oifname {interfaces} @th,0,8"
+    record = f"{message} {igmp.REPORT_V3} @th,64,8"  # the type of a report's first record
     if groups:
         joined = "{ " + ", ".join(map(hex, sorted(groups))) + " }"
-        message = f"ip protocol 2 oifname {interfaces} @th,0,8"
         output += [
             f"{message} {igmp.LEAVE} @th,32,32 {joined} drop",
-            f"{message} {igmp.REPORT_V3} @th,64,8 {igmp.TO_INCLUDE} @th,96,32 {joined} drop",
+            f"{record} {igmp.TO_INCLUDE} @th,80,16 0 @th,96,32 {joined} drop",  # without sources
         ]
+    if sources:
+        pairs = ", ".join(hex(group << 32 | source) for group, source in sorted(sources))
+        output.append(f"{record} {igmp.BLOCK_SOURCES} @th,96,64 {{ {pairs} }} drop")
     return "".join(
         f"  chain {name} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
         for name, lines in (("prerouting", prerouting), ("output", output))

@@ -37,6 +37,11 @@ class Message(NamedTuple):
     records: list[Record]
 
 
+def is_source_specific(group: int) -> bool:
+    """Return whether routers ignore joins of this group that name no source (RFC 4604)."""
+    return group >> 24 == 232
+
+
 def parse(data: bytes) -> Message:
     """Parse an Ethernet frame with an IGMP message. Raises MalformedPacket."""
     packet = Packet(data)

@@ -1,8 +1,9 @@
-"""Track which local Pods are members of which groups."""
+"""Track which local Pods are members of which groups, and for which sources."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from ipaddress import IPv4Address
 from typing import NamedTuple
 
 from agent.config.limits import MAX_MULTICAST_MEMBERSHIPS
@@ -11,13 +12,14 @@ from agent.net.model import PodInterface
 from runtime.quota import Quota, QuotaExceeded
 
 MAX_POD_GROUPS = 1024
-MAX_SOURCES = 64  # a membership with more is treated as one for any source
+MAX_SOURCES = 64  # of one Pod in one group
 
 
 class Membership(NamedTuple):
     report_type: int
-    sources: frozenset[int] | None  # None: any. Tracked only to recognize the leave of the last source.
+    sources: frozenset[int] | None  # None: all but the excluded ones
     reported: float
+    excluded: frozenset[int] = frozenset()
 
 
 class Members:
@@ -36,26 +38,39 @@ class Members:
         self._on_change = on_change
 
     def apply(self, pod: PodInterface, report_type: int, record: igmp.Record, now: float) -> None:
-        """Apply a record of a Pod's report. Raises QuotaExceeded."""
-        before = self.by_interface.get(pod.name, {}).get(record.group)
-        sources = _updated_sources(before.sources if before else frozenset(), record)
+        """Apply a record of a Pod's report. Raises QuotaExceeded if some of it exceeds a limit."""
+        group = record.group
+        before = self.by_interface.get(pod.name, {}).get(group) or Membership(report_type, frozenset(), now)
+        sources, excluded = _updated_filter(before, record)
         if sources == frozenset():
-            self.leave(pod.name, record.group)
+            self.leave(pod.name, group)
+        elif sources is None or len(sources) <= MAX_SOURCES:
+            self.join(pod, group, Membership(report_type, sources, now, _limited(excluded, before.excluded)))
+        elif not igmp.is_source_specific(group):
+            self.join(pod, group, Membership(report_type, None, now))
         else:
-            self.join(pod, record.group, Membership(report_type, sources, now))
+            self.join(pod, group, Membership(report_type, _limited(sources, before.sources or ()), now))
+            raise QuotaExceeded(
+                f"A Pod can join {IPv4Address(group)} for at most {MAX_SOURCES} sources: leave some."
+            )
 
     def join(self, pod: PodInterface, group: int, membership: Membership) -> None:
-        """Add or refresh a membership. Raises QuotaExceeded."""
+        """Add or update a membership, which counts once for each of its sources. Raises QuotaExceeded."""
         groups = self.by_interface.get(pod.name, {})
-        if group in groups:
-            groups[group] = membership
-            return
-        if len(groups) >= MAX_POD_GROUPS:
+        before = groups.get(group)
+        if before is not None:  # it must not expire because more sources do not fit
+            groups[group] = before._replace(report_type=membership.report_type, reported=membership.reported)
+            if groups[group] == membership:
+                return
+        elif len(groups) >= MAX_POD_GROUPS:
             raise QuotaExceeded(f"A Pod can join at most {MAX_POD_GROUPS} multicast groups: leave some.")
-        self.quota.acquire((pod.name, group), pod.namespace)
+        self.quota.acquire((pod.name, group), pod.namespace, len(membership.sources or ()) or 1)
         self.by_interface.setdefault(pod.name, {})[group] = membership
         self.by_group.setdefault(group, set()).add(pod.name)
         self._on_change(group)
+
+    def of_group(self, group: int) -> list[Membership]:
+        return [self.by_interface[name][group] for name in self.by_group.get(group, ())]
 
     def leave(self, interface: str, group: int) -> None:
         if self.by_interface.get(interface, {}).pop(group, None) is None:
@@ -74,13 +89,17 @@ class Members:
                 self.leave(interface, group)
 
 
-def _updated_sources(sources: frozenset[int] | None, record: igmp.Record) -> frozenset[int] | None:
+def _updated_filter(before: Membership, record: igmp.Record) -> tuple[frozenset[int] | None, frozenset[int]]:
+    """Return a membership's sources and excluded sources after a record."""
     if record.type in (igmp.IS_INCLUDE, igmp.TO_INCLUDE):
-        sources = record.sources
-    elif sources is None or record.type in (igmp.IS_EXCLUDE, igmp.TO_EXCLUDE):
-        return None
-    elif record.type == igmp.ALLOW_SOURCES:
-        sources |= record.sources
-    else:
-        sources -= record.sources
-    return sources if len(sources) <= MAX_SOURCES else None
+        return record.sources, frozenset()
+    if record.type in (igmp.IS_EXCLUDE, igmp.TO_EXCLUDE):
+        return None, record.sources
+    allows = record.type == igmp.ALLOW_SOURCES
+    if before.sources is None:
+        return None, before.excluded - record.sources if allows else before.excluded | record.sources
+    return before.sources | record.sources if allows else before.sources - record.sources, frozenset()
+
+
+def _limited(sources: frozenset[int], preferred: Collection[int]) -> frozenset[int]:
+    return frozenset(sorted(sources, key=lambda source: (source not in preferred, source))[:MAX_SOURCES])

@@ -21,6 +21,8 @@ _Group = Annotated[int, msgspec.Meta(ge=0xE0000000, le=0xEFFFFFFF)]
 class State(msgspec.Struct):
     pods: dict[str, dict[_Group, int]]  # container ID → group → report type
     peers: dict[_Address, list[_Address]]  # tunnel endpoint → groups
+    # Container ID → group → the sources and excluded sources, unless the membership is for any source.
+    filters: dict[str, dict[_Group, tuple[frozenset[_Address] | None, frozenset[_Address]]]] = {}
 
 
 def load(path: Path) -> State | None:

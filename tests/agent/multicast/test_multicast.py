@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from agent import config
 from agent.datapath.pipeline.tables import Layout
 from agent.features.multicast import igmp, peers, state
-from agent.features.multicast.members import Members
+from agent.features.multicast.members import MAX_SOURCES, Members
 from agent.features.multicast.policy import IGMPPolicy
 from agent.net.frame import checksum, frame
 from agent.net.model import (
@@ -88,6 +88,29 @@ def test_a_membership_lasts_until_its_last_source_is_blocked() -> None:
             members.apply(pod(), igmp.REPORT_V3, igmp.Record(kind, GROUP, frozenset([source])), 0)
             joined.append(GROUP in members.by_group)
     assert joined == [True, True, True, False]
+
+
+def allow(members: Members, group: int, sources: range, now: float = 0) -> None:
+    members.apply(pod(), igmp.REPORT_V3, igmp.Record(igmp.ALLOW_SOURCES, group, frozenset(sources)), now)
+
+
+def test_too_many_sources_widen_a_join_unless_routers_would_ignore_it() -> None:
+    members, specific, first = Members(1000, lambda _: None), 0xE8010101, range(2, 2 + MAX_SOURCES)
+    allow(members, GROUP, range(MAX_SOURCES + 1))
+    assert members.of_group(GROUP)[0].sources is None
+    allow(members, specific, first)
+    with pytest.raises(QuotaExceeded, match=r"232\.1\.1\.1 for at most 64 sources"):
+        allow(members, specific, range(1, 2))
+    assert members.of_group(specific)[0].sources == set(first)
+
+
+def test_sources_over_the_namespaces_limit_do_not_end_the_earlier_ones() -> None:
+    members = Members(2, lambda _: None)
+    allow(members, GROUP, range(2))
+    with pytest.raises(QuotaExceeded, match="multicastMemberships"):
+        allow(members, GROUP, range(3), now=10)
+    members.expire("port1", 5)
+    assert members.of_group(GROUP)[0].sources == {0, 1}
 
 
 def test_a_namespace_has_its_own_limit_and_expiry_frees_it() -> None:
