@@ -38,6 +38,11 @@ def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector
     shared.test_requests_of_annotated_pods(lab, world, collector)
 
 
+@pytest.mark.soak
+def test_export_resumes_after_an_agent_restart(lab: Lab, world: World, collector: Collector) -> None:
+    shared.test_connections_around_an_agent_restart_are_exported_once_with_their_rule(lab, world, collector)
+
+
 def test_a_packet_wakes_its_connection_and_is_counted_once(
     lab: Lab, world: World, collector: Collector
 ) -> None:
