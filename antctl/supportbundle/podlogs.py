@@ -5,7 +5,7 @@ from __future__ import annotations
 import tarfile
 import tempfile
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 from antctl.agent import AGENT_INFOS
 from antctl.cli import duration
@@ -31,9 +31,9 @@ def collect(session: Session, target: Path, since: str = "", node: str = "") -> 
     with (
         new_file(target) as file,
         tarfile.open(fileobj=file, mode="w:gz") as archive,
-        tempfile.TemporaryDirectory(prefix=f".{target.name}.", dir=target.parent) as folder,
+        tempfile.TemporaryFile(dir=target.parent) as part,  # has no name, so a kill leaves nothing
     ):
-        part, found = Path(folder, "part"), False
+        found = False
         for pod in pods:
             spec = pod["spec"]
             for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
@@ -44,23 +44,32 @@ def collect(session: Session, target: Path, since: str = "", node: str = "") -> 
                     continue
                 found = True
                 folder_name = name.removeprefix("antrea-")
-                archive.add(part, f"logs/{folder_name}/{pod['metadata']['name']}.{name}.log")
+                _add(archive, part, f"logs/{folder_name}/{pod['metadata']['name']}.{name}.log")
         if not found:
             raise CommandError("; ".join(complaints))
         name, path = information
         try:
-            part.write_text(to_yaml(fetch(session, path, f"error when getting {name}")))
+            text = to_yaml(fetch(session, path, f"error when getting {name}"))
         except CommandError as error:
-            part.write_text(f"# {error}\n")
-        archive.add(part, name)
+            text = f"# {error}\n"
+        part.seek(0)
+        part.write(text.encode())
+        _add(archive, part, name)
 
 
-def _log(session: Session, pod: dict[str, Any], container: str, since: str, part: Path) -> str:
+def _add(archive: tarfile.TarFile, part: BinaryIO, name: str) -> None:
+    """Add the file's content up to its current position."""
+    part.truncate()
+    part.seek(0)
+    archive.addfile(archive.gettarinfo(arcname=name, fileobj=part), part)
+
+
+def _log(session: Session, pod: dict[str, Any], container: str, since: str, part: BinaryIO) -> str:
     """Write a container's log to a file. Return the reason if that fails."""
     query = {"container": container}
     if since:
         query["sinceSeconds"] = str(max(1, round(duration(since, "--since"))))
     path = f"/api/v1/namespaces/{pod['namespace']}/pods/{pod['name']}/log"
-    with part.open("wb") as file:
-        answer = session.request(path, query, accept="*/*", sink=file, silence=SILENCE)
+    part.seek(0)
+    answer = session.request(path, query, accept="*/*", sink=part, silence=SILENCE)
     return status_message(answer) if answer.status >= 400 else ""
