@@ -113,6 +113,8 @@ class NodeController:
         self._differs = False  # the listeners need a notification
         self._due = False  # flows, routes or the annotation need reconciling
         self._listeners: list[Callable[[], None]] = []
+        # Called with the Pod CIDRs that a peer has lost, before its flows are removed from OVS.
+        self.on_released: Callable[[Collection[IPNetwork]], None] = lambda _: None
         self.synced = asyncio.Event()  # set once the flows for the first list are declared
 
     # Reflector callbacks.
@@ -253,10 +255,12 @@ class NodeController:
         peers = await self.peers()
         async for name in paced([name for name in self._installed if name not in peers]):
             self._connectivity.uninstall_node(name)
-            del self._installed[name]
+            self.on_released(self._installed.pop(name).pod_cidrs)
             self._unsent = True
         async for name, peer in paced(peers.items()):
-            if self._installed.get(name) != peer:
+            if (before := self._installed.get(name)) != peer:
+                if before is not None:
+                    self.on_released(set(before.pod_cidrs) - set(peer.pod_cidrs))
                 self._connectivity.install_node(peer)
                 self._installed[name] = peer
                 self._unsent = True

@@ -7,6 +7,7 @@ from agent.core.feature import Feature
 from agent.datapath.pipeline.client import Moment
 from agent.datapath.underlay import remove_underlay
 from agent.features.peers import restored
+from agent.features.peers.released import ReleasedPodCIDRs
 from client.reflector import Reflector
 from client.resources import NODES
 from runtime import log
@@ -40,6 +41,10 @@ class Peers(Feature):
     def start(self, supervisor: Supervisor) -> None:
         if self.agent.underlay is None:
             supervisor.start("no-underlay", lambda: remove_underlay(self.agent.switch.database))
+        if not self.agent.node.no_snat:
+            released = ReleasedPodCIDRs(self.agent.switch.programmer)
+            self.agent.nodes.on_released = released.hold
+            supervisor.start("released-pod-cidrs", released.expiry.run)
         supervisor.start("peers-watch", Reflector(self.agent.kube, NODES.path(), self.agent.nodes).run)
         supervisor.start("peers", self.agent.nodes.run)
         programmer, synced = self.agent.switch.programmer, self.agent.nodes.synced
