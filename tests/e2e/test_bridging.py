@@ -24,9 +24,19 @@ from agent.net.neighbors import announcement
 from apis.antrea.ippools import ALLOWED_NAMESPACES, POD_IPS, POOLS
 from client.errors import ApiError
 from client.ippools import read_pool
-from client.resources import CLUSTER_POLICIES, EVENTS, IP_POOLS, PODS, SERVICES, STATEFUL_SETS
+from client.resources import (
+    CLUSTER_POLICIES,
+    EGRESSES,
+    EVENTS,
+    EXTERNAL_IP_POOLS,
+    IP_POOLS,
+    PODS,
+    SERVICES,
+    STATEFUL_SETS,
+)
 from client.rest import RestClient
 from lab import apply
+from lab import pods as manifests
 from lab.addressing import OUTSIDE
 from lab.api.pki import ClusterKeys
 from lab.handle import Lab
@@ -37,6 +47,8 @@ from lab.supervisor.plan import cni_socket
 from tests.docs.pages import DOCS, code
 from tests.docs.reader import LabReader
 from tests.e2e.layer7lab import HTTP, answered, connect, enforce, policy, serving
+from tests.e2e.requests import expect, request, run
+from tests.e2e.test_egress import pool_and_egress
 from tests.support.ippools import ip_pool, pod, stateful_set
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
@@ -51,34 +63,6 @@ NAMES = ("cidr-1", "plain-1", "v11-1", "v11-b-1", "v12-1", "cidr-2", "plain-2", 
 
 def untagged(name: str, number: int, size: int = 20) -> dict[str, Any]:
     return ip_pool(name, f"172.31.{number}.1", size, f"{OUTSIDE[4]}/16")
-
-
-def run(namespace: str | None, *commands: str) -> str:
-    script = ["nsenter", f"--net={namespace}", "sh", "-ec", "\n".join(commands)]
-    return subprocess.check_output(script, text=True)
-
-
-def request(namespace: str | None, ip: str, port: int = 80, timeout: float = 2.0) -> str:
-    """Return the server's reply to a request of several segments, or the name of the error."""
-    with inside(namespace):
-        client = socket.socket()
-    with client:
-        client.settimeout(timeout)
-        try:
-            client.connect((ip, port))
-            client.sendall(b"x" * 4000 + b"\n")
-            return client.recv(100).decode().partition("\n")[0]
-        except OSError as error:
-            return type(error).__name__
-
-
-async def expect(reply: str, namespace: str | None, ip: str, port: int = 80) -> None:
-    timeout = 0.3 if reply == "TimeoutError" else stretched(1)
-    await eventually(
-        lambda: request(namespace, ip, port, timeout) == reply,
-        f"{namespace} gets {reply} from {ip}:{port}",
-        timeout=20,
-    )
 
 
 @dataclass
@@ -158,6 +142,9 @@ async def network(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Net
                 f"ip link set underlay address {underlay['address']}",
             )
             add_vlan_router(lab, made.router)
+            # kube-proxy has this rule.
+            rule = "type filter hook forward priority 0; ct state invalid drop;"
+            lab.run_on_node("node-1", ["nft", f"table ip invalid {{ chain c {{ {rule} }}; }}"])
             vlans = [ip_pool(f"v{n}", f"192.168.{n}.10", 20, f"192.168.{n}.1/24", n) for n in (11, 12)]
             await made.create(untagged("plain", 1), *vlans)
             for name in NAMES:
@@ -193,6 +180,44 @@ async def test_cluster_ips_node_ports_and_host_ports_work(network: Network) -> N
             await expect(target.key, source.netns, "172.31.0.1", node_port)
             if source is not target:
                 await expect(target.key, source.netns, f"172.31.0.{name[-1]}", host_port)
+
+
+async def test_pods_reach_every_address_of_their_host(network: Network) -> None:
+    await network.create(manifests.pod("host", ports=[("TCP", 7000)], node="node-1", hostNetwork=True))
+    for ip in ("169.254.20.10", "172.31.0.77", "192.168.11.200"):
+        network.lab.run_on_node("node-1", ["ip", "address", "add", ip, "dev", "lo"])
+        for name in ("cidr-1", "plain-1", "v11-1"):
+            await expect("default/host", network.pods[name].netns, ip, 7000)
+        network.lab.run_on_node("node-1", ["ip", "address", "del", f"{ip}/32", "dev", "lo"])
+    await network.kube.delete(PODS.path("host", "default"))
+
+
+async def test_a_pool_pod_reaches_a_load_balancer_ip_of_its_own_node(network: Network) -> None:
+    ip, client = "172.31.0.100", network.pods["plain-1"].netns
+    pool, _ = pool_and_egress("front", ip, {"matchLabels": {"kubernetes.io/hostname": "node-1"}})
+    metadata = {"name": "front", "annotations": {"service.antrea.io/external-ip-pool": "front"}}
+    for target in ("cidr-1", "cidr-2", "v11-2", "plain-2"):
+        spec = {"type": "LoadBalancer", "selector": {"app": target}, "ports": [{"port": 80}]}
+        await network.create(
+            pool, {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}
+        )
+        await expect(f"default/{target}", client, ip)
+    # The Pod misses the announcement when the IP moves to its Node.
+    run(client, f"ip neighbor replace {ip} dev eth0 lladdr 02:00:00:00:00:99")
+    await expect("default/plain-2", client, ip)
+    await network.kube.delete(SERVICES.path("front", "default"))
+    await network.kube.delete(EXTERNAL_IP_POOLS.path("front"))
+
+
+async def test_an_egress_reports_that_it_has_no_effect(network: Network) -> None:
+    await network.create(*pool_and_egress("unused", "172.31.0.101"))
+
+    async def is_reported() -> bool:
+        return b"no effect with trafficEncapMode noEncap" in await network.kube.get(EGRESSES.path("unused"))
+
+    await eventually(is_reported)
+    await network.kube.delete(EGRESSES.path("unused"))
+    await network.kube.delete(EXTERNAL_IP_POOLS.path("unused"))
 
 
 @pytest.mark.packets("AntreaIPAM")

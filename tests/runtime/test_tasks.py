@@ -121,7 +121,7 @@ def test_verbosity_opens_levels(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 PROGRAM = """
-import asyncio, sys
+import asyncio, os, signal, sys
 sys.path.insert(0, {project!r})
 from runtime import log, process
 from runtime.errors import ConfigurationError
@@ -143,6 +143,16 @@ async def serve(supervisor):
     if {what!r} == "stubborn":
         supervisor.start("t", stubborn)
     print("up", flush=True)
+    if {what!r} == "restart" and "RESTARTED" not in os.environ:
+        os.environ["RESTARTED"] = "1"
+        supervisor.request_restart()
+    if {what!r} == "stop during restart":
+        async def terminate():
+            os.kill(os.getpid(), signal.SIGTERM)
+            while supervisor.restarts:
+                await asyncio.sleep(0)
+        supervisor.on_close("t", terminate)
+        supervisor.request_restart()
 
 log.setup()
 sys.exit(process.run("p", serve))
@@ -166,6 +176,21 @@ def test_sigterm_ends_a_process_within_five_seconds(what: str) -> None:
     _, stderr = process.communicate(timeout=stretched(15))
     assert process.returncode == 0, stderr
     assert time.monotonic() - started < stretched(5)
+
+
+def test_a_restart_runs_the_same_command_in_the_same_process() -> None:
+    process = start("restart")
+    assert [process.stdout.readline(), process.stdout.readline()] == ["up\n", "up\n"]
+    assert process.poll() is None
+    process.terminate()
+    process.communicate(timeout=stretched(15))
+    assert process.returncode == 0
+
+
+def test_sigterm_cancels_a_restart() -> None:
+    process = start("stop during restart")
+    assert process.communicate(timeout=stretched(15))[0] == "up\n"
+    assert process.returncode == 0
 
 
 def test_a_refused_configuration_is_one_sentence_and_status_one() -> None:

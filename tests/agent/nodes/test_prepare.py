@@ -154,3 +154,21 @@ async def test_a_namespace_that_is_gone(netlink: Netlink, tmp_path: Any) -> None
 async def test_errors_of_the_kernel_are_os_errors(netlink: Netlink) -> None:
     with pytest.raises(OSError, match="No such device"):
         await netlink.run(lambda ipr: ipr.link("set", index=999999, state="up"))
+
+
+async def test_the_transport_address_stays_when_its_interface_gains_another(namespace, netlink) -> None:
+    current = ips("198.51.100.1", "2001:db8:1::1")
+    namespace.run("ip", "addr", "add", "2001:db8:1::2/64", "dev", "eth1")  # IPv6 lists the newest first
+    found = await netlink.run(
+        lambda ipr: find_transport(ipr, "eth1", (), "antrea-gw0", preferred=current), namespace.path
+    )
+    assert found.ips == current
+
+
+@pytest.mark.parametrize("device", ["antrea-egress0", "antrea-ext.7", "kube-ipvs0"])
+async def test_an_egress_or_service_ip_is_never_the_transport_address(namespace, netlink, device) -> None:
+    namespace.run("ip", "link", "add", device, "type", "bridge")
+    namespace.run("ip", "addr", "add", "203.0.113.9/32", "dev", device)
+    subnets = (ipaddress.ip_network("203.0.113.0/24"),)
+    with pytest.raises(MissingPrerequisite):
+        await netlink.run(lambda ipr: find_transport(ipr, "", (), "antrea-gw0", subnets), namespace.path)
