@@ -298,6 +298,9 @@ def agent_configuration(directory: LabDirectory, facts: LabFacts, node: NodeDire
     preferred: dict[str, Any] = {"nodePortLocal": {"enable": True}}
     if facts.encryption == "ipsec" and facts.feature_gates.get("IPsecCertAuth"):
         preferred["ipsec"] = {"authenticationMode": "cert"}
+    if facts.clusterset and facts.traffic_mode == "networkPolicyOnly":
+        # Traceflow needs the range, and one --agent-config cannot give each cluster its own.
+        preferred["podCIDRs"] = ",".join(cluster_cidrs(facts.family, facts.cluster))
     if facts.clusterset:
         preferred["multicluster"] = {
             "enableGateway": True,
