@@ -31,14 +31,15 @@ async def update_pod_mtu(bridge: OVSBridge, netlink: Netlink, gateway: str, mtu:
         if (pod := pod_interface(port)) is None or not (netns := port.external_ids.get("net-ns")):
             continue
         try:
-            await netlink.run(partial(_set_route_mtu, pod, mtu), netns)
+            await netlink.run(partial(set_route_mtu, pod, mtu), netns)
         except (NetworkNamespaceGone, LinkNotFound):
             continue
         except OSError as error:
             logger.error("Failed to set the MTU of Pod %s/%s to %d: %s. Recreate it", *pod.key, mtu, error)
 
 
-def _set_route_mtu(pod: PodInterface, mtu: int, ipr: IPRoute) -> None:
+def set_route_mtu(pod: PodInterface, mtu: int, ipr: IPRoute) -> None:
+    """Limit the default routes of one Pod. ``ipr`` must be in its network namespace."""
     (link,) = ipr.get_links(link_index(ipr, pod.ifname))
     if link.get("address") != pod.mac:  # a path in /proc can belong to another process by now
         return

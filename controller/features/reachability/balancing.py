@@ -85,7 +85,7 @@ class Balancing:
         """
         names = set(self._topology.inventory.nodes)
         if self._frontend.is_local:
-            names &= {each.endpoint.node_name for each in backends.ready(self._endpoints) or self._endpoints}
+            names &= entry_nodes(each.endpoint for each in self._endpoints)
         return sorted(names)
 
     def _is_proxied(self, node: NodeView) -> bool:
