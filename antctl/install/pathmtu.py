@@ -44,7 +44,7 @@ def judge(paths: Sequence[Path], noun: str, where: str, unreported: Sequence[str
 
 
 def _remedy(mtu: int, where: str) -> str:
-    remedy = f"Set defaultMTU to {mtu} in {where}, restart the agents, and recreate the Pods."
+    remedy = f"Set defaultMTU to {mtu} in {where}, and restart the agents."
     if mtu < IPV6_MINIMUM:
         return f"Raise the network's MTU, because IPv6 needs {IPV6_MINIMUM}. With only IPv4: {remedy}"
     return remedy

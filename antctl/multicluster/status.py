@@ -99,6 +99,8 @@ def _status(kube: Kube, cluster_set: Object) -> Status:
         components["Controller"] = controller
     if is_member(cluster_set):
         components["Leader"] = _leader(cluster_set)
+        if problems := _member_problems(cluster_set):
+            components["Member"] = Component(cluster_set["spec"].get("clusterID", ""), problems)
         components["Gateways"], reports = gateways.local(kube, namespace)
         components["Peers"], peers = gateways.peers(kube, namespace, reports)
         components["Path MTU"] = gateways.path_mtu(peers, reports)
@@ -114,6 +116,18 @@ def _leader(cluster_set: Object) -> Component:
     remedy = "Check the leader's API server and controller. To replace the token, run antctl mc join again."
     problems = [Problem(f"Leader {leader['clusterID']}", error, remedy)] if error else []
     return Component(f"{leader['clusterID']} at {leader.get('server')}", problems)
+
+
+def _member_problems(cluster_set: Object) -> list[Problem]:
+    """Return the false conditions of a connected member, such as a policy that holds back its tunnels."""
+    if connection_error(cluster_set):
+        return []
+    remedy = f"Correct that. {names.CONTROLLER} then continues by itself."
+    return [
+        Problem(f"Condition {each.get('type')}", reason, remedy)
+        for each in cluster_set["status"].get("conditions") or ()
+        if (reason := _failure(each))
+    ]
 
 
 def _members(cluster_set: Object) -> Component:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
+from typing import Any
 
 from pyroute2 import IPRoute
 
@@ -38,14 +39,37 @@ async def update_pod_mtu(bridge: OVSBridge, netlink: Netlink, gateway: str, mtu:
             logger.error("Failed to set the MTU of Pod %s/%s to %d: %s. Recreate it", *pod.key, mtu, error)
 
 
+async def is_limited(bridge: OVSBridge, netlink: Netlink, pod: PodInterface, mtu: int) -> bool:
+    """Return whether the Pod's routes limit all of its packets for other Nodes to ``mtu``. Raises OSError."""
+    port = bridge.port(pod.name)
+    if pod.subnet or port is None or not (netns := port.external_ids.get("net-ns")):
+        return False  # the subnet of a pool Pod spans Nodes
+    try:
+        return await netlink.run(partial(_has_route_mtu, pod, mtu), netns)
+    except (NetworkNamespaceGone, LinkNotFound):
+        return False
+
+
 def set_route_mtu(pod: PodInterface, mtu: int, ipr: IPRoute) -> None:
     """Limit the default routes of one Pod. ``ipr`` must be in its network namespace."""
     (link,) = ipr.get_links(link_index(ipr, pod.ifname))
     if link.get("address") != pod.mac:  # a path in /proc can belong to another process by now
         return
     limit = {"metrics": {"mtu": mtu}} if mtu < link.get("mtu") else {}
-    for family in {FAMILY[ip.version] for ip in pod.ips}:
-        for route in list(ipr.get_routes(family=family, table=MAIN)):
-            if not route["dst_len"] and route.get("oif") == link["index"]:
-                kept = {key: route.get(key) for key in ("oif", "gateway", "priority", "proto", "flags")}
-                ipr.route("replace", family=family, **{k: v for k, v in kept.items() if v}, **limit)
+    for route in _default_routes(pod, ipr):
+        kept = {key: route.get(key) for key in ("family", "oif", "gateway", "priority", "proto", "flags")}
+        ipr.route("replace", **{key: value for key, value in kept.items() if value}, **limit)
+
+
+def _has_route_mtu(pod: PodInterface, mtu: int, ipr: IPRoute) -> bool:
+    return {route.get(("metrics", "mtu")) for route in _default_routes(pod, ipr)} == {mtu}
+
+
+def _default_routes(pod: PodInterface, ipr: IPRoute) -> list[Any]:
+    index = link_index(ipr, pod.ifname)
+    return [
+        route
+        for version in {ip.version for ip in pod.ips}
+        for route in ipr.get_routes(family=FAMILY[version], table=MAIN)
+        if not route["dst_len"] and route.get("oif") == index
+    ]

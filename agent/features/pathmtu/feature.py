@@ -11,6 +11,7 @@ from contextlib import suppress
 
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.core.nodes.podmtu import is_limited
 from agent.core.probing.icmp import EchoSocket
 from agent.core.probing.mtu import MTUMeter
 from agent.core.probing.peers import peer_addresses, sample
@@ -33,6 +34,7 @@ class PathMTU(Feature, PathMTUProvider):
         super().__init__(agent)
         self._meter = MTUMeter("path-mtu", agent.node.mtu, INTERVAL, self._send)
         self._sockets: dict[int, EchoSocket] = {}
+        self._limited: dict[PodInterface, bool] = {}  # whether routes make up for a larger interface MTU
         self._oversized: tuple[str, ...] = ()
 
     def start(self, supervisor: Supervisor) -> None:
@@ -58,9 +60,12 @@ class PathMTU(Feature, PathMTUProvider):
         self._meter.set_targets(list(peer_addresses(own, (nodes[name] for name in names))))
 
     async def _check_pods(self) -> None:
-        self._oversized = await asyncio.to_thread(
-            _oversized, list(self.agent.interfaces), self.agent.node.mtu
-        )
+        agent, mtu = self.agent, self.agent.node.mtu
+        larger = await asyncio.to_thread(_with_larger_mtu, list(agent.interfaces), mtu)
+        for pod in larger - self._limited.keys():
+            self._limited[pod] = await is_limited(agent.switch.bridge, agent.host, pod, mtu)
+        self._limited = {pod: self._limited[pod] for pod in larger}
+        self._oversized = tuple(sorted({"/".join(pod.key) for pod in larger if not self._limited[pod]}))
 
     async def _measure(self) -> None:
         try:
@@ -84,13 +89,13 @@ class PathMTU(Feature, PathMTUProvider):
             self._meter.receive(reply.nonce)
 
 
-def _oversized(pods: Iterable[PodInterface], mtu: int) -> tuple[str, ...]:
+def _with_larger_mtu(pods: Iterable[PodInterface], mtu: int) -> set[PodInterface]:
     """Return the Pods whose veth pair has a larger MTU. Blocks."""
-    names = set()
+    larger = set()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for pod in pods:
             with suppress(OSError):  # the Pod has just been deleted
                 _, found = _IFREQ.unpack(fcntl.ioctl(sock, _SIOCGIFMTU, _IFREQ.pack(pod.name.encode(), 0)))
                 if found > mtu:
-                    names.add(f"{pod.namespace}/{pod.pod}")
-    return tuple(sorted(names))
+                    larger.add(pod)
+    return larger

@@ -16,6 +16,7 @@ from agent.features.secondarynetwork.bridge import BridgeSpec, SecondaryBridge
 from agent.features.secondarynetwork.networks import NetworkError
 from agent.features.secondarynetwork.store import Interface
 from agent.host.arp_probe import answers_arp
+from agent.host.localaddresses import Role, local_addresses
 from agent.host.nft import NftError
 from agent.net.model import IPAddress
 from apis.labels import LabelSelector, Selector, literal_selector
@@ -121,7 +122,8 @@ class BridgeController:
 
     async def address_in_use(self, ip: IPAddress, vlan: int) -> bool:
         """Return whether this Node has the address, or a host behind an uplink answers ARP for it."""
-        if await self._agent.host.run(lambda ipr: any(a.get("address") == str(ip) for a in ipr.get_addr())):
+        assigned = await self._agent.host.call(lambda: {each.ip for each in local_addresses(Role.ANY)})
+        if ip in assigned or ip in self._agent.local_addresses.announced:
             return True
         await self._wait_for_config()
         for name in self._config.bridge.uplinks_for(vlan) if self._config.bridge else ():

@@ -138,7 +138,8 @@ class Ports:
         if agent.settings.encryption != "none":
             return f"Nodes drop unencrypted packets that look like their own tunnel's; {remedy}"
         for node in (agent.nodes.known or {}).values():
-            if spec.remote in (*node.transport_ips, *node.node_ips):
+            others = agent.local_addresses.assigned if node.name == agent.node.name else ()
+            if spec.remote in (*node.transport_ips, *node.node_ips, *others):
                 return f"Node {node.name} would treat its packets as Pod traffic; {remedy}"
         return ""
 

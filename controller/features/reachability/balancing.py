@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import Final
 
+from apis.kubernetes.endpoints import entry_nodes
 from computation.reachability.ends import Address, End
 from computation.reachability.explaining import Side
 from computation.reachability.rules import INGRESS
