@@ -117,13 +117,14 @@ class Layer7Flows:
 
     def _look_up(self, port: int) -> Iterator[Flow]:
         """Yield flows that look up a server's replies in conntrack before reverse NAT. They skip SYNs, which
-        need every recirculation that the userspace datapath allows.
+        need every recirculation that the userspace datapath allows. They also skip the resets of Reject
+        rules: the kernel deletes an unanswered connection at its first look-up, so NAT would not be reversed.
         """
         for version in self._families:
             answer = (m.protocol(f.PROTO_TCP, version), m.masked(f.TCP_FLAGS, _ACK, _ACK))
             look = a.ct(r.ZONE[version], table=self._number(t.CONNTRACK_ZONE))
             yield self._flow(
-                t.CONNTRACK_ZONE, _FIRST, m.in_port(port), *answer, r.L7_STATE.match(0),
+                t.CONNTRACK_ZONE, _FIRST, m.in_port(port), *answer, r.L7_STATE.match(0), r.REJECTION.match(0),
                 do=(r.L7_STATE.load(r.L7_LOOKED_UP), look),
             )  # fmt: skip
 
