@@ -123,6 +123,7 @@ class NodePortLocal:
         if not self._remembered:
             self._remember(needing)
             self._remembered = True
+        self._follow_new_ips(pods)
         self._give(needing)
         given = {endpoint: number for endpoint in needing if (number := self._ports.of(endpoint))}
         await self._apply_rules(chains(given))
@@ -172,6 +173,16 @@ class NodePortLocal:
                 logger.warning(
                     "Pod %s cannot keep port %s of this node and gets another", endpoint.pod, where
                 )
+
+    def _follow_new_ips(self, pods: Mapping[str, Pod]) -> None:
+        """Keep the announced ports of each Pod whose new sandbox has another IP, as after a reboot."""
+        for old, number in self._ports.given.items():
+            pod = pods.get(old.pod)
+            if pod is None or old.ip in pod.ips or all(e.node_port != number for e in pod.annotation or ()):
+                continue
+            for new in (old._replace(ip=ip) for ip in pod.ips if ip.version == old.ip.version):
+                if self._ports.of(new) is None:
+                    self._ports.move(old, new)
 
     def _give(self, needing: Collection[Endpoint]) -> None:
         """Allocate the missing ports. After a failure, skip endpoints of the same family and protocol."""

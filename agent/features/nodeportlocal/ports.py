@@ -53,6 +53,10 @@ class Ports:
         self._given[endpoint] = number
         return True
 
+    def move(self, old: Endpoint, new: Endpoint) -> None:
+        """Give an endpoint's port to another of the same IP version and protocol."""
+        self._given[new] = self._given.pop(old)
+
     def release(self, endpoint: Endpoint) -> None:
         number = self._given.pop(endpoint)
         self._sockets.pop(((endpoint.ip.version, endpoint.protocol), number)).close()

@@ -127,6 +127,17 @@ async def test_ports_rest_before_they_stand_for_another_pod(world: World) -> Non
     world.agent._ports.close()
 
 
+async def test_pod_keeps_its_port_when_its_ip_changes(world: World) -> None:
+    await world.service("s", {"all": "yes"}, 80)
+    await world.pod("1")
+    await world.agent.reconcile()
+    await world.pod("1", ip="10.0.0.99", annotations={annotation.KEY: annotation.write(world.host.said["1"])})
+    await world.agent.reconcile()
+    world.agent._ports.close()
+    assert world.numbers == {"1": [61000]}
+    assert "10.0.0.99" in world.host.rules
+
+
 async def test_a_held_port_is_nobody_elses_and_refuses(world: World) -> None:
     await world.service("s", {"all": "yes"}, 80)
     await world.pod("1")
