@@ -330,7 +330,10 @@ class FlowProgrammer:
         """Set the table names in OVS, for ``ovs-ofctl --names``. A failure is only logged."""
         try:
             if renamed := await self._misnamed_tables(connection):
-                await connection.multipart(Multipart.TABLE_FEATURES, b"".join(renamed))
+                # OVS ignores a new name that is a prefix of the old one, such as SNAT after SNATMark.
+                cleared = [descriptions.renamed_table(record, "") for record in renamed]
+                for records in (cleared, renamed):
+                    await connection.multipart(Multipart.TABLE_FEATURES, b"".join(records))
         except SwitchError as error:
             log.warning("Failed to set the table names of %s: %s", self.socket, error)
 

@@ -398,6 +398,15 @@ async def test_the_tables_have_names(programmer: FlowProgrammer, bridge: OpenVSw
     assert any("table=IngressSecurityClassifier," in line for line in dump(bridge))
 
 
+async def test_table_is_renamed_to_a_prefix_of_its_old_name(bridge: OpenVSwitch, tmp_path: Path) -> None:
+    bridge.ofctl("mod-table", bridge.bridge(BRIDGE), "0", "name:PipelineRootClassifierOld")
+    programmer = make(bridge, tmp_path)
+    await programmer.start()
+    await programmer.synchronize()
+    await programmer.stop()
+    assert '"PipelineRootClassifier"' in bridge.ofctl("dump-table-features", bridge.bridge(BRIDGE))
+
+
 async def test_a_bridge_that_is_not_there(ovs: OpenVSwitch, tmp_path: Path) -> None:
     programmer = FlowProgrammer(ovs.run_dir / "br-none.mgmt", NODE1, tmp_path)
     with pytest.raises(ProgrammerError, match=r"br-none\.mgmt gave no connection"):
