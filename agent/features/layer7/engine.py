@@ -137,6 +137,8 @@ class Engine:
                 logger.info("Adopting the running Suricata")
                 return self._remote.attached()
             await self._remote.stop()
+        if not self._wanted:
+            await self._prepare()  # the static flows refer to these ports, with or without rules
         while not self._wanted:
             self._wake.clear()
             await self._wake.wait()
