@@ -1,0 +1,175 @@
+"""Carry out a scenario's steps in a lab."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from subprocess import CalledProcessError
+from typing import Any
+
+from client.errors import ApiError
+from client.resources import NODES
+from client.rest import RestClient
+from lab import apply
+from lab.addressing import service_cidrs
+from lab.directory import ENCRYPTIONS, write_atomically
+from lab.handle import Lab
+from runtime import userfiles
+from tests.convergence import state, switches
+from tests.convergence.scenario import NODE, POOL_POD, Scenario, objects
+from tests.support.lab import running_lab
+from tests.support.patience import stretched
+from tests.support.release import CHECKOUT
+from tests.support.sharedlabs import DEFINITIONS, POLICY_API_GATES
+from tests.support.waiting import eventually
+
+QUIET = 3.0  # seconds without a change; longer than the agent keeps a deleted rule's counters
+# A flow of agent/features/peers/released.py, which must expire.
+HELD_CIDR = re.compile(r"table=L3Forwarding, priority=191,\w+,\w+_dst=\S+ actions=drop")
+# The host's own configuration. The agent sets an uplink up, but never down: others may depend on it by then.
+TRUNK_UP = ("ip", "link", "set", "trunk0", "up")
+SYNCED = "All features are synced"
+
+
+class Cluster:
+    def __init__(self, lab: Lab, client: RestClient) -> None:
+        self.lab, self._client, self._applier = lab, client, apply.Applier(client)
+        self._config = lab.directory.node(NODE).agent_config
+        self._base = userfiles.document(self._config.read_text(), NODE)
+        self._present: dict[str, int] = {}  # the version of each object
+
+    async def run(self, scenario: Scenario) -> None:
+        """Take each step. An error gets a note with the seed and the steps so far."""
+        taken = [f"{scenario!r} took these steps:"]
+        try:
+            for name, *arguments in scenario.steps():
+                taken.append(" ".join(map(str, (name, *arguments))))
+                await getattr(self, name)(*arguments)
+                await self.settled(quiet=0)
+        except BaseException as error:  # includes pytest's timeout
+            error.add_note("\n  ".join(taken))
+            raise
+
+    async def compare(self) -> None:
+        """Reboot the node, and require that it returns to the same state."""
+
+        async def held_cidrs() -> list[str]:
+            return list(filter(HELD_CIDR.search, await self.settled(quiet=0)))
+
+        await eventually(held_cidrs, equals=[], interval=2)
+        self.lab.run_on_node(NODE, TRUNK_UP)
+        changed = await self.settled(stretched(QUIET))
+        async with self._agent_restart():
+            await asyncio.to_thread(self.lab.reboot, NODE)
+            self.lab.run_on_node(NODE, TRUNK_UP)
+        await self._wait_for_pods()
+        with suppress(AssertionError):  # the difference is a better message
+            await eventually(self._read, equals=changed, timeout=15, ignoring=CalledProcessError)
+        if difference := state.difference(await self.settled(QUIET), changed):
+            raise AssertionError(f"{NODE} has more (+) or less (-) than after a reboot:\n{difference}")
+
+    async def settled(self, quiet: float) -> state.State:
+        """Return the node's state once it has not changed for ``quiet`` seconds."""
+        last, since, change = state.State(), 0.0, ""
+
+        async def is_quiet() -> bool:
+            nonlocal last, since, change
+            if (found := await self._read()) == last:
+                return time.monotonic() - since >= quiet
+            last, since, change = found, time.monotonic(), state.difference(last, found)
+            return False
+
+        await eventually(is_quiet, lambda: f"still changing:\n{change}", ignoring=CalledProcessError)
+        return last
+
+    async def configure(self, *names: str) -> None:
+        # A Pod's networks are chosen when it is created.
+        version = self._present.get(POOL_POD)
+        write_atomically(self._config, switches.configuration(names, self._base))
+        await asyncio.to_thread(self.lab.stop_process, f"{NODE}/antrea-agent")
+        async with self._agent_restart():
+            self.lab.start_process(f"{NODE}/antrea-agent")
+        if version is not None:
+            await self.delete(POOL_POD)
+            await self.apply(POOL_POD, version)
+
+    async def create(self, versions: dict[str, int]) -> None:
+        for key, version in versions.items():
+            await self._applier.apply(objects()[key][version])
+        self._present |= versions
+        await self._wait_for_pods()
+
+    async def apply(self, key: str, version: int) -> None:
+        try:
+            await self.create({key: version})
+        except ApiError as error:
+            pool = objects()[key][version].get("spec", {}).get("externalIPPool")
+            if not (pool and error.status < 500 and f"ExternalIPPool/{pool}" not in self._present):
+                raise  # only an Egress without its pool may be refused
+
+    async def delete(self, key: str) -> None:
+        await eventually(lambda: self._applier.delete(objects()[key][0]), equals=None)
+        self._present.pop(key, None)
+
+    async def label(self, node: str, rack: str) -> None:
+        await self._patch(node, {"metadata": {"labels": {"rack": rack}}})
+
+    async def cordon(self, node: str, cordoned: bool) -> None:
+        await self._patch(node, {"spec": {"unschedulable": cordoned}})
+
+    async def add_or_remove_node(self, node: str) -> None:
+        exists = node in self.lab.directory.nodes()
+        await asyncio.to_thread(self.lab.remove_node if exists else self.lab.add_node, node)
+
+    async def change_address(self, node: str) -> None:
+        async with self._agent_restart(node):
+            await asyncio.to_thread(self.lab.change_address, node)
+
+    async def reregister(self, node: str) -> None:
+        if self.lab.directory.facts().traffic_mode == "networkPolicyOnly":  # no Pod CIDR, so no restart
+            await asyncio.to_thread(self.lab.reregister, node)
+        else:
+            async with self._agent_restart(node):
+                await asyncio.to_thread(self.lab.reregister, node)
+        await self.create({key: number for key, number in self._present.items() if key.startswith("Pod/")})
+
+    async def _read(self) -> state.State:
+        return state.normalize(await asyncio.to_thread(state.read, self.lab, NODE))
+
+    async def _patch(self, node: str, body: dict[str, Any]) -> None:
+        merge = "application/merge-patch+json"
+        await self._client.request("PATCH", NODES.path(node), body=body, content_type=merge)
+
+    async def _wait_for_pods(self) -> None:
+        keys = [key.replace("Pod/", "default/") for key in self._present if key.startswith("Pod/")]
+        await self.lab.wait_pods_ready(self._client, keys, stretched(60))
+
+    @asynccontextmanager
+    async def _agent_restart(self, node: str = NODE) -> AsyncIterator[None]:
+        """Wait until an agent that starts during or after the block has synced."""
+        log = self.lab.directory.node(node).log / "antrea-agent.log"
+        start = len(log.read_text())
+        yield
+        await eventually(
+            lambda: SYNCED in log.read_text()[start:].partition(f"of node {node} is ready")[2],
+            f"the agent of {node} restarts and syncs",
+        )
+
+
+@asynccontextmanager
+async def running_cluster(scenario: Scenario) -> AsyncIterator[Cluster]:
+    """Start a lab in which the controller and the other Nodes keep their features enabled."""
+    mode = scenario.modes[0]
+    options = {"datapath": "kernel", "encryption": mode} if mode in ENCRYPTIONS else {"traffic_mode": mode}
+    gates = POLICY_API_GATES | dict.fromkeys((*switches.GATES, "SecondaryNetwork"), True)
+    definitions = (CHECKOUT / "openapi/multicluster/member").glob("*s.yaml")
+    # As since Kubernetes 1.33. Without it, agents route the range of all ClusterIPs that they have ever seen.
+    service_cidr = {"apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR"}
+    service_cidr |= {"metadata": {"name": "kubernetes"}, "spec": {"cidrs": service_cidrs(scenario.family)}}
+    with running_lab("conv", family=scenario.family, feature_gates=gates, load=DEFINITIONS, **options) as lab:
+        async with lab.client() as client:
+            await apply.apply_all(client, [service_cidr, *apply.read(definitions)])
+            yield Cluster(lab, client)

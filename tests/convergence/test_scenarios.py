@@ -1,0 +1,67 @@
+"""The seeds cover every feature and change, and the comparison keeps the meaning of IDs."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+import pytest
+
+from agent.core.feature import Feature
+from agent.registry import FEATURES
+from tests.convergence import switches
+from tests.convergence.names import Names
+from tests.convergence.scenario import ENCRYPTED, EXTRA, NODE, PEER, PERMANENT, SOAK, objects
+
+ON_AND_OFF = {(False, True), (True, False)}
+Restarts = list[tuple[tuple[str, ...], tuple[str, ...]]]
+
+
+@pytest.fixture(scope="module")
+def restarts() -> Restarts:
+    """The switches before and after each change of the configuration."""
+    runs = ([step[1:] for step in each.steps() if step[0] == "configure"] for each in SOAK + ENCRYPTED)
+    return [pair for run in runs for pair in pairwise(run)]
+
+
+def test_every_feature_is_turned_on_and_off_or_has_a_reason(restarts: Restarts) -> None:
+    settings = [(switches.settings(old), switches.settings(new)) for old, new in restarts]
+
+    def is_switched(feature: type[Feature]) -> bool:
+        return {(feature.is_enabled(old), feature.is_enabled(new)) for old, new in settings} >= ON_AND_OFF
+
+    unswitched = {feature.__name__ for feature in FEATURES if not is_switched(feature)}
+    assert unswitched == set(switches.WITHOUT_SWITCH), "add a switch or a reason to switches.py, or a seed"
+
+
+def test_every_switch_is_turned_on_and_off(restarts: Restarts) -> None:
+    for name in {*switches.FEATURES, *switches.MODES} - {"networkPolicyOnly"}:  # needs another CNI plugin
+        assert {(name in old, name in new) for old, new in restarts} >= ON_AND_OFF, f"add a seed for {name}"
+
+
+def test_every_kind_of_object_and_both_nodes_are_changed() -> None:
+    steps = [step for each in SOAK for step in each.steps() if step[0] not in ("create", "compare")]
+    kinds = {key.partition("/")[0] for key in objects() if not key.startswith(PERMANENT)}
+    wanted = {(verb, kind) for verb in ("apply", "delete") for kind in kinds} | {
+        ("add_or_remove_node", EXTRA)
+    }
+    wanted |= {
+        (verb, node) for verb in ("label", "cordon", "change_address", "reregister") for node in (NODE, PEER)
+    }
+    assert wanted - {(step[0], step[1].partition("/")[0]) for step in steps} == set(), "add a seed"
+
+
+@pytest.mark.parametrize(
+    ("journal", "flow", "expected"),
+    [
+        (
+            "0 +2 web\n0 +3 db",
+            "conj_id=2 actions=set_field:0x3->reg5",
+            "conj_id=<web> actions=set_field:<db>->reg5",
+        ),
+        ("0 +2 web\n0 -2\n0 +2 db", "conj_id=2,tp_dst=2", "conj_id=<db>,tp_dst=2"),
+        ("0 +2 web\n0 -2", "conj_id=2", "conj_id=2"),
+    ],
+)
+def test_id_is_replaced_by_its_current_owner(journal: str, flow: str, expected: str) -> None:
+    link = {"ifname": "eth0", "link_type": "ether", "address": "02:00:00:00:00:01", "addr_info": []}
+    assert Names({"conjunction-ids": journal}, [], [link]).replace(flow) == expected
