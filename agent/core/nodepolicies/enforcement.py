@@ -20,6 +20,7 @@ logger = log.get(__name__)
 
 TABLE = "inet antrea-policies"
 RESYNC = 60.0  # seconds between periodic resyncs
+RECHECK = 5.0  # seconds between checks for a missing Node object
 
 
 class PodRules(Protocol):
@@ -35,6 +36,8 @@ class NodePolicies:
 
     The previous agent's table stays until ``known`` returns true. An nftables failure does not block Pod
     rules: it is reported in the affected policies' status and retried.
+
+    No policy selects a Node whose object is deleted, so no rule is removed while ``node_is_missing``.
     """
 
     def __init__(
@@ -59,6 +62,9 @@ class NodePolicies:
         self._enabled = enabled
         self._exceptions = exceptions
         self._rules: dict[str, PolicyRule] = {}
+        self._removed: dict[str, PolicyRule] = {}  # deleted, but still enforced
+        self._retaining = False  # whether rules stay because the Node object is missing
+        self.node_is_missing: Callable[[], Awaitable[bool]] | None = None
         self._changed = enabled  # since the last attempt to write the table
         self._table = Table(TABLE)
         self._loop = ReconcileLoop("node-policies", self._repair, backoff=Backoff(1, RESYNC), resync=RESYNC)
@@ -75,13 +81,14 @@ class NodePolicies:
         if rule.on_node:
             check(rule)
             self._rules[rule.id] = rule
+            self._removed.pop(rule.id, None)
             self._changed = True
         else:
             self._pods.set(rule)
 
     def delete(self, rule_id: str) -> None:
         if rule_id in self._rules:
-            del self._rules[rule_id]
+            self._removed[rule_id] = self._rules.pop(rule_id)
             self._changed = True
         else:
             self._pods.delete(rule_id)
@@ -91,6 +98,8 @@ class NodePolicies:
         async with self._one_at_a_time:
             if self._changed:
                 await self._bring_about()
+                if self._retaining:
+                    self._loop.trigger()
         await self._commit_pods()
 
     def failures(self, rule_id: str) -> Sequence[object]:
@@ -140,18 +149,19 @@ class NodePolicies:
             self._present, self._changed = None, True  # earlier changes went unnoticed
         await self._loop.run(on_failures)
 
-    async def _repair(self, on_failures: Callable[[], None]) -> None:
+    async def _repair(self, on_failures: Callable[[], None]) -> float | None:
         async with self._one_at_a_time:
             disturbed = self._table.disturbed() and self._present is not None
             if disturbed:
                 self._present = None
             before = self._failure
-            if disturbed or self._changed or self._failure:
+            if disturbed or self._changed or self._failure or self._retaining:
                 await self._bring_about()
         if self._failure != before:
             on_failures()
         if self._failure:
             raise Retry
+        return RECHECK if self._retaining else None
 
     async def _bring_about(self) -> None:
         """Write the rules to the table, and record any error for ``failures``."""
@@ -160,7 +170,9 @@ class NodePolicies:
         self._changed = False
         rules = list(self._rules.values())
         try:
-            await self._replace(await asyncio.to_thread(ruleset, rules, self._exceptions))
+            rules += await self._retained_rules()
+            if rules or not self._retaining:  # otherwise the previous agent's table stays
+                await self._replace(await asyncio.to_thread(ruleset, rules, self._exceptions))
         except (NftError, OSError, RuntimeError, TimeoutError) as error:  # ``run`` tries again
             reason = f"The nftables table {TABLE} cannot be set: {error}."
             if reason != self._failure:
@@ -173,6 +185,17 @@ class NodePolicies:
             if self._failure:
                 logger.info("The nftables table %s can be set again", TABLE)
             self._failure = ""
+
+    async def _retained_rules(self) -> list[PolicyRule]:
+        """Return the deleted rules that must stay, and forget the others."""
+        removed = dict(self._removed)
+        shrinks = removed or (self._present is None and not self._rules and await self._table.exists())
+        self._retaining = bool(shrinks and self.node_is_missing and await self.node_is_missing())
+        if self._retaining:
+            return list(removed.values())
+        for rule_id in removed:
+            self._removed.pop(rule_id, None)
+        return []
 
     async def _replace(self, wanted: Ruleset) -> None:
         """Update the table atomically: patch the sets if only addresses changed, otherwise replace it."""

@@ -6,6 +6,7 @@ from agent.config import Settings
 from agent.config.limits import SHARED_RESOURCES
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.core.nodepolicies.registration import Registration
 from agent.core.packets import resolver
 from agent.core.packets.handling import PacketHandling, audit_file
 from agent.core.packets.podnames import PodNames
@@ -29,6 +30,8 @@ class NetworkPolicies(Feature):
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
         self._policies, self._switch = agent.policies, agent.switch
+        if not agent.settings.external:
+            agent.rules.node_is_missing = Registration(agent.kube, agent.node.name).is_missing
         self._names = PodNames(agent.kube, lambda: (agent.nodes.known or {}).values())
         config, file = agent.settings.config, audit_file(agent.settings)
         percent = config.namespace_limits.packet_in_percent

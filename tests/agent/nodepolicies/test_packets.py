@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 import pytest_asyncio
@@ -382,3 +383,21 @@ async def test_rules_count_and_staged_ones_do_nothing_else(
     await enforce(policies, replace(staged, action=Action.ALLOW), into("reject", 2, Action.REJECT))
     assert connect(hosts, "other", "node", 81) == "refused", "a staged rule allows nothing"
     assert await counted() == [("allow", 1, 60), ("reject", 1, 60), ("staged", 1, 60)]
+
+
+async def test_rules_stay_while_the_node_object_is_missing(
+    hosts: dict[str, Host], policies: NodePolicies, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("agent.core.nodepolicies.enforcement.RECHECK", 0.05)
+    restarted = of(Datapath())
+    policies.node_is_missing = restarted.node_is_missing = missing = AsyncMock(return_value=True)
+    await enforce(policies, into("reject", 1, Action.REJECT))
+    policies.delete("reject")
+    for agent in (policies, restarted):
+        await agent.commit()
+        assert connect(hosts, "other", "node", 80) == "refused"
+    async with running(policies):
+        asked = missing.await_count
+        await eventually(lambda: missing.await_count > asked + 2)
+        missing.return_value = False
+        await eventually(lambda: connect(hosts, "other", "node", 80) == "connected")
