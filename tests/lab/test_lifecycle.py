@@ -21,6 +21,7 @@ from lab import apply, pods, processes
 from lab.addressing import OUTSIDE
 from lab.errors import LabError
 from lab.handle import Lab
+from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.probing import Prober
 from tests.support.lab import command, lab_of_checkout, running_lab
@@ -94,6 +95,26 @@ async def test_a_node_loses_its_power_and_gets_it_back(lab: Lab) -> None:
         asking = ("probe", "--name", lab.name, "life/power", "outside:80")
         wait_until(lambda: cli(*asking, check=False).returncode == 0)
         await applier_delete(client, "life", "power")
+
+
+async def test_a_force_deleted_pod_loses_its_network_before_kubelet_stops_it(lab: Lab) -> None:
+    def has_carrier(pod: LabPod) -> bool:
+        return b"LOWER_UP" in subprocess.check_output(
+            ["nsenter", f"--net={pod.netns}", "ip", "link", "show", "eth0"]
+        )
+
+    keys = ["life/forced", "life/kept"]
+    async with lab.client() as client:
+        await apply.apply_all(client, [pods.namespace("life"), *map(pods.pod, keys)])
+        forced, kept = await lab.wait_pods_ready(client, keys)
+        lab.stop_process("node-1/kubelet")
+        try:
+            await applier_delete(client, "life", "forced")
+            wait_until(lambda: not has_carrier(forced))
+            assert has_carrier(kept)
+        finally:
+            lab.start_process("node-1/kubelet")
+            await applier_delete(client, "life", "kept")
 
 
 async def test_a_pod_that_cannot_start_says_why(lab: Lab) -> None:

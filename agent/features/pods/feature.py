@@ -19,6 +19,7 @@ from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.policies.readiness import Readiness
 from agent.core.providers import BridgingProvider, IPAMPluginProvider
+from agent.features.pods.deleted import DeletedPods
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, CONFLIST
 from runtime import log
@@ -118,6 +119,7 @@ class Pods(Feature):
 
     def start(self, supervisor: Supervisor) -> None:
         self._server.secondary = self.agent.find(SecondaryInterfaces)
+        DeletedPods(self.agent, self._attacher.stale).start(supervisor)
         self._server.ready.set()
         settings = self.agent.settings
         if (staged := settings.run_dir / CONFLIST).exists():
