@@ -35,6 +35,8 @@ STORE_MIB = 64
 _LAUNCHER = """
 import os, pathlib, runpy, select, sys, time
 time.sleep = lambda seconds: select.select([], [], [], seconds)  # libfaketime 0.9.10 breaks clock_nanosleep
+if "LD_PRELOAD" not in os.environ:  # the daemon has restarted in place
+    os.execv(os.environ["CHAOS_WRAPPER"], sys.argv[1:])
 del os.environ["LD_PRELOAD"], sys.argv[0]
 for path in pathlib.Path("/dev/shm").glob(f"*faketime_*_{os.getpid()}"):
     path.unlink()
@@ -69,7 +71,7 @@ class Cluster:
         argv = [
             "env", f"LD_PRELOAD={find_libfaketime()}", f"FAKETIME_TIMESTAMP_FILE={home / 'clock'}",
             "FAKETIME_CACHE_DURATION=1", "FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_FORCE_MONOTONIC_FIX=0",
-            "NO_FAKE_STAT=1",
+            "NO_FAKE_STAT=1", f"CHAOS_WRAPPER={home / 'bin' / name}",
             str(commands / "python"), "-P", "-c", _LAUNCHER, str(commands / name),
         ]  # fmt: skip
         (home / "bin").mkdir(parents=True, exist_ok=True)

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import subprocess
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
+from functools import partial
 
+from client.resources import NODES as NODE_OBJECTS
+from client.resources import PODS
+from client.rest import RestClient
 from lab.clusterset import ClusterSet
 from lab.directory import write_atomically
+from lab.handle import Lab
 from runtime import userfiles, yamlwriting
 from tests.chaos.cluster import Cluster
+from tests.chaos.recovery import require
 from tests.chaos.schedule import AGENTS, NODES, Fault
 
 
@@ -57,12 +63,52 @@ def inject(
         case "power-off":
             lab.power_off(target)
             repairs.callback(lab.power_on, target)
+        case "reboot":
+            lab.reboot(target)
+        case "change-address":
+            lab.change_address(target)
+        case "reregister":
+            lab.reregister(target)
+        case "reregister-quickly":
+            lab.reregister(target, keep_pods=True)
+            repairs.callback(_request, lab, partial(_evict, target))
+        case "cordon" | "drain":
+            _request(lab, partial(_cordon, target, True))
+            repairs.callback(_request, lab, partial(_cordon, target, False))
+            if fault.kind == "drain":
+                _request(lab, partial(_evict, target))
         case "partition":
             clusterset = ClusterSet(lab.name)
             asyncio.run(clusterset.partition(target))
             repairs.callback(lambda: asyncio.run(clusterset.reconnect(target)))
         case _:
             raise ValueError(f"the fault {fault.kind!r} is unknown")
+
+
+def _request(lab: Lab, action: Callable[[RestClient], Awaitable[bool]]) -> None:
+    """Repeat the action until it succeeds. The API may be recovering from another fault."""
+
+    async def repeat() -> None:
+        async with lab.client() as client:
+            await require("the Kubernetes API", partial(action, client))
+
+    asyncio.run(repeat())
+
+
+async def _cordon(node: str, cordoned: bool, client: RestClient) -> bool:
+    """Also set the taint, as kube-controller-manager does."""
+    taints = [{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}] if cordoned else None
+    await client.patch(NODE_OBJECTS.path(node), {"spec": {"unschedulable": cordoned, "taints": taints}})
+    return True
+
+
+async def _evict(node: str, client: RestClient) -> bool:
+    response = await client.request("GET", PODS.path(), query={"fieldSelector": f"spec.nodeName={node}"})
+    for pod in response.json()["items"]:
+        name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        await client.create(PODS.path(name, namespace, "eviction"), eviction)
+    return True
 
 
 def _disable_new_features(cluster: Cluster, fault: Fault, repairs: ExitStack) -> None:

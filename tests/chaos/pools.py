@@ -18,11 +18,11 @@ def with_pools(pod: Document) -> Document:
     return pod
 
 
-async def allocations(client: RestClient, *pools: str) -> dict[str, str]:
+async def allocations(client: RestClient) -> dict[str, str]:
     """Return the name of the Pod that holds each allocated address."""
     return {
         entry.ip_address: entry.owner.pod.name if entry.owner.pod else ""
-        for pool in pools or (PRIMARY, SECONDARY)
+        for pool in (PRIMARY, SECONDARY)
         for entry in (await read_pool(client, pool)).status.ip_addresses
     }
 

@@ -19,6 +19,7 @@ from lab.errors import LabError
 from lab.handle import Lab
 from lab.pods import pod
 from lab.shell import run
+from tests.chaos import hosts
 from tests.chaos.pools import with_pools
 from tests.chaos.schedule import NODES
 from tests.chaos.traffic import Traffic, connect
@@ -26,6 +27,7 @@ from tests.e2e.upgrades import document, pods
 from tests.support.multicast import Host
 
 GIVE_UP = 150.0  # seconds
+ADVERTISED_IP = "198.18.0.80"  # of a Service with one endpoint, on node-3; as in manifests/features.yaml
 NOTICE_AFTER = 30.0
 Check = Callable[[], Awaitable[object]]
 _serials = itertools.count(1)
@@ -53,10 +55,11 @@ async def require(name: str, check: Check) -> None:
 class Recovery:
     """One round of checks. Each needs evidence from after this object was created."""
 
-    def __init__(self, lab: Lab, client: RestClient, traffic: Traffic) -> None:
+    def __init__(self, lab: Lab, client: RestClient, traffic: Traffic, restore_pods: Check) -> None:
         self.seconds: dict[str, float] = {}
         self.failures: list[str] = []
         self._lab, self._client, self._traffic = lab, client, traffic
+        self._restore_pods = restore_pods
         self._applier = Applier(client)
         self._name = f"check-{next(_serials)}"
         self._began, self._began_wall = time.monotonic(), time.time()
@@ -113,6 +116,8 @@ class Recovery:
         return self._traffic.last_passed[path] > self._began
 
     async def _policy_is_realized(self) -> bool:
+        """Create it after the permanent Pods, so that the nodes that have it also know their addresses."""
+        await self._restore_pods()
         spec = {"priority": 9, "appliedTo": [pods()], "ingress": [{"action": "Drop", "ports": [{"port": 9}]}]}
         status = (await self._ensure(document("NetworkPolicy", self._name, spec))).get("status", {})
         return bool(status.get("currentNodesRealized") == len(NODES))
@@ -133,9 +138,22 @@ class Recovery:
 
     async def _routes_are_advertised(self) -> bool:
         _, routes, _ = await run(
-            ["ip", "-n", self._lab.directory.control_netns, "route", "show", "proto", "bird"]
+            ["ip", "-n", self._lab.directory.control_netns, "-json", "route", "show", "proto", "bird"]
         )
-        return all(b"10.10.%d.0/24 via" % (index + 1) in routes for index in range(len(NODES)))
+        nodes = {node: hosts.of_node(self._lab, node) for node in NODES}
+        expected = {(each.pod_cidrs[0], each.underlay[0]) for each in nodes.values()}
+        expected.add((ADVERTISED_IP, nodes["node-3"].underlay[0]))
+        # A node cannot withdraw the routes through its former address. The router's timers remove them.
+        next_hops = {each.underlay[0] for each in nodes.values()}
+        found = {
+            (route["dst"], hop["gateway"])
+            for route in json.loads(routes)
+            for hop in route.get("nexthops", [route])
+            if hop.get("gateway") in next_hops
+        }
+        if found != expected:
+            raise LabError(f"missing routes: {sorted(expected - found)}; stale: {sorted(found - expected)}")
+        return True
 
     async def _packets_are_mirrored(self) -> bool:
         namespace = self._lab.directory.node_netns("node-3")
@@ -145,6 +163,7 @@ class Recovery:
         return before is not None and count > before
 
     async def _capture_completes(self) -> bool:
+        await self._restore_pods()  # a capture looks up its Pods only once
         spec = {
             "source": {"pod": {"namespace": "default", "name": "db"}},
             "destination": {"pod": {"namespace": "default", "name": "web"}},

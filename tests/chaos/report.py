@@ -43,12 +43,20 @@ class Report:
         self.log(f"  VIOLATION {text}")
 
     def add_observations(
-        self, observations: Iterable[Observation], faults: Sequence[Fault], recovered: float = math.inf
+        self,
+        observations: Iterable[Observation],
+        faults: Sequence[Fault],
+        recovered: float = math.inf,
+        enforced: float = math.inf,
     ) -> None:
-        """After the time ``recovered``, the faults explain only broken connections, which show late."""
+        """After the time ``recovered``, the faults explain only broken connections, which show late.
+
+        After the time ``enforced``, they explain no denied packet.
+        """
         grouped = defaultdict(list)
         for observation in observations:
             late = observation.time > recovered and observation.symptom is not verdicts.Symptom.BROKEN
+            late |= observation.time > enforced and observation.symptom is verdicts.Symptom.LEAK
             grouped[observation.path, observation.symptom, late].append(observation)
         for (path, symptom, late), group in grouped.items():
             span = f"{len(group)} from {_clock(group[0].time)} to {_clock(group[-1].time)}"

@@ -71,7 +71,6 @@ def sample(lab: Lab, role: str) -> dict[str, int]:
         values[f"{CONTROLLERS[1]} {role} descriptors"] = descriptors - _expected_connections(lab)
     for node in map(lab.directory.node, NODES):
         values[f"{node.name} disk"] = disk_use(node.run, node.cni, node.path / "captures")
-        values[f"{node.name} addresses"] = len(list(node.cni.rglob("10.*")))
         for name, command in _LISTINGS.items():
             listing = lab.run_on_node(node.name, command.split(), check=False)
             if listing.returncode == 0:

@@ -10,22 +10,25 @@ from contextlib import ExitStack
 
 from client.rest import RestClient
 from lab.errors import LabError
-from tests.chaos import faults, pools, resources, workload
+from tests.chaos import faults, resources
 from tests.chaos.churn import Churn
 from tests.chaos.cluster import STORE_MIB, Cluster
 from tests.chaos.recovery import Recovery, require
-from tests.chaos.report import RECOVERY_LIMIT, Report
+from tests.chaos.report import PERIODIC, RECOVERY_LIMIT, Report
 from tests.chaos.schedule import AGGREGATOR, Episode
 from tests.chaos.traffic import Traffic
 from tests.chaos.verdicts import expected_restarts
+from tests.chaos.workload import Workload, apply_manifest
 from tests.support.patience import stretched
 
 
 async def run(cluster: Cluster, episodes: Iterable[Episode], seconds: float, report: Report) -> None:
     """Start episodes for ``seconds``. A violation is recorded, and does not end the run."""
     async with cluster.lab.client() as client, asyncio.TaskGroup() as tasks:
-        traffic, churn = await workload.create(cluster.lab, client, cluster.mode), Churn(client)
-        runner = _Runner(cluster, client, traffic, churn, report)
+        workload = Workload(cluster.lab, client, cluster.mode)
+        await workload.create()
+        traffic, churn = Traffic(workload.paths), Churn(client)
+        runner = _Runner(cluster, client, workload, traffic, churn, report)
         sending = tasks.create_task(traffic.run())
         await runner.enforce_policies()
         churning = tasks.create_task(churn.run())
@@ -46,18 +49,23 @@ async def run(cluster: Cluster, episodes: Iterable[Episode], seconds: float, rep
 
 class _Runner:
     def __init__(
-        self, cluster: Cluster, client: RestClient, traffic: Traffic, churn: Churn, report: Report
+        self,
+        cluster: Cluster,
+        client: RestClient,
+        workload: Workload,
+        traffic: Traffic,
+        churn: Churn,
+        report: Report,
     ) -> None:
         self._cluster, self._lab, self._client = cluster, cluster.lab, client
         self._traffic, self._churn, self._report = traffic, churn, report
-        self._permanent_addresses: dict[str, str] = {}
+        self._workload = workload
 
     async def enforce_policies(self) -> None:
         """Show that every denied path works without policies, so that silence has a meaning. Apply them."""
-        self._permanent_addresses = await pools.allocations(self._client)
         await _wait_for_progress(self._traffic.last_passed)
         self._report.log("all paths work without policies")
-        await workload.apply_manifest(self._client, "policies.yaml")
+        await apply_manifest(self._client, "policies.yaml")
 
         async def is_quiet() -> bool:
             await asyncio.sleep(5)
@@ -73,18 +81,22 @@ class _Runner:
 
     async def play(self, episode: Episode) -> None:
         before = await asyncio.to_thread(self._lab.status)
-        recovered = math.inf
+        recovered = enforced = math.inf
         try:
             await self._apply_faults(episode)
             limit = stretched(RECOVERY_LIMIT)
-            self._report.add_recovery(await self._recover(), max(limit, stretched(RECOVERY_LIMIT)))
+            ended, seconds = time.time(), await self._recover()
+            self._report.add_recovery(seconds, max(limit, stretched(RECOVERY_LIMIT)))
+            enforced = ended + max(
+                (took for name, took in seconds.items() if name not in PERIODIC), default=0
+            )
             await self._traffic.finish_attempts()
             recovered = time.time()
             await _wait_for_progress(self._traffic.last_answered)
             await self._sample()
         except LabError as error:
             self._report.add_violation(str(error))
-        self._report.add_observations(self._traffic.take_observations(), episode.faults, recovered)
+        self._report.add_observations(self._traffic.take_observations(), episode.faults, recovered, enforced)
         after = await asyncio.to_thread(self._lab.status)
         for old, new in zip(before["processes"], after["processes"], strict=True):
             if new["restarts"] - old["restarts"] > sum(
@@ -102,12 +114,14 @@ class _Runner:
             for fault in episode.faults:
                 await asyncio.to_thread(faults.inject, self._cluster, fault, repairs, wait_until_serving)
             await asyncio.sleep(episode.seconds)
+            if {fault.kind for fault in episode.faults} == {"cordon"}:  # all features must work meanwhile
+                await self._recover()
         finally:
             await asyncio.to_thread(repairs.close)
         self._report.log("  faults ended")
 
     async def _recover(self, released: bool = False) -> dict[str, float]:
-        recovery = Recovery(self._lab, self._client, self._traffic)
+        recovery = Recovery(self._lab, self._client, self._traffic, self._workload.restore_pods)
         await recovery.measure(released)
         for failure in recovery.failures:
             self._report.add_violation(failure + (" (during the rollback)" if released else ""))
@@ -117,10 +131,7 @@ class _Runner:
         """Measure resources while only the permanent objects exist."""
         async with self._churn.paused:
             await require("the deletion of the churn's objects", self._churn.shrink)
-            await require(
-                "the release of pool addresses",
-                lambda: pools.check_allocations(self._client, self._permanent_addresses),
-            )
+            await require("the release of addresses", self._workload.check_addresses)
             await asyncio.sleep(4)  # the counter flows of deleted rules stay for up to 3 s
             role = await resources.controller_role(self._client)
             self._report.add_sample(await asyncio.to_thread(resources.sample, self._lab, role))

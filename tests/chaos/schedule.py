@@ -28,10 +28,18 @@ TARGETS: dict[str, tuple[str, ...]] = {
     "flush-nftables": NODES,
     "rollback": (*AGENTS[1:], CONTROLLERS[0]),
     "power-off": NODES[1:],
+    "reboot": NODES[1:],
+    "change-address": NODES[1:],
+    "reregister": NODES[1:],
+    "reregister-quickly": NODES[1:],
+    "cordon": NODES,
+    "drain": NODES[1:],
     "stop-multicluster": ("antrea-mc-leader", "antrea-mc-member"),
     "partition": (PEER,),
 }
 SINGLE_CLUSTER_KINDS = tuple(kind for kind in TARGETS if kind not in ("stop-multicluster", "partition"))
+REGISTRATIONS = {"reregister", "reregister-quickly"}
+NODE_CHANGES = {"reboot", "change-address", *REGISTRATIONS}
 CLOCK_OFFSETS = (-86_400, -3_600, -90, 90, 3_600, 86_400)
 
 
@@ -63,6 +71,10 @@ class Fault:
     @property
     def restarts_agent(self) -> bool:
         return self.target in AGENTS and self.kind in ("kill", "stop", "rollback")
+
+    @property
+    def replaces_pods(self) -> bool:
+        return self.kind in ("reboot", "drain", *REGISTRATIONS)
 
     def __str__(self) -> str:
         return f"{self.kind}:{self.target}" + (f":{self.offset}" if self.offset else "")
@@ -107,8 +119,14 @@ def can_overlap(first: Fault, second: Fault) -> bool:
     kinds = {first.kind, second.kind}
     if second.kind == "rollback":  # it waits for the older version to serve, which needs a healthy cluster
         return False
+    if first.kind == "rollback" and second.kind in NODE_CHANGES:  # the older version does not follow them
+        return False
+    if first.target == "api" and second.kind in ("change-address", "cordon", "drain", *REGISTRATIONS):
+        return False
     if first.host != second.host:
         return True
+    if second.kind in NODE_CHANGES:
+        return first.kind == "drain" or (first.target in AGENTS and second.kind != "reboot")
     same_process = first.target == second.target and kinds <= {"kill", "stop", "freeze"}
     return len(kinds) == 2 and "power-off" not in kinds and not same_process
 

@@ -5,7 +5,7 @@ import pathlib
 import pytest
 
 from tests.chaos.report import Report
-from tests.chaos.schedule import NODES, TARGETS, Episode, Fault
+from tests.chaos.schedule import NODE_CHANGES, NODES, REGISTRATIONS, TARGETS, Episode, Fault
 from tests.chaos.traffic import Observation, Path
 from tests.chaos.verdicts import Needs, Route, Symptom, exception_for, growth
 from tests.support.multicast import Host
@@ -16,14 +16,15 @@ FAULTS = [Fault(kind, target) for kind, targets in TARGETS.items() for target in
 @pytest.mark.parametrize(
     ("symptom", "needs", "kinds"),
     [
-        (Symptom.LEAK, ~Needs.NOTHING, set()),
-        (Symptom.BROKEN, Needs.NFTABLES, {"power-off"}),
-        (Symptom.BROKEN, Needs.SURICATA, {"power-off", "rollback"}),
-        (Symptom.UNAVAILABLE, Needs.SURICATA, {"power-off", "ovs-gone", "rollback"}),
+        (Symptom.LEAK, ~Needs.NODE_POLICY, set()),
+        (Symptom.LEAK, Needs.NODE_POLICY, {"reboot"}),
+        (Symptom.BROKEN, Needs.NFTABLES, {"power-off", "reboot"}),
+        (Symptom.BROKEN, Needs.SURICATA, {"power-off", "reboot", "rollback"}),
+        (Symptom.UNAVAILABLE, Needs.SURICATA, {"power-off", "reboot", "ovs-gone", "rollback"}),
         (Symptom.WRONG_ANSWER, ~Needs.NOTHING, set()),
-        (Symptom.BROKEN, Needs.UNDERLAY, {"power-off"}),
-        (Symptom.UNAVAILABLE, Needs.NOTHING, {"power-off", "ovs-gone"}),
-        (Symptom.UNAVAILABLE, Needs.UNDERLAY, {"power-off", "ovs-gone", "cut-underlay"}),
+        (Symptom.BROKEN, Needs.UNDERLAY, {"power-off", "reboot"}),
+        (Symptom.UNAVAILABLE, Needs.NOTHING, {"power-off", "reboot", "ovs-gone"}),
+        (Symptom.UNAVAILABLE, Needs.UNDERLAY, {"power-off", "ovs-gone", "cut-underlay", *NODE_CHANGES}),
     ],
 )
 def test_faults_that_explain_a_symptom(symptom: Symptom, needs: Needs, kinds: set[str]) -> None:
@@ -99,3 +100,35 @@ def test_the_report_keeps_all_violations_and_counts_exceptions(tmp_path: pathlib
     assert "slow took 11.0 s" in slow
     assert "node-1 flows grew from 3 to 9" in flows
     assert "exceptions: 1 of an established connection broke" in (tmp_path / "events").read_text()
+
+
+@pytest.mark.parametrize(
+    ("symptom", "role", "kinds"),
+    [
+        (Symptom.BROKEN, {"pods": {"node-2"}}, {"power-off", "reboot", "drain", *REGISTRATIONS}),
+        (Symptom.BROKEN, {"addressed": "node-2"}, {"power-off", *NODE_CHANGES}),
+        (Symptom.BROKEN, {"transit": "node-2"}, {"power-off", "reboot"}),
+        (Symptom.LEAK, {"peer": "node-2"}, {"reboot", "drain", *REGISTRATIONS}),
+        (Symptom.LEAK, {"pods": {"node-2"}, "peer": "node-3"}, set()),
+    ],
+)
+def test_a_nodes_role_in_the_path_limits_the_exceptions(
+    symptom: Symptom, role: dict, kinds: set[str]
+) -> None:
+    route, faults = Route(frozenset(NODES), **role), [each for each in FAULTS if each.host == "node-2"]
+    assert {fault.kind for fault in faults if exception_for(symptom, route, [fault])} == kinds
+
+
+@pytest.mark.parametrize("symptom", Symptom)
+def test_a_cordon_explains_nothing(symptom: Symptom) -> None:
+    route = Route(frozenset(NODES), ~Needs.NOTHING, "node-2", frozenset(NODES), "node-2", "node-2")
+    assert exception_for(symptom, route, [Fault("cordon", "node-2")]) is None
+
+
+def test_a_reboot_explains_no_denied_packet_once_policies_are_enforced(tmp_path: pathlib.Path) -> None:
+    report = Report(tmp_path / "events")
+    path = Path("ssh", Host("", ""), Host("", ""), 22, Route(frozenset({"node-2"}), Needs.NODE_POLICY))
+    seen = [Observation(path, Symptom.LEAK, time, f"at {time}") for time in (1, 3)]
+    report.add_observations(seen, [Fault("reboot", "node-2")], recovered=9, enforced=2)
+    (violation,) = report.violations
+    assert "at 3" in violation

@@ -9,13 +9,15 @@ import asyncio
 import socket
 import struct
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import dataclass
+from typing import Any
 
 from agent.net import dns
 from lab.probing.ports import SourcePorts
 from runtime.timeouts import wait_for
+from tests.chaos.hosts import ABSENT
 from tests.chaos.verdicts import Needs, Route, Symptom
 from tests.support.multicast import Host
 from tests.support.podnet import inside
@@ -24,6 +26,8 @@ TIMEOUT = 5.0  # seconds for a new connection
 STALL_LIMIT = 75.0  # seconds of silence that count as a broken connection; covers TCP's back-off
 DATAGRAM_INTERVAL = 0.2
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+Job = tuple[Callable[..., Awaitable[None]], *tuple[Any, ...]]  # a function and its arguments
+_IP_FREEBIND = 15
 _ports = SourcePorts()
 
 
@@ -60,6 +64,7 @@ def _open(host: Host, kind: int) -> socket.socket:
         sock = socket.socket(socket.AF_INET, kind)
     if kind == socket.SOCK_DGRAM:
         sock.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 3)
+    sock.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)  # a booting node gets its address later
     sock.setblocking(False)
     return sock
 
@@ -120,12 +125,21 @@ async def _resolve(path: Path) -> None:
     raise TimeoutError("no DNS response")
 
 
-class Traffic:
-    """Runs the clients and servers of all paths."""
+async def _run_job(job: Job) -> None:
+    function, *arguments = job
+    try:
+        await function(*arguments)
+    except OSError:
+        await asyncio.sleep(TIMEOUT)  # if its host has just disappeared, the job is cancelled meanwhile
+        raise
 
-    def __init__(self, allowed: list[Path], denied: list[Path]) -> None:
-        self.allowed = allowed
-        self.denied = denied
+
+class Traffic:
+    """Runs the clients and servers of the allowed and the denied paths, which ``find_paths`` returns."""
+
+    def __init__(self, find_paths: Callable[[], tuple[list[Path], list[Path]]]) -> None:
+        self._find_paths = find_paths
+        self.allowed, self.denied = allowed, denied = find_paths()
         self.denied_attempts = 0
         self.allowed_attempts = 0
         # By path name: the monotonic time at which the last successful attempt began.
@@ -145,30 +159,50 @@ class Traffic:
 
     def _passed(self, path: Path, began: float, protocol: str) -> None:
         self.last_passed[path.name] = max(began, self.last_passed[path.name])
-        if path in self.denied:
+        if any(path.name == each.name for each in self.denied):
             self._observe(path, Symptom.LEAK, protocol)
 
     async def run(self) -> None:
-        """Run until cancelled."""
-        paths = self.allowed + self.denied
+        """Run until cancelled. A path starts again as soon as an end has a new sandbox or address."""
+        running: dict[Job, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
-            for host, port in {(path.server, path.port) for path in paths if not path.multicast}:
-                tasks.create_task(_serve_http(host, port))
-                sock = _open(host, socket.SOCK_DGRAM)
-                sock.bind((host.ip, port))
-                tasks.create_task(self._receive(sock))
-            for path in paths:
-                if path.multicast:
-                    tasks.create_task(self._receive(path.server.join(path.destination[0])))
-                elif path in self.allowed:
-                    tasks.create_task(self._connect_repeatedly(path, tasks))
-                    tasks.create_task(self._hold_connection(path))
-                else:
-                    tasks.create_task(self._try_denied_connections(path))
-                if path.multicast or (path in self.denied and Needs.SURICATA not in path.route.needs):
-                    tasks.create_task(self._send_datagrams(path))
-                if Needs.DNS_INTERCEPTION in path.route.needs:
-                    tasks.create_task(_serve_dns(path.server))
+            while True:
+                self.allowed, self.denied = self._find_paths()
+                jobs = dict.fromkeys(job for path in self.allowed + self.denied for job in self._jobs(path))
+                for job in running.keys() - jobs.keys():
+                    running.pop(job).cancel()
+                running |= {job: tasks.create_task(_run_job(job)) for job in jobs if job not in running}
+                await asyncio.sleep(DATAGRAM_INTERVAL)
+
+    def _jobs(self, path: Path) -> Iterator[Job]:
+        if path.server == ABSENT:
+            return
+        if path.multicast:
+            yield self._receive_group, path.server, path.destination[0]
+        else:
+            yield _serve_http, path.server, path.port
+            yield self._receive_port, path.server, path.port
+        if Needs.DNS_INTERCEPTION in path.route.needs:
+            yield _serve_dns, path.server
+        if path.source == ABSENT:
+            return
+        if path.multicast:
+            yield self._send_datagrams, path
+        elif path in self.allowed:
+            yield self._connect_repeatedly, path
+            yield self._hold_connection, path
+        else:
+            yield self._try_denied_connections, path
+            if Needs.SURICATA not in path.route.needs:
+                yield self._send_datagrams, path
+
+    async def _receive_group(self, host: Host, group: str) -> None:
+        await self._receive(host.join(group))
+
+    async def _receive_port(self, host: Host, port: int) -> None:
+        sock = _open(host, socket.SOCK_DGRAM)
+        sock.bind((host.ip, port))
+        await self._receive(sock)
 
     async def _receive(self, sock: socket.socket) -> None:
         paths = {path.name: path for path in self.allowed + self.denied}
@@ -186,6 +220,7 @@ class Traffic:
     async def _send_datagrams(self, path: Path) -> None:
         while True:
             with _open(path.source, socket.SOCK_DGRAM) as sock:
+                opened = time.monotonic()
                 for _ in range(50):
                     now = time.monotonic()
                     with suppress(OSError):
@@ -195,6 +230,8 @@ class Traffic:
                     elif now - self.last_passed[path.name] > TIMEOUT:
                         self._observe(path, Symptom.UNAVAILABLE, "no datagram arrives")
                     await asyncio.sleep(DATAGRAM_INTERVAL)
+                    if path in self.denied and self.last_passed[path.name] >= opened:
+                        break  # conntrack would let this socket's later datagrams pass too
 
     async def _try_denied_connections(self, path: Path) -> None:
         while True:
@@ -207,12 +244,13 @@ class Traffic:
                     self._passed(path, began, "TCP")
             await asyncio.sleep(began + 4.0 - time.monotonic())
 
-    async def _connect_repeatedly(self, path: Path, tasks: asyncio.TaskGroup) -> None:
-        while True:
-            attempt = tasks.create_task(self._connect_once(path))
-            self._attempts.add(attempt)
-            attempt.add_done_callback(self._attempts.discard)
-            await asyncio.sleep(2.0)
+    async def _connect_repeatedly(self, path: Path) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                attempt = tasks.create_task(self._connect_once(path))
+                self._attempts.add(attempt)
+                attempt.add_done_callback(self._attempts.discard)
+                await asyncio.sleep(2.0)
 
     async def finish_attempts(self) -> None:
         """Wait for the results of the new connections that have begun."""
@@ -249,4 +287,8 @@ class Traffic:
             except (OSError, EOFError) as error:
                 if established:
                     self._observe(path, Symptom.BROKEN, repr(error))
+            except asyncio.CancelledError:
+                if established:
+                    self._observe(path, Symptom.BROKEN, "an end lost its sandbox or its address")
+                raise
             await asyncio.sleep(0.5)

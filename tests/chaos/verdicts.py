@@ -7,7 +7,7 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from tests.chaos.schedule import AGENTS, Fault
+from tests.chaos.schedule import AGENTS, REGISTRATIONS, Fault
 
 MIN_SAMPLES = 12
 # The growth that counts as flat, by the last word of a measurement's name: (absolute, fraction).
@@ -31,6 +31,7 @@ class Needs(enum.Flag):
     SURICATA = enum.auto()
     DNS_INTERCEPTION = enum.auto()
     MULTICAST = enum.auto()
+    NODE_POLICY = enum.auto()
 
 
 @dataclass(frozen=True)
@@ -40,6 +41,9 @@ class Route:
     nodes: frozenset[str]
     needs: Needs = Needs.NOTHING
     transit: str = ""  # the node with the Egress IP or the NodePort
+    pods: frozenset[str] = frozenset()  # the nodes with a Pod at an end of the path
+    addressed: str = ""  # the node whose own address is part of the connections
+    peer: str = ""  # the node of the Pod that a rule on another node denies by its address
 
 
 def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> str | None:
@@ -73,10 +77,18 @@ def _fails_over_with_older_agent(route: Route, faults: Sequence[Fault]) -> bool:
 
 def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
     needs = route.needs
+    if symptom is Symptom.LEAK and fault.kind == "reboot" and Needs.NODE_POLICY in needs:
+        return "a node boots without nftables rules"
+    if symptom is Symptom.LEAK and fault.replaces_pods and fault.host == route.peer:
+        return "other nodes learn a new Pod's address from its status"
     if symptom in (Symptom.LEAK, Symptom.WRONG_ANSWER):
         return None
-    if fault.kind == "power-off":
+    if fault.kind in ("power-off", "reboot"):
         return "its node lost power"
+    if fault.replaces_pods and fault.host in route.pods:
+        return "its Pod was replaced"
+    if fault.kind in ("change-address", *REGISTRATIONS) and fault.host == route.addressed:
+        return "it used a former address of its node"
     if fault.kind == "rollback" and Needs.SURICATA in needs:
         return "the older release starts its own Suricata"
     if symptom is Symptom.BROKEN:
@@ -85,6 +97,8 @@ def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
         return "the userspace datapath is part of ovs-vswitchd"
     if fault.kind in ("cut-underlay", "partition") and Needs.UNDERLAY in needs:
         return "its link is cut"
+    if fault.kind in ("change-address", *REGISTRATIONS) and Needs.UNDERLAY in needs:
+        return "the tunnels to its node are replaced"
     if (fault.restarts_agent or fault.kind == "freeze") and Needs.DNS_INTERCEPTION in needs:
         return "DNS responses for fqdn rules pass through the agent"
     if fault.kind == "rollback" and Needs.MULTICAST in needs:
@@ -115,8 +129,10 @@ def growth(series: Mapping[str, Sequence[int]]) -> list[str]:
 
 def expected_restarts(fault: Fault, process: str) -> int:
     """Return how often the fault itself restarts the process."""
-    if fault.kind == "power-off":
+    if fault.kind in ("power-off", "reboot"):
         return int(process.startswith(f"{fault.target}/"))
+    if fault.kind in ("change-address", *REGISTRATIONS):
+        return int(process == f"{fault.target}/kubelet")
     if fault.kind == "ovs-gone":
         return int(process.startswith(f"{fault.target}/ovs"))
     restarts = {"kill": 1, "stop": 1, "stop-multicluster": 1, "rollback": 3 if process in AGENTS else 2}

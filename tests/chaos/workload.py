@@ -5,17 +5,19 @@ from __future__ import annotations
 from dataclasses import replace
 
 from client.resources import EGRESSES, SERVICES
+from client.resources import PODS as POD_OBJECTS
 from client.rest import RestClient
 from lab import apply
 from lab.clusterset import ClusterSet
 from lab.errors import LabError
 from lab.handle import Lab
+from lab.nodes import netns
 from lab.pods import pod
-from tests.chaos import pools
+from tests.chaos import hosts, pools
 from tests.chaos.cluster import MANIFESTS
 from tests.chaos.recovery import require
-from tests.chaos.schedule import PEER, Mode
-from tests.chaos.traffic import Path, Traffic
+from tests.chaos.schedule import NODES, PEER, Mode
+from tests.chaos.traffic import Path
 from tests.chaos.verdicts import Needs, Route
 from tests.e2e.upgrades import document
 from tests.support.multicast import PORT, Host
@@ -40,45 +42,84 @@ async def apply_manifest(client: RestClient, name: str) -> None:
     await require(name, lambda: apply.apply_all(client, apply.read([MANIFESTS / name])))
 
 
-async def create(lab: Lab, client: RestClient, mode: Mode) -> Traffic:
-    """Create everything except the policies, and return the traffic, which is not started yet."""
-    await apply_manifest(client, "features.yaml")
-    await apply_manifest(client, "networks.yaml")
-    for name, node in PODS.items():
-        labels = {"name": name, "role": "client" if name == "client" else "server"}
-        manifest = pod(name, labels, ports=(), node=node)
-        await apply.apply_all(client, [pools.with_pools(manifest) if name in POOL_PODS else manifest])
-    pods = await lab.wait_pods_ready(client, [f"default/{name}" for name in PODS], stretched(60))
-    hosts = {each.name: Host.of(each) for each in pods}
-    hosts |= {"outside": Host.outside(lab), "node-2": Host(str(lab.node_netns("node-2")), "172.31.0.2")}
+class Workload:
+    def __init__(self, lab: Lab, client: RestClient, mode: Mode) -> None:
+        self._lab, self._client, self._mode = lab, client, mode
+        self._egress_node = ""
+        self._remote, self._imported_ip = hosts.ABSENT, ""
+        self._node_inode: int | None = None
 
-    async def egress_node() -> str:
-        egress = (await client.request("GET", EGRESSES.path("billing"))).json()
-        return str(egress.get("status", {}).get("egressNode", ""))
+    async def create(self) -> None:
+        """Create everything except the policies."""
+        await apply_manifest(self._client, "features.yaml")
+        await apply_manifest(self._client, "networks.yaml")
+        await require("the permanent Pods", self.restore_pods)
+        if self._mode is not Mode.BRIDGING:
+            await require("the Egress IP", self._find_egress_node)
+        if self._mode is Mode.MULTICLUSTER:
+            self._remote, self._imported_ip = await _import_service(ClusterSet(self._lab.name), self._client)
 
-    if mode is Mode.BRIDGING:
-        if set((await pools.allocations(client, pools.PRIMARY)).values()) != set(POOL_PODS):
-            raise LabError(f"the Pods {POOL_PODS} have no addresses from the IPPool {pools.PRIMARY}")
-    else:
-        await require("the Egress IP", egress_node)
-    allowed, denied = _paths(hosts, await egress_node(), mode)
-    allowed.append(await _secondary_path(client, hosts))
-    if mode is Mode.MULTICLUSTER:
-        remote, address = await _import_service(ClusterSet(lab.name), client)
-        # A connection can cross any gateway, and must survive the loss of one.
-        route = Route(frozenset({PODS["client"], PEER}), Needs.UNDERLAY)
-        allowed.append(Path("imported Service", hosts["client"], remote, 8080, route, (address, 8080)))
-        route = Route(frozenset({PODS["web"], PEER}), Needs.UNDERLAY)
-        allowed.append(Path("from another cluster", remote, hosts["web"], 80, route))
-        denied.append(Path("NetworkPolicy for another cluster", remote, hosts["web"], 81, route))
-    return Traffic(allowed, denied)
+    async def _find_egress_node(self) -> str:
+        egress = (await self._client.request("GET", EGRESSES.path("billing"))).json()
+        self._egress_node = str(egress.get("status", {}).get("egressNode", ""))
+        return self._egress_node
 
+    async def restore_pods(self) -> bool:
+        """Create the permanent Pods that are missing. Return True if all are ready, or raise LabError."""
+        items = (await self._client.request("GET", POD_OBJECTS.path(namespace="default"))).json()["items"]
+        existing = {item["metadata"]["name"]: item["metadata"] for item in items}
+        for name in sorted(PODS.keys() - existing.keys()):
+            labels = {"name": name, "role": "client" if name == "client" else "server"}
+            manifest = pod(name, labels, ports=(), node=PODS[name], grace=1)
+            await apply.apply_all(
+                self._client, [pools.with_pools(manifest) if name in POOL_PODS else manifest]
+            )
+        if terminating := [name for name in PODS if "deletionTimestamp" in existing.get(name, ())]:
+            raise LabError(f"still terminating: {', '.join(terminating)}")
+        await self._lab.wait_pods_ready(self._client, [f"default/{name}" for name in PODS], timeout=0)
+        return True
 
-async def _secondary_path(client: RestClient, hosts: dict[str, Host]) -> Path:
-    """Return a path through the secondary network, which has its own links between the nodes."""
-    addresses = {name: ip for ip, name in (await pools.allocations(client, pools.SECONDARY)).items()}
-    source, server = (Host(hosts[name].netns, addresses[name]) for name in POOL_PODS)
-    return Path("secondary network", source, server, 80, Route(frozenset(PODS[name] for name in POOL_PODS)))
+    async def check_addresses(self) -> bool:
+        """Return True if exactly the permanent Pods' addresses are allocated. Raises LabError otherwise."""
+        pods = self._pods()
+        pooled = {hosts.secondary(pods[name]).ip: name for name in POOL_PODS}
+        if self._mode is Mode.BRIDGING:
+            pooled |= {pods[name].ip: name for name in POOL_PODS}
+        expected = {each.ip for each in pods.values()} - pooled.keys()
+        found = {path.name for node in NODES for path in self._lab.directory.node(node).cni.rglob("10.*")}
+        if found != expected:
+            raise LabError(f"the nodes have allocated {sorted(found)} instead of {sorted(expected)}")
+        return await pools.check_allocations(self._client, pooled)
+
+    def _pods(self) -> dict[str, Host]:
+        running = {node: hosts.of_pods(self._lab, node) for node in NODES}
+        return {name: running[node].get(name, hosts.ABSENT) for name, node in PODS.items()}
+
+    def paths(self) -> tuple[list[Path], list[Path]]:
+        """Return the allowed and the denied paths, with their current ends."""
+        lab, remote = self._lab, self._remote
+        node = Host(str(lab.node_netns("node-2")), hosts.of_node(lab, "node-2").underlay[0])
+        # After a reboot, another namespace has the same name. One absence makes the servers move there.
+        before, self._node_inode = self._node_inode, netns.inode(lab.directory.node_netns("node-2"))
+        ends = self._pods() | {"outside": Host.outside(lab)}
+        ends["node-2"] = node if before and before == self._node_inode else hosts.ABSENT
+        allowed, denied = _paths(ends, node.ip, self._egress_node, self._mode)
+        # The secondary network has its own links between the nodes.
+        source, server = (hosts.secondary(ends[name]) for name in POOL_PODS)
+        nodes = frozenset(PODS[name] for name in POOL_PODS)
+        allowed.append(Path("secondary network", source, server, 80, Route(nodes, pods=nodes)))
+        if self._mode is Mode.MULTICLUSTER:
+            # A connection can cross any gateway, and must survive the loss of one.
+            outbound, inbound = (
+                Route(frozenset({PODS[name], PEER}), Needs.UNDERLAY, pods=frozenset({PODS[name]}))
+                for name in ("client", "web")
+            )
+            allowed.append(
+                Path("imported Service", ends["client"], remote, 8080, outbound, (self._imported_ip, 8080))
+            )
+            allowed.append(Path("from another cluster", remote, ends["web"], 80, inbound))
+            denied.append(Path("NetworkPolicy for another cluster", remote, ends["web"], 81, inbound))
+        return allowed, denied
 
 
 async def _import_service(clusterset: ClusterSet, client: RestClient) -> tuple[Host, str]:
@@ -101,7 +142,9 @@ async def _import_service(clusterset: ClusterSet, client: RestClient) -> tuple[H
     return Host.of(remote), (await client.request("GET", path)).json()["spec"]["clusterIP"]
 
 
-def _paths(hosts: dict[str, Host], egress_node: str, mode: Mode) -> tuple[list[Path], list[Path]]:
+def _paths(
+    ends: dict[str, Host], node_ip: str, egress_node: str, mode: Mode
+) -> tuple[list[Path], list[Path]]:
     """Return the allowed and the denied paths."""
 
     def path(
@@ -112,30 +155,49 @@ def _paths(hosts: dict[str, Host], egress_node: str, mode: Mode) -> tuple[list[P
         needs: Needs = Needs.NOTHING,
         via: tuple[str, int] | None = None,
         transit: str = "",
+        addressed: str = "",
+        peer: str = "",
     ) -> Path:
         nodes = frozenset(PODS.get(end, end) for end in (source, server, transit) if end)
-        route = Route(nodes, needs | Needs.UNDERLAY if len(nodes) > 1 else needs, transit)
-        return Path(name, hosts[source], hosts[server], port, route, via)
+        pods = frozenset(PODS[end] for end in (source, server) if end in PODS)
+        route = Route(
+            nodes,
+            needs | Needs.UNDERLAY if len(nodes) > 1 else needs,
+            transit,
+            pods,
+            addressed,
+            PODS.get(peer, ""),
+        )
+        return Path(name, ends[source], ends[server], port, route, via)
 
     allowed = [
         path("same node", "db", "web", 80),
         path("staged policy", "billing", "db", 80),
         path("between nodes", "client", "billing", 80),
         path("ClusterIP", "client", "web", 80, via=(CLUSTER_IP, 80)),
-        path("NodePort", "outside", "web", 80, Needs.NFTABLES, ("172.31.0.2", 30080), transit="node-2"),
-        path("allowed name", "crawler", "outside", 8080, Needs.NFTABLES | Needs.DNS_INTERCEPTION),
+        path(
+            "NodePort", "outside", "web", 80, Needs.NFTABLES, (node_ip, 30080), "node-2", addressed="node-2"
+        ),
+        path(
+            "allowed name",
+            "crawler",
+            "outside",
+            8080,
+            Needs.NFTABLES | Needs.DNS_INTERCEPTION,
+            addressed="node-3",
+        ),
         path("allowed URL", "client", "api", 80, Needs.SURICATA),
         path("allowed group", "client", "db", PORT, Needs.MULTICAST, ("239.1.1.1", PORT)),
     ]
     denied = [
         path("NetworkPolicy", "db", "web", 81),
         path("NetworkPolicy behind a Service", "client", "web", 81, via=(CLUSTER_IP, 81)),
-        path("Antrea ClusterNetworkPolicy", "client", "db", 81),
+        path("Antrea ClusterNetworkPolicy", "client", "db", 81, peer="client"),
         path("Antrea NetworkPolicy", "client", "billing", 82),
         path("AdminNetworkPolicy", "billing", "client", 83),
-        path("BaselineAdminNetworkPolicy", "billing", "db", 84),
-        path("ClusterNetworkPolicy", "db", "billing", 85),
-        path("Node policy", "outside", "node-2", 86, Needs.NFTABLES),
+        path("BaselineAdminNetworkPolicy", "billing", "db", 84, peer="db"),
+        path("ClusterNetworkPolicy", "db", "billing", 85, peer="db"),
+        path("Node policy", "outside", "node-2", 86, Needs.NFTABLES | Needs.NODE_POLICY),
         path("address without an allowed name", "crawler", "billing", 80),
         replace(path("denied URL", "client", "api", 80, Needs.SURICATA), url="/private"),
         path("denied group", "client", "db", PORT, Needs.MULTICAST, ("239.1.1.2", PORT)),

@@ -10,6 +10,15 @@ spec:
     - {name: denied-tcp, port: 81}
     - {name: denied-udp, port: 81, protocol: UDP}
 ---
+apiVersion: v1
+kind: Service
+metadata: {name: advertised}
+spec:
+  externalIPs: [198.18.0.80]
+  externalTrafficPolicy: Local
+  selector: {name: web}
+  ports: [{port: 80}]
+---
 apiVersion: crd.antrea.io/v1beta1
 kind: ExternalIPPool
 metadata: {name: pool}
@@ -32,7 +41,7 @@ metadata: {name: rack}
 spec:
   nodeSelector: {}
   localASN: 64512
-  advertisements: {pod: {}}
+  advertisements: {pod: {}, service: {ipTypes: [ExternalIP]}}
   bgpPeers: [{address: 172.31.0.254, asn: 65000}]
 ---
 apiVersion: crd.antrea.io/v1alpha2
