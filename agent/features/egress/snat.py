@@ -82,7 +82,7 @@ class SourceNAT:
         gateway = self._node.gateway_name
         families = [
             (local, "ip" if local.ip.version == 4 else "ip6")
-            for local in sorted(ips, key=lambda local: local.ip.packed)
+            for local in sorted(ips, key=lambda local: (local.ip.version, int(local.ip)))
         ]
         known = [0, *(local.mark for local, _ in families)]
         lines = [
