@@ -10,7 +10,7 @@ import msgspec
 
 from apis.kubernetes.codec import Codec
 from apis.kubernetes.meta import AnnotatedMeta
-from apis.multicluster import details, names
+from apis.multicluster import details, guarded, names
 from apis.multicluster.identities import MAX_ID
 
 NAMESPACE_NAME: Final = "kubernetes.io/metadata.name"
@@ -79,6 +79,16 @@ class _ClusterInfo(msgspec.Struct, rename="camel"):
 class ClusterInfoImport(msgspec.Struct):
     metadata: AnnotatedMeta
     spec: _ClusterInfo = msgspec.field(default_factory=_ClusterInfo)
+
+    def disconnected(self) -> PeerCluster | None:
+        """Return a refused cluster with the ranges that agents drop, or None."""
+        annotations = self.metadata.annotations or {}
+        if annotations.get(names.PATH) != names.REFUSED:
+            return None
+        try:
+            return PeerCluster(self.spec.cluster_id, guarded.decode(annotations))
+        except ValueError:
+            return None
 
     def peer(self) -> PeerCluster | None:
         """Return the cluster, or None if agents exchange no traffic with it: it is refused or invalid."""

@@ -65,6 +65,7 @@ class ClusterSet:
         self._by_name: dict[str, _Identity] = {}
         self._by_id: dict[int, list[_Identity]] = {}
         self._known: dict[str, dict[int, _Identity]] = {}  # by Namespace and ID
+        self._disconnected: dict[str, PeerCluster] = {}
         self._clusters: dict[str, PeerCluster] = {}
         self._changes = Changes()
         self._encoded_ids: bytes | None = None
@@ -161,6 +162,15 @@ class ClusterSet:
 
     def cluster(self, cluster_id: str) -> PeerCluster | None:
         return next((each for each in self._clusters.values() if each.id == cluster_id), None)
+
+    def set_disconnected(self, name: str, cluster: PeerCluster | None) -> None:
+        self._disconnected.pop(name, None)
+        if cluster is not None:
+            self._disconnected[name] = cluster
+
+    def disconnected_at(self, ip: str) -> str:
+        """Return the ID of the refused cluster for which Nodes drop packets to this IP, if any."""
+        return min((each.id for each in self._disconnected.values() if each.has(ip)), default="")
 
     def cluster_at(self, ip: str) -> PeerCluster | None:
         return min((each for each in self._clusters.values() if each.has(ip)), default=None)

@@ -10,6 +10,7 @@ from antctl import main
 from antctl.errors import CommandError
 from antctl.multicluster import joinconfig
 from antctl.multicluster.files import write_private
+from antctl.multicluster.status import _member_problems
 from tests.support.smalldisk import small_disk
 
 JOIN = """\
@@ -91,3 +92,17 @@ def test_a_full_disk_keeps_the_previous_token_file(tmp_path):
         with pytest.raises(CommandError, match="No space left"):
             write_private(str(path), "new" * 5000)
         assert (path.read_text(), path.stat().st_mode & 0o777) == ("old", 0o600)
+
+
+def test_status_reports_why_a_connected_member_is_held_back() -> None:
+    ready = {"type": "Ready", "status": "True"}
+    leader = {"clusterID": "hub", "conditions": [ready]}
+    status = {"observedGeneration": 1, "clusterStatuses": [leader], "conditions": [ready]}
+    cluster_set = {
+        "metadata": {"generation": 1},
+        "spec": {"leaders": [{"clusterID": "hub"}]},
+        "status": status,
+    }
+    assert _member_problems(cluster_set) == []
+    status["conditions"] = [{"type": "Ready", "status": "False", "message": "the Tier is missing"}]
+    assert [each.reason for each in _member_problems(cluster_set)] == ["the Tier is missing"]

@@ -24,6 +24,7 @@ class Multicluster(Feature):
         controller = self.controller
         if key[0] == (controller.settings.config.multicluster.namespace or controller.environment.namespace):
             controller.graph.cluster_set.set_cluster(key[1], value.peer() if value else None)
+            controller.graph.cluster_set.set_disconnected(key[1], value.disconnected() if value else None)
 
     def _set_identity(self, key: Key, value: stretched.LabelIdentity | None) -> None:
         if value and not value.spec.is_valid:

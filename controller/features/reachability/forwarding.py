@@ -45,13 +45,17 @@ class Forwarding:
         return path.check(await self.policies(EGRESS, self.source, peers, path.traffic))
 
     async def guard_tunnels(self, path: Path) -> Path:
-        """Deny a Pod's connection to the tunnel port, unless it stays in Open vSwitch and its tunnels.
+        """Deny a Pod's connection to a disconnected cluster, or through the host to the tunnel port.
 
         Call it after any destination NAT on the Pod's own Node.
         """
         source, destination, traffic = self.source, path.destination, path.traffic
         if not source.pod or destination.cluster or (destination.pod and destination.node == source.node):
             return path
+        for address in () if destination.pod else destination.side.end.addresses:
+            if cluster := self.topology.graph.cluster_set.disconnected_at(str(to_ip(address))):
+                reason = f"no tunnel leads to cluster {cluster}: run antctl mc status"
+                return path.check(FixedCheck(EGRESS, False, reason))
         node = await self.topology.node(source.node)
         if f"{traffic.port}/{traffic.protocol}" != node.settings.guarded_tunnel_port:
             return path

@@ -64,12 +64,18 @@ class TestGuards:
         senders = [client.netns, selected.netns, lab.node_netns("node-1")]
         targets = [server.ips[0], "10.97.0.9"]
 
+        async def is_explained() -> bool:
+            question = ("explain", f"{bed.namespace}/client", f"{targets[0]}:80")
+            _, text = await bed.run("antctl", "--context", "cluster-1", *question)
+            return "no tunnel leads to cluster cluster-2" in " ".join(text.split())
+
         for cluster in (2, 1):
             await bed.use_gateways(cluster, [])
             for node in NODES:
                 await expect_host_guard(bed, node)
             await eventually(lambda: leaked(bed, senders, targets), equals=set())
             if cluster == 2:
+                await eventually(is_explained)
                 await bed.use_gateways(2, NODES)
                 for node in NODES:
                     await expect_host_guard(bed, node, present=False)
