@@ -27,7 +27,7 @@ class AntreaIPAM(Feature, IPAMPluginProvider):
         from agent.features.antreaipam.plugin import IPAMPlugin
 
         super().__init__(agent)
-        self.allocator = PoolAllocator(agent.kube, agent.node.name)
+        self.allocator = PoolAllocator(agent.kube, agent.node.name, self._is_in_use)
         self.ipam_plugin = IPAMPlugin(self.allocator).handle
         self._leak_check = ReconcileLoop(
             "ippool-leaks",
