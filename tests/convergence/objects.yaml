@@ -98,7 +98,7 @@ apiVersion: crd.antrea.io/v1alpha1
 kind: BGPPolicy
 metadata: {name: rack}
 spec:
-  nodeSelector: {matchLabels: {rack: a}}
+  nodeSelector: {}
   localASN: 64512
   listenPort: 1179
   advertisements: {egress: {}}
