@@ -18,6 +18,7 @@ from agent.core.cni.errors import CHECK_INTERFACE_FAILURE, INVALID_NETWORK_CONFI
 from agent.core.cni.previous import previous_result
 from agent.core.cni.requests import Request
 from agent.core.cni.results import Attachment
+from agent.core.nodes.podmtu import set_route_mtu
 from agent.host import veth
 from agent.host.netlink import NetworkNamespaceGone
 from agent.net.model import IPInterface, PodInterface
@@ -74,6 +75,8 @@ class ChainedAttacher(PodAttacher):
             ),
             request.netns,
         )
+        if parts.node.tunnel_ofport:  # the primary plugin leaves no room for the tunnels to other clusters
+            await parts.netlink.run(lambda ipr: set_route_mtu(interface, parts.node.mtu, ipr), request.netns)
         await self._plug(request, interface)
         await parts.route_pods()
         return Attachment(name, host_mac, pod_end.mac, addresses, ())
