@@ -237,13 +237,13 @@ features:
       kind: IPPool
       metadata: {name: physical}
       spec:
-        ipRanges: [{start: 172.31.9.10, end: 172.31.9.40}]
-        subnetInfo: {gateway: 172.31.0.254, prefixLength: 16}
+        ipRanges: [{start: $pool_prefix.10, end: $pool_prefix.40}]
+        subnetInfo: {gateway: $pool_gateway, prefixLength: $pool_length}
   multicluster:
     title: Multi-cluster
     page: multicluster.md
     gates: [Multicluster]
-    settings: {multicluster: {enableGateway: true}}
+    settings: {multicluster: {enableGateway: true, enableStretchedNetworkPolicy: true}}
     optIn: true
     ipv4Only: true
     objects: |

@@ -6,7 +6,6 @@ import asyncio
 import json
 import secrets
 import struct
-import subprocess
 from contextlib import ExitStack
 from ipaddress import ip_address
 from typing import Any
@@ -38,6 +37,7 @@ from tests.combinations.traffic import (
     expect,
     listening,
     request,
+    route_mtu,
     wait,
 )
 from tests.e2e import latencylab
@@ -97,17 +97,15 @@ async def proxy_all(scene: Scene, version: int) -> None:
     spec = await scene.service(f"node-port-{version}")
     ports = {each["port"]: each["nodePort"] for each in spec["ports"]}
     for node in (1, 2):
-        for source in (scene.outside, scene.client.netns):
-            await expect(scene.backend.key, source, scene.node_ip(node, version), ports[OPEN])
-    await check_path(scene.outside, scene.node_ip(1, version), scene.backend, ports)
+        await expect(scene.backend.key, scene.client.netns, scene.node_ip(node, version), ports[OPEN])
+        await check_path(scene.outside, scene.node_ip(node, version), scene.backend, ports)
     await check_path(str(scene.lab.node_netns("node-1")), spec["clusterIP"], scene.backend)
 
 
 async def direct_return(scene: Scene, version: int) -> None:
     """The backend sees the client's address, although the request enters at another Node."""
     (ip,) = (await scene.service("direct"))["externalIPs"]
-    route = ["route", "replace", ip, "via", scene.node_ip(1, version)]
-    await asyncio.to_thread(subprocess.check_call, ["ip", "-n", scene.lab.directory.control_netns, *route])
+    await scene.configure_router(f"route replace {ip} via {scene.node_ip(1, version)}")
     server = listening(scene.backend.netns, scene.backend.ip(version), UNUSED, UDP)
     with receiving(server, lambda _, peer: server.sendto(peer[0].encode(), peer)):
         await expect(OUTSIDE[version], scene.outside, ip, UNUSED, b"hello", UDP)
@@ -221,7 +219,7 @@ async def node_latency(scene: Scene, version: int) -> None:
 
 
 async def bridging(scene: Scene, version: int) -> None:
-    assert scene.client.ips[0].startswith("172.31.9.")
+    assert ip_address(scene.client.ips[0]) in scene.pool_gateway.network
     await expect(scene.client.ips[0], scene.client.netns, OUTSIDE[version], 80)
     await check_path(scene.outside, scene.backend.ips[0], scene.backend)
 
@@ -242,6 +240,11 @@ async def multicluster(scene: Scene, version: int) -> None:
         await expect(remote.key, pod.netns, outbound["clusterIP"], 80)
     await check_path(remote.netns, inbound["clusterIP"], scene.backend)
     await expect(REFUSED, remote.netns, inbound["clusterIP"], LOCAL_CLUSTER_ONLY)
+    link = await asyncio.to_thread(
+        scene.lab.run_on_node, "node-1", ["ip", "-j", "link", "show", "antrea-gw0"]
+    )
+    mtu = route_mtu(scene.client.netns, remote.ips[0])
+    assert mtu <= json.loads(link.stdout)[0]["mtu"], f"packets of {mtu} bytes do not fit the tunnel"
 
 
 async def ipsec(scene: Scene, version: int) -> None:

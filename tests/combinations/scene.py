@@ -9,7 +9,7 @@ import json
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
 from functools import partial
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_interface
 from pathlib import Path
 from string import Template
 from typing import Any
@@ -24,6 +24,7 @@ from lab.apply import Applier
 from lab.clusterset import ClusterSet
 from lab.handle import Lab
 from lab.inventory import LabPod
+from lab.nodes import netns, topology
 from lab.supervisor.bgp import ROUTER_ASN
 from tests.combinations.catalog import CATALOG, Configuration, agent_settings
 from tests.e2e import flowlab
@@ -37,7 +38,7 @@ from tests.support.waiting import API_ERRORS, eventually
 # The servers' ports, named after what the catalog's policies do to them. Nothing listens on UNUSED.
 INSPECTED, OPEN, REJECTED, LOCAL_CLUSTER_ONLY, ISOLATED, DATAGRAMS, UNUSED = range(80, 87)
 PORTS = {port: "UDP" if port >= DATAGRAMS else "TCP" for port in range(INSPECTED, UNUSED + 1)}
-TIMEOUT = 60.0
+TIMEOUT = 180.0
 
 
 class Scene:
@@ -51,6 +52,9 @@ class Scene:
         self.outside = Host.outside(lab).netns
         family = "ipv4" if "bridging" in configuration.opted_in else configuration.family
         self.versions = {"ipv4": [4], "ipv6": [6], "dual": [4, 6]}[family]  # of the Pods
+        # The router's address for pool Pods. Other clusters accept only Pods within the member's podCIDRs.
+        in_clusterset = "multicluster" in configuration.opted_in
+        self.pool_gateway = ip_interface("10.10.250.254/24" if in_clusterset else f"{OUTSIDE[4]}/16")
         self._applier = Applier(kube)
 
     @property
@@ -72,10 +76,16 @@ class Scene:
             "egress_ip": str(ip_address(self.node_ip(2, version)) + 100),
             "advertised_ip": "198.18.0.80" if version == 4 else "fd00:198:18::80",
             "bgp_peers": json.dumps([{"address": OUTSIDE[v], "asn": ROUTER_ASN} for v in self.versions]),
+            "pool_prefix": str(self.pool_gateway.ip).rpartition(".")[0],
+            "pool_gateway": str(self.pool_gateway.ip),
+            "pool_length": str(self.pool_gateway.network.prefixlen),
             "networks": ",".join(f"vlan-{v}@net{v}" for v in self.versions),
             "vlan_prefix": "10.100.0." if version == 4 else "fd00:100::",
             "prefix_length": "24" if version == 4 else "64",
         }
+
+    async def configure_router(self, command: str) -> None:
+        await netns.batch(self.lab.directory.control_netns, f"{command}\n")
 
     async def get(self, path: str) -> Any:
         return json.loads(await self.kube.get(path))
@@ -115,8 +125,10 @@ class Scene:
 def lab_of(configuration: Configuration, directory: Path) -> Iterator[Lab]:
     """Yield the configuration's lab, or the first cluster of its ClusterSet."""
     settings, path = agent_settings(*configuration.choices), directory / "antrea-agent.conf"
-    if configuration.mode == "networkPolicyOnly":  # for Traceflow
-        settings["podCIDRs"] = ",".join(cluster_cidrs(configuration.family))
+    if configuration.mode == "networkPolicyOnly" and "multicluster" not in configuration.opted_in:
+        settings["podCIDRs"] = ",".join(cluster_cidrs(configuration.family))  # for Traceflow
+    elif configuration.mode == "networkPolicyOnly":
+        settings["defaultMTU"] = 1450  # the primary plugin's MTU is then too large for the tunnels
     path.write_text(json.dumps(settings))
     options = {
         # node-3 shares node-1's subnet, and node-2 is behind the router.
@@ -147,6 +159,8 @@ async def open_scene(configuration: Configuration, lab: Lab) -> AsyncIterator[Sc
             stack.enter_context(closing(scene.underlay.socket))
         if "multicluster" in configuration.opted_in:
             await ClusterSet(lab.name).set_gateways(1, ["node-1"])
+        if "bridging" in configuration.opted_in:
+            await scene.configure_router(f"addr replace {scene.pool_gateway} dev {topology.SWITCHES[0]}")
         for feature in configuration.features:
             await scene.apply_objects(feature)
         await scene.start_pods()

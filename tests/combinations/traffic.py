@@ -14,6 +14,7 @@ from tests.support.waiting import eventually
 
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
 REFUSED, RESET, DROPPED = "ConnectionRefusedError", "ConnectionResetError", "TimeoutError"
+IP_MTU = 14
 LARGE = b"x" * 4000  # fills packets of the whole MTU
 PUBLIC, PRIVATE = (b"GET /%s HTTP/1.1\r\nHost: web\r\n\r\n" % path for path in (b"public", b"private"))
 
@@ -33,6 +34,12 @@ def listening(netns: str | None, ip: str, port: int, kind: int) -> socket.socket
     if kind == TCP:
         server.listen()
     return server
+
+
+def route_mtu(netns: str | None, ip: str) -> int:
+    with socket_in(netns, ip, UDP) as client:
+        client.connect((ip, DATAGRAMS))
+        return client.getsockopt(socket.IPPROTO_IP, IP_MTU)
 
 
 def request(netns: str | None, ip: str, port: int, data: bytes = LARGE, kind: int = TCP) -> str:
