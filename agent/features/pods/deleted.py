@@ -50,8 +50,11 @@ class DeletedPods:
 
     def _on_pod(self, key: str, old_uid: str | None, new_uid: str | None) -> None:
         # A static Pod's interface does not have the UID of its mirror Pod, and so stays connected.
-        interfaces = self._agent.interfaces.for_pod(*key.split("/"))
-        self._pending += [each for each in interfaces if each.pod_uid == old_uid]
+        for interface in self._agent.interfaces.for_pod(*key.split("/")):
+            if interface.pod_uid == old_uid:
+                # Netlink can be slow. The commit that removes the Pod's rules also removes these flows.
+                self._agent.switch.pods.uninstall_pod(interface.name)
+                self._pending.append(interface)
 
     async def _reconcile(self) -> None:
         await self._disconnect_pending()
