@@ -132,3 +132,15 @@ def test_a_reboot_explains_no_denied_packet_once_policies_are_enforced(tmp_path:
     report.add_observations(seen, [Fault("reboot", "node-2")], recovered=9, enforced=2)
     (violation,) = report.violations
     assert "at 3" in violation
+
+
+@pytest.mark.parametrize(
+    ("other", "explained"),
+    [("cut-management:node-2", True), ("cut-management:node-1", False), ("cordon:node-2", False)],
+)
+def test_a_reboot_explains_a_wrong_endpoint_only_on_a_node_without_updates(
+    other: str, explained: bool
+) -> None:
+    route = Route(frozenset({"node-2", "node-3"}), endpoint="node-3")
+    faults = Episode.parse(f"{other},reboot:node-3").faults
+    assert bool(exception_for(Symptom.WRONG_ANSWER, route, faults)) == explained

@@ -44,6 +44,7 @@ class Route:
     pods: frozenset[str] = frozenset()  # the nodes with a Pod at an end of the path
     addressed: str = ""  # the node whose own address is part of the connections
     peer: str = ""  # the node of the Pod that a rule on another node denies by its address
+    endpoint: str = ""  # the node of the Pod behind a Service
 
 
 def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> str | None:
@@ -51,6 +52,8 @@ def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> st
     faults = list(faults)
     if symptom is Symptom.BROKEN and _fails_over_with_older_agent(route, faults):
         return "the older release does not copy the NAT state of an Egress IP"
+    if symptom is Symptom.WRONG_ANSWER and _has_outdated_endpoint(route, faults):
+        return "a rebooted node reused the address of an endpoint while another node could not learn that"
     faults = [fault for fault in faults if fault.host in route.nodes]
     restarting = {fault.host for fault in faults if fault.restarts_agent}
     without_agent = {fault.kind for fault in faults if fault.host in restarting}
@@ -63,6 +66,14 @@ def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> st
         return "the older release stores no conntrack snapshot"
     reasons = (_exception(symptom, route, fault) for fault in faults)
     return next(filter(None, reasons), None)
+
+
+def _has_outdated_endpoint(route: Route, faults: Sequence[Fault]) -> bool:
+    proxies = route.nodes - {route.endpoint}
+    targets = {"api", *proxies, *(f"{node}/antrea-agent" for node in proxies)}
+    return Fault("reboot", route.endpoint) in faults and any(
+        fault.kind in ("cut-management", "freeze", "stop") and fault.target in targets for fault in faults
+    )
 
 
 def _fails_over_with_older_agent(route: Route, faults: Sequence[Fault]) -> bool:

@@ -168,6 +168,8 @@ def _paths(
             addressed,
             PODS.get(peer, ""),
         )
+        if via and Needs.MULTICAST not in needs:
+            route = replace(route, endpoint=PODS[server])
         return Path(name, ends[source], ends[server], port, route, via)
 
     allowed = [
