@@ -21,6 +21,7 @@ from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.nodes.topology import SWITCHES
 from tests.e2e.policysets import Generator
+from tests.e2e.requests import run
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import policy
 from tests.e2e.test_policy_sets import BASE
@@ -241,13 +242,17 @@ async def test_a_change_of_mode_leaves_nothing_behind(arena: Arena) -> None:
             before[mode] = flows(lab, "node-1")
 
 
-def test_status_names_the_mtu_for_a_narrow_router_and_then_the_pods_to_recreate(arena: Arena) -> None:
+def test_status_names_the_mtu_for_a_narrow_router_and_running_pods_follow_it(arena: Arena) -> None:
     lab = arena.lab
     with narrowed(lab, SWITCHES[1], 1400):
         start_agents(lab, trafficEncapMode="encap")
         wait_for_status(lab, "Problem full-size packets pass on 4/12 .* Set defaultMTU to 1330 ")
         start_agents(lab, trafficEncapMode="encap", defaultMTU=1330)
-        wait_for_status(lab, f"Problem .* on 12/12 .* a larger one: .*{pod_on(arena, 'node-1').key}")
+        wait_for_status(lab, "OK full-size packets pass on 12/12")
+        pod = pod_on(arena, "node-1")
+        run(pod.netns, "ip route replace default via 10.10.1.1")
+        kill_and_wait(lab, "node-1/antrea-agent")
+        wait_for_status(lab, f"Problem .* a larger one: {pod.key}")
 
 
 async def test_peers_route_to_the_configured_interface(arena: Arena) -> None:
