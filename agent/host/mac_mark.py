@@ -44,10 +44,12 @@ class MACMark:
         return {"fwmark": mark, "fwmask": MASK}
 
     async def apply(self, marks: Collection[int]) -> None:
-        """Install or repair the rule, which covers all marks, if any ``marks`` are in use. Call this after
-        SNAT is set up. Raises NftError.
+        """Install or repair the rule, which covers all marks, or remove it if no ``marks`` are in use. Call
+        this after SNAT is set up. Raises NftError.
         """
         if not marks:
+            if await self.table.exists():
+                await self.table.remove()
             return
         known = ", ".join(f"{carrier(mark)} : {mark:#x}" for mark in EGRESS_MARKS)
         await self.table.replace(

@@ -102,6 +102,15 @@ asyncio.run(run())
 
 
 @pytest.mark.lab
+async def test_table_of_marks_is_removed_with_the_last_mark() -> None:
+    with Namespace(unique("aoeg")) as namespace, inside(namespace.path):
+        namespace.run("ip", "link", "add", "antrea-gw0", "type", "bridge")
+        for marks in ([1], []):
+            await MACMark(NODE1).apply(marks)
+            assert ("antrea-egress-marks" in namespace.run("nft", "list", "tables")) == bool(marks)
+
+
+@pytest.mark.lab
 @pytest.mark.parametrize(
     ("address", "gateway", "length"),
     [
