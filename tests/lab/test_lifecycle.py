@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -21,11 +22,12 @@ from lab import apply, pods, processes
 from lab.addressing import OUTSIDE
 from lab.errors import LabError
 from lab.handle import Lab
-from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.probing import Prober
+from tests.e2e.requests import expect
 from tests.support.lab import command, lab_of_checkout, running_lab
 from tests.support.patience import stretched
+from tests.support.podnet import inside
 from tests.support.waiting import eventually, wait_until
 
 pytestmark = pytest.mark.lab
@@ -97,22 +99,22 @@ async def test_a_node_loses_its_power_and_gets_it_back(lab: Lab) -> None:
         await applier_delete(client, "life", "power")
 
 
-async def test_a_force_deleted_pod_loses_its_network_before_kubelet_stops_it(lab: Lab) -> None:
-    def has_carrier(pod: LabPod) -> bool:
-        return b"LOWER_UP" in subprocess.check_output(
-            ["nsenter", f"--net={pod.netns}", "ip", "link", "show", "eth0"]
-        )
-
+async def test_a_force_deleted_pod_keeps_only_its_established_connections(lab: Lab) -> None:
     keys = ["life/forced", "life/kept"]
     async with lab.client() as client:
         await apply.apply_all(client, [pods.namespace("life"), *map(pods.pod, keys)])
         forced, kept = await lab.wait_pods_ready(client, keys)
+        with inside(kept.netns):
+            established = socket.create_connection((forced.ips[0], 80), stretched(10))
         lab.stop_process("node-1/kubelet")
         try:
             await applier_delete(client, "life", "forced")
-            wait_until(lambda: not has_carrier(forced))
-            assert has_carrier(kept)
+            await expect("TimeoutError", kept.netns, forced.ips[0])
+            await expect("TimeoutError", forced.netns, kept.ips[0])
+            established.sendall(b"?\n")
+            assert established.recv(100) == b"life/forced\n"
         finally:
+            established.close()
             lab.start_process("node-1/kubelet")
             await applier_delete(client, "life", "kept")
 

@@ -50,6 +50,8 @@ class InterfaceRecovery:
             ended = known is not None and gone(interface, known.get(interface.key))
             if ended or interface.name not in devices:
                 self._detacher.stale[interface.name] = interface
+                if interface.name in devices:  # its containers may still run, and no policy selects it
+                    await self._set_link(interface.name, "down")
             elif self._is_outside_pod_cidrs(interface):
                 # Another Node may own the address now. The port stays as a record until CNI DEL.
                 self._detacher.disconnected[interface.name] = interface
@@ -84,7 +86,7 @@ class InterfaceRecovery:
         return not all(any(ip in cidr for cidr in cidrs) for ip in interface.ips)
 
     async def _set_link(self, name: str, state: str) -> None:
-        with suppress(LinkNotFound):
+        with suppress(LinkNotFound, OSError):  # the runtime can delete the sandbox at any time
             await self._parts.netlink.run(
                 lambda ipr: ipr.link("set", index=link_index(ipr, name), state=state)
             )

@@ -119,7 +119,7 @@ class Pods(Feature):
 
     def start(self, supervisor: Supervisor) -> None:
         self._server.secondary = self.agent.find(SecondaryInterfaces)
-        DeletedPods(self.agent, self._attacher.stale).start(supervisor)
+        DeletedPods(self.agent).start(supervisor)
         self._server.ready.set()
         settings = self.agent.settings
         if (staged := settings.run_dir / CONFLIST).exists():
