@@ -92,6 +92,7 @@ COMMANDS = [
 ]
 # The remaining modules, and the file that runs each.
 RUN_ELSEWHERE = {
+    "tests.combinations.page": "tests/combinations/test_catalog.py",
     "benchmarks.guest": "benchmarks/encryption.py",
     "benchmarks.node": "benchmarks/flows.py",
     "benchmarks.served": "benchmarks/apiserver.py",
