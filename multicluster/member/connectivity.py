@@ -8,6 +8,7 @@ from multicluster.context import Component
 from multicluster.member.context import Member
 from multicluster.member.gateways import Gateways
 from multicluster.member.peers import Peers
+from multicluster.member.pools import PoolCheck
 from multicluster.member.services.caches import ServiceCaches
 from multicluster.member.services.exports import ServiceExporter
 from multicluster.member.services.imports import ServiceImporter
@@ -21,6 +22,7 @@ class Connectivity:
         self._dependents: list[Component] = [
             peers,
             exporter,
+            PoolCheck(member, self._gateways, peers),
             ServiceImporter(member, caches, peers, exporter),
         ]
 

@@ -57,7 +57,7 @@ def _cluster_set(version: str) -> Version:
         "totalClusters": int32("Clusters in clusterStatuses."),
         "readyClusters": int32("Clusters that are connected."),
         "observedGeneration": integer("Generation that the status describes.", format="int64"),
-        "conditions": _conditions("Ready", "GatewaysValid"),
+        "conditions": _conditions("Ready", "GatewaysValid", "PodRangesAnnounced"),
         "clusterStatuses": _cluster_statuses("Ready", "IsLeader"),
     }
     schema = root(

@@ -15,6 +15,8 @@ rules:
   # The Endpoints that upstream Antrea has written for imported Services.
   - {apiGroups: [""], resources: [endpoints], verbs: [delete]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch, create, update, delete]}
+  # Report IPPools that other members cannot reach.
+  - {apiGroups: [crd.antrea.io], resources: [ippools], verbs: [list]}
   # Import policies and label identities.
   - {apiGroups: [crd.antrea.io], resources: [tiers], verbs: [list, watch]}
   - {apiGroups: [crd.antrea.io], resources: [clusternetworkpolicies], verbs: [list, watch, create, update, delete]}

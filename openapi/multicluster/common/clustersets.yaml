@@ -94,7 +94,7 @@ spec:
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: Ready, GatewaysValid.'
+                      description: 'Aspect: Ready, GatewaysValid, PodRangesAnnounced.'
                       type: string
                     status:
                       description: True, False or Unknown.
@@ -220,7 +220,7 @@ spec:
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: Ready, GatewaysValid.'
+                      description: 'Aspect: Ready, GatewaysValid, PodRangesAnnounced.'
                       type: string
                     status:
                       description: True, False or Unknown.
