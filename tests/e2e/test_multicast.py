@@ -83,6 +83,14 @@ class Cluster:
     def run(self, node: str, line: str) -> str:
         return self.lab.run_on_node(node, line.split(), stretched(60)).stdout
 
+    def wait_protected(self, node: str, group: str) -> None:
+        """Wait until the Node would drop its leave for the group, and has left all other groups."""
+        wait_until(
+            lambda: re.findall(r"inet +(23\S+)", self.run(node, "ip maddr show br-phy")), equals=[group]
+        )
+        rules = "nft list table ip antrea-multicast"
+        wait_until(lambda: socket.inet_aton(group).hex() in self.run(node, rules))
+
     def flows(self, node: str, group: str = "224.0.0.0/4") -> int:
         """Count the multicast pipeline's flows for groups."""
         match = f"cookie=0x50000000000/0xff0000000000,ip,nw_dst={group}"
@@ -129,6 +137,8 @@ def cluster() -> Iterator[Cluster]:
         "mcast", nodes=3, family="dual", agent_config=ROOT / "docs/examples/multicast.conf"
     ) as lab:
         made = Cluster(lab)
+        # Repeat leaves at once. The rules see only the first record of a report.
+        made.run("node-2", "sysctl net.ipv4.conf.br-phy.igmpv3_unsolicited_report_interval=1")
         yield made
         for node in lab.directory.nodes():
             assert not re.search(r'File ".*features/multicast', made.log(node))
@@ -321,7 +331,7 @@ def test_an_agents_restart_interrupts_no_stream(cluster: Cluster) -> None:
 
         streams()
         wait_until(lambda: (stored / "memberships.json").read_text().count(str(number)), equals=2)
-        wait_until(lambda: hex(number) in cluster.run("node-2", "nft list table ip antrea-multicast"))
+        cluster.wait_protected("node-2", group)
         with cluster.outside.open(socket.SOCK_RAW, socket.IPPROTO_IGMP) as router:
             request = socket.inet_aton("224.0.0.22") + socket.inet_aton(cluster.outside.ip)
             router.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, request)
@@ -359,7 +369,7 @@ def test_an_agents_restart_neither_leaves_nor_widens_a_source_specific_join(clus
     with closing(Router(outside, cluster.node2, group)) as router, b.join(group, outside.ip):
         router.expect("include", outside.ip)
         wait_until(lambda: str(int.from_bytes(packed)) in (stored / "memberships.json").read_text())
-        wait_until(lambda: packed.hex() in cluster.run("node-2", "nft list table ip antrea-multicast"))
+        cluster.wait_protected("node-2", group)
         cluster.restart("node-2")
         with b.join(group, "192.0.2.1"):
             router.expect("include", outside.ip, "192.0.2.1")
