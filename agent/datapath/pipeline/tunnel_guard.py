@@ -9,7 +9,6 @@ The multi-cluster check of a tunnel's sender is not enough, because NAT can give
 from __future__ import annotations
 
 import ipaddress
-import socket
 from collections.abc import Iterator
 
 from agent.datapath.openflow.codec import fields as f
@@ -25,7 +24,6 @@ from agent.net.tunnels import Tunnels
 PRIORITY = HIGH + 100  # in L2ForwardingCalc, above all flows that choose a port
 LINK_LOCAL = ipaddress.ip_network("fe80::/10")
 
-_PROTOCOLS = {"tcp": f.PROTO_TCP, "udp": f.PROTO_UDP, "gre": socket.IPPROTO_GRE}
 _REQUEST = m.ct_state("-rpl+trk")  # a client can happen to use the tunnels' port as its own
 
 
@@ -56,7 +54,7 @@ def dropped_requests(node: NodeConfig) -> Iterator[tuple[bytes, ...]]:
 
 
 def _tunnel_match(tunnels: Tunnels, version: int) -> bytes:
-    protocol = _PROTOCOLS[tunnels.protocol]
+    protocol = tunnels.protocol_number
     if tunnels.port:
         return m.tp_dst(protocol, tunnels.port, version=version)
     return m.protocol(protocol, version)
