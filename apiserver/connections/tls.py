@@ -144,7 +144,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             if not data:
                 self._end()
                 return
-            if self._reading:
+            if self._reading and not self._held:
                 self._application.data_received(data)
             else:
                 self._held.append(data)
@@ -279,9 +279,20 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         if self._reading or self._raw is None:
             return
         self._reading = True
-        while self._held and self._reading:
-            self._application.data_received(self._held.pop(0))
-        if self._reading and not self._closing:
+        if self._held:  # later, because the caller can be inside its parser
+            asyncio.get_running_loop().call_soon(self._deliver_held)
+        elif not self._closing:
+            self._raw.resume_reading()
+
+    def _deliver_held(self) -> None:
+        assert self._raw is not None
+        try:
+            while self._held and self.is_reading():
+                self._application.data_received(self._held.pop(0))
+        except Exception:
+            self.abort()  # like the event loop's transports
+            raise
+        if self.is_reading():
             self._raw.resume_reading()
 
     def is_reading(self) -> bool:

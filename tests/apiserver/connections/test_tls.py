@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 import uvloop
+from aiohttp import web
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.hkdf import HKDFExpand
@@ -118,6 +119,28 @@ def test_many_connections_keep_their_bytes_apart(
     async def main() -> None:
         async with serving(lambda: Echo(hesitates)) as server:
             await asyncio.gather(*(echoed(server, seed) for seed in range(20)))
+
+    on_loop(main())
+
+
+def test_a_request_right_behind_a_large_body_gets_its_own_body(on_loop) -> None:
+    """The first body pauses reading. aiohttp resumes from inside its parser, which is not reentrant."""
+
+    async def measure(request):
+        return web.Response(text=f"<{len(await request.read())} bytes>")
+
+    def head(length):
+        return b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % length
+
+    async def main() -> None:
+        async with serving(web.Server(measure, read_bufsize=1000)) as server:
+            reader, writer = await server.connect()
+            writer.write(head(5000) + bytes(5000))
+            writer.write(head(7))
+            await reader.readuntil(b"<5000 bytes>")
+            writer.write(bytes(7))
+            await reader.readuntil(b"<7 bytes>")
+            writer.close()
 
     on_loop(main())
 
