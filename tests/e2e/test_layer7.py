@@ -89,11 +89,14 @@ class World:
             return answered(sock, request, host)
 
     def services_work(self) -> bool:
-        """Return whether both Nodes have installed the Services, and no earlier test's policy remains."""
+        """Return whether both Nodes have installed the Services, and no earlier test's policy remains.
+
+        It uses no ephemeral ports, because a Redirect drops some later connections that get the same port.
+        """
         for source, server in ("aa", "ab", "ac", "ba", "ca"):
             for ip in self.services[server]["clusterIPs"]:
                 try:
-                    with connect(self.pods[source], ip, 80, timeout=3) as sock:
+                    with connect(self.pods[source], ip, 80, timeout=3, source_port=fresh_port()) as sock:
                         if not answered(sock, "GET /"):
                             return False
                 except OSError:

@@ -26,6 +26,7 @@ from tests.e2e.test_flow_export import (  # noqa: F401
     world,
 )
 from tests.e2e.test_layer7 import World
+from tests.kernel.test_source_ports import connections_that_share_a_port
 from tests.support.podnet import inside
 from tests.support.waiting import wait_until
 
@@ -36,6 +37,27 @@ pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 @pytest.mark.soak
 def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:
     shared.test_requests_of_annotated_pods(lab, world, collector)
+
+
+@pytest.mark.soak
+def test_requests_of_connections_that_share_a_source_port(
+    lab: Lab, world: World, collector: Collector
+) -> None:
+    def exported(port: int) -> list[str]:
+        return [flow.http_vals for flow in collector.records("node-1", port) if flow.http_vals]
+
+    def suricata_runs() -> list[str]:
+        port = shared.ask(world.pods["a"], world.pods["c"].ips[0])
+        collector.expect("node-1", port, flow_end_reason=shared.EndReason.END_OF_FLOW)
+        return exported(port)
+
+    with shared.annotated(lab, "x/pods/a", "egress"):
+        wait_until(suricata_runs, timeout=120)
+        ports = set()
+        for sock in connections_that_share_a_port(world):
+            assert answered(sock, "GET /")
+            ports.add(sock.getsockname()[1])
+        wait_until(lambda: all(len(exported(port)) == 2 for port in ports), timeout=120)
 
 
 @pytest.mark.soak

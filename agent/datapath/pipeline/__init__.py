@@ -27,7 +27,7 @@
     restoration        the recovery sequence after an ovs-vswitchd restart
     conntrack          conntrack snapshots and their restoration (userspace datapath)
     snapshot_file      the latest conntrack snapshot, stored for the next agent
-    undo_dnat          actions that restore a request as it was before Service DNAT
+    undo_dnat          actions that restore a request as it was before NAT
     unixctl            ovs-vswitchd's control socket
 
 The rest of the agent imports from agent.datapath.pipeline.client.

@@ -10,7 +10,7 @@ from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline.cookies import Category, cookie
-from agent.datapath.pipeline.tables import TRAFFIC_CONTROL, Layout, Stage, Table
+from agent.datapath.pipeline.tables import TRAFFIC_CONTROL, Feature, Layout, Stage, Table
 
 HIGH, NORMAL, LOW, MISS = 210, 200, 190, 0
 
@@ -45,6 +45,18 @@ class Builder:
             return a.output_field(r.TARGET_PORT.field) if port is None else a.output(port)
         target = b"" if port is None else r.TARGET_PORT.load(port)
         return target + r.DELIVERING.load(1) + a.resubmit(self.layout.number(TRAFFIC_CONTROL))
+
+    def commit(self, version: int, table: Table, execute: bytes) -> bytes:
+        """Return the action that commits a connection, runs ``execute`` on it and continues in ``table``.
+
+        A client may use one source port for a Service and for its endpoint. The replies of both connections
+        would look the same, so the kernel refuses the second one unless it may change the port.
+
+        The userspace datapath cannot do that here: with a NAT action, it does not find the entry of a packet
+        that DNAT has already translated.
+        """
+        nat = a.nat_on_collision() if Feature.PORT_TRANSLATION in self.layout.features else b""
+        return a.ct(r.ZONE[version], table=self.layout.number(table), commit=True, nat=nat, execute=execute)
 
     def next(self, table: Table) -> Table:
         """The table that follows. Raises LookupError after the last one."""

@@ -194,7 +194,7 @@ class ConnectivityFlows:
                 goto=Stage.EGRESS_SECURITY,
             )  # fmt: skip
             remember_source = a.move(f.REG[0], f.CT_MARK, (r.PKT_SOURCE.first, r.PKT_SOURCE.last))
-            commit = a.ct(zone, table=layout.number(t.OUTPUT), commit=True, execute=remember_source)
+            commit = self._build.commit(version, t.OUTPUT, remember_source)
             yield flow(
                 t.CONNTRACK_COMMIT, NORMAL, ip, m.ct_state("+new+trk"), r.SNAT_MARK.match(0), do=(commit,)
             )

@@ -61,6 +61,7 @@ class Feature(enum.Enum):
     TRAFFIC_SHAPING = "EgressTrafficShaping"
     TRAFFIC_CONTROL = "TrafficControl"
     STATELESS_SCTP = "SCTP without connection tracking"
+    PORT_TRANSLATION = "Translation of colliding source ports"
 
 
 class Table(msgspec.Struct, frozen=True):
@@ -246,6 +247,8 @@ class Layout:
             features.add(Feature.TRAFFIC_CONTROL)
         if node.userspace_datapath:
             features.add(Feature.STATELESS_SCTP)
+        elif node.proxy:
+            features.add(Feature.PORT_TRANSLATION)
         if node.external:
             features.remove(Feature.POD_CONNECTIVITY)
         return cls(features)

@@ -145,13 +145,9 @@ class Verdicts:
         following = build.next(metric)
         label = self._label.match(_SENTINEL)
         do, goto = verdict_actions(build, Action.ALLOW, table, None, logged)
+        marks = (self._layer7.load(1) if layer7 else b"") + self._label.load(_SENTINEL)
         for version in self._families:
-            commit = a.ct(
-                r.ZONE[version],
-                table=build.layout.number(metric),
-                commit=True,
-                execute=(self._layer7.load(1) if layer7 else b"") + self._label.load(_SENTINEL),
-            )
+            commit = build.commit(version, metric, marks)
             noted = self._register.load(_SENTINEL)
             match = (m.conj_id(_SENTINEL), m.protocol(f.PROTO_TCP, version) if layer7 else m.ip(version))
             yield _Template(build.flow(table, LOW, *match, do=(noted, commit, *do), goto=goto), int(layer7))

@@ -31,7 +31,7 @@ def static(build: Builder, metered: bool, on: bool) -> Iterator[Flow]:
     yield detour(build, t.OUTPUT, *denied, do=(copy, STORE_DENIED.load(0)))
     marks = a.move(f.REG[0], f.CT_MARK, (r.PKT_SOURCE.first, r.PKT_SOURCE.last)) + r.ALLOWED_MARK.load(1)
     for version in families(build.layout):
-        commit = a.ct(r.ZONE[version], table=build.layout.number(t.OUTPUT), commit=True, execute=marks)
+        commit = build.commit(version, t.OUTPUT, marks)
         new = (m.ip(version), m.ct_state("+new+trk"), r.SNAT_MARK.match(0))
         yield build.flow(t.CONNTRACK_COMMIT, NORMAL + 1, *new, do=(commit,))
 

@@ -25,7 +25,7 @@ from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH, NORMAL, Builder
 from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.policy_tables import TABLES
-from agent.datapath.pipeline.undo_dnat import undo_dnat
+from agent.datapath.pipeline.undo_dnat import REQUEST, TRANSLATED_REQUESTS, undo_dnat
 from agent.net.model import Direction, OFPort, PolicyRule
 
 NO_RULE = 4094  # the VLAN of connections whose rule has ended: Suricata knows none of them, and resets them
@@ -93,17 +93,11 @@ class Layer7Flows:
     def _of_clients(self, version: int) -> Iterator[Flow]:
         """Yield the redirect flows for egress rules. These match after DNAT, so restore the Service IP."""
         marked = (m.protocol(f.PROTO_TCP, version), r.L7_EGRESS_MARK.match(1))
-        sent = (
-            *marked,
-            m.ct_state("-rpl-inv+trk"),
-            r.L7_BEHIND.match(0),
-            r.DENIED.match(0),
-            _NOT_FROM_UPLINK,
-        )
+        sent = (*marked, r.L7_BEHIND.match(0), r.DENIED.match(0), _NOT_FROM_UPLINK)
         divert = self._divert(f.ETH_SRC, r.L7_FOR_EGRESS)
-        yield self._flow(t.EGRESS_METRIC, _FIRST, *sent, do=divert)
-        asked = undo_dnat(version)
-        yield self._flow(t.EGRESS_METRIC, _FIRST + 1, *sent, r.SERVICE_MARK.match(1), do=(asked, *divert))
+        yield self._flow(t.EGRESS_METRIC, _FIRST, *sent, REQUEST, do=divert)
+        for translated in TRANSLATED_REQUESTS:
+            yield self._flow(t.EGRESS_METRIC, _FIRST + 1, *sent, translated, do=(undo_dnat(version), *divert))
         answered = (*marked, m.ct_state("+rpl+trk"), r.OUTPUT.match(r.TO_PORT), _NOT_TO_UPLINK)
         yield self._flow(t.OUTPUT, _FIRST - 1, *answered, do=self._divert(f.ETH_DST, r.L7_FOR_EGRESS))
 

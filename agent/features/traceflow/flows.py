@@ -124,7 +124,7 @@ class TraceFlows:
         """Return flows that keep injected packets out of flow export by overriding its flows."""
         flow, output = self._build.flow, self._build.layout.number(t.OUTPUT)
         source = a.move(f.REG[0], f.CT_MARK, (r.PKT_SOURCE.first, r.PKT_SOURCE.last))
-        commit = a.ct(r.ZONE[version], table=output, commit=True, execute=source)
+        commit = self._build.commit(version, t.OUTPUT, source)
         new = (m.ct_state("+new+trk"), r.SNAT_MARK.match(0))
         yield flow(t.CONNTRACK_COMMIT, NORMAL + 2, *tagged, *new, do=(commit,))
         denied = (r.OUTPUT.match(r.TO_CONTROLLER), STORE_DENIED.match(1))

@@ -19,7 +19,7 @@ from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH, LOW, NORMAL, Builder
 from agent.datapath.pipeline.policy_tables import TABLES
-from agent.datapath.pipeline.undo_dnat import undo_dnat
+from agent.datapath.pipeline.undo_dnat import PORT_TRANSLATED, undo_dnat
 from agent.features.trafficcontrol.state import Binding
 from agent.net.model import Direction, IPAddress, NodeConfig, PodInterface
 
@@ -142,7 +142,7 @@ class TrafficControlFlows:
         )
 
     def _egress(self, pod: PodInterface, send: bytes, then: tuple[bytes, ...]) -> Iterator[Flow]:
-        """Yield flows that apply ``send`` to a copy without Service NAT, and ``then`` to the packet."""
+        """Yield flows that apply ``send`` to a copy without NAT, and ``then`` to the packet."""
         yield self._flow(t.EGRESS_METRIC, _EGRESS, _from(pod), do=(a.clone(send), *then))
         service = (_from(pod), r.SERVICE_MARK.match(1))
         for ip in pod.ips:
@@ -156,6 +156,10 @@ class TrafficControlFlows:
                 yield self._flow(
                     t.EGRESS_METRIC, _EGRESS + rank, *service, *match, do=(a.clone(undo + send), *then)
                 )
+            for number, source_port, _ in _PORT_FIELDS:
+                direct = (_from(pod), m.protocol(number, ip.version), PORT_TRANSLATED)
+                restored = a.clone(a.move(f.CT_TP_SRC, source_port) + send)
+                yield self._flow(t.EGRESS_METRIC, _EGRESS + 1, *direct, do=(restored, *then))
 
 
 def _from(pod: PodInterface) -> bytes:

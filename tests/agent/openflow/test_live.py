@@ -40,6 +40,7 @@ table=0,priority=10,vlan_tci=0x1000/0x1000 actions=controller(reason=no_match,id
 table=0,priority=11,tcp6 actions=learn(table=20,idle_timeout=60,priority=200,cookie=0x10,eth_type=0x86dd,nw_proto=6,NXM_NX_IPV6_SRC[]=NXM_NX_IPV6_DST[],OXM_OF_TCP_SRC[]=OXM_OF_TCP_DST[],load:1->NXM_NX_REG10[0],output:NXM_OF_IN_PORT[]),goto_table:5
 table=0,priority=12,ct_state=+new+trk,ip,ct_nw_src=1.2.3.0/24 actions=set_queue:3,dec_ttl,group:9
 table=0,priority=13,ip,nw_tos=28 actions=clone(set_field:5->reg1,controller(reason=no_match,id=1,userdata=00)),set_field:0->ip_dscp,IN_PORT
+table=0,priority=14,ct_state=+trk+snat-dnat,ip actions=ct(commit,nat(src))
 """  # noqa: E501
 
 

@@ -242,6 +242,9 @@ CARRIERS = "dl_dst=0a:65:67:72:73:00/ff:ff:ff:ff:ff:00 "
 # Upstream has no flows for unconfirmed conntrack entries (``agent.datapath.pipeline.unconfirmed``).
 UNCONFIRMED = re.compile(r"ct_mark=0/0x[12]?f,")
 
+# Upstream does not translate colliding source ports (``Builder.commit``).
+PORT_TRANSLATION = ",nat(src)"
+
 # A table that exists only without AntreaProxy.
 DNAT = " cookie=0x2000000000000, table=DNAT, priority=0 actions=goto_table:AntreaPolicyEgressRule"
 
@@ -334,6 +337,7 @@ def without_differences(lines: set[str], features: dict[str, bool]) -> set[str]:
 @pytest.mark.parametrize("name,node", RULES, ids=[f"{name}-{node}" for name, node in RULES])
 def test_as_upstream(name: str, node: str, features: dict[str, bool]) -> None:
     expected, found = without_differences(recorded(name, node), features), ours(name, node, features)
+    found = {line.replace(PORT_TRANSLATION, "") for line in found}
     assert sorted(found - expected) == []
     assert sorted(expected - found) == []
 

@@ -153,6 +153,11 @@ def nat(
     )
 
 
+def nat_on_collision() -> bytes:
+    """Encode the NAT action of ``ct`` that changes only the source port, and only if it is in use."""
+    return _experimenter(NX_NAT, struct.pack("!2xHH", NAT_SRC, 0))
+
+
 def ct(
     zone: int | tuple[Field, int, int],
     *,

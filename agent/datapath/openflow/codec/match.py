@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import functools
 import ipaddress
+import re
 import struct
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -153,7 +154,7 @@ def reg(number: int, value: int, mask: int = 0xFFFFFFFF) -> bytes:
 def ct_state(text: str) -> bytes:
     """Match conntrack state flags, such as ``"+rpl+trk"`` or ``"-new+est"``."""
     value = mask = 0
-    for sign, name in zip(text[::4], (text[i + 1 : i + 4] for i in range(0, len(text), 4)), strict=True):
+    for sign, name in re.findall(r"(.)([^+-]*)", text):
         if sign not in "+-" or name not in f.CT_STATE_NAMES:
             raise CodecError(
                 f"ct_state {text!r}: each bit is written as + or - and one of {f.CT_STATE_NAMES}"

@@ -262,7 +262,8 @@ class _Printer:
                 ports.append(str(int.from_bytes(raw[offset : offset + 2], "big")))
                 offset += 2
         shown = "-".join(addresses) + (":" + "-".join(ports) if ports else "")
-        return f"nat({'src' if flags & 1 else 'dst'}={shown})"
+        side = "src" if flags & 1 else "dst"
+        return f"nat({side}={shown})" if shown else f"nat({side})"
 
     def controller2(self, raw: bytes) -> str:
         parts = []

@@ -21,7 +21,7 @@ from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.client import FlowProgrammer
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.results import ProgrammerError
-from agent.datapath.pipeline.undo_dnat import undo_dnat
+from agent.datapath.pipeline.undo_dnat import REQUEST, TRANSLATED_REQUESTS, undo_dnat
 from agent.features.flowexport.flows import detour
 from agent.features.flowexport.http import OFPORT
 from agent.net.model import PodInterface
@@ -109,7 +109,7 @@ class Mirror:
                 ("egress", m.nw_src(ip), m.nw_dst(ip)),
             ):
                 if direction in (side, "both"):
-                    sent = (*tcp, requests, m.ct_state("-rpl-inv+trk"))
-                    yield detour(build, table, *sent, do=(copy, done))
-                    yield detour(build, table, *sent, r.SERVICE_MARK.match(1), do=(as_asked, done), above=1)
+                    yield detour(build, table, *tcp, requests, REQUEST, do=(copy, done))
+                    for translated in TRANSLATED_REQUESTS:
+                        yield detour(build, table, *tcp, requests, translated, do=(as_asked, done), above=1)
                     yield detour(build, table, *tcp, replies, m.ct_state("+rpl+trk"), do=(copy, done))
