@@ -205,6 +205,10 @@ class ServiceLab:
                         assert asking.recv(len(question) + 1) == question
                         return str(sender[0])
 
+    async def expect_http_status(self, ip: str, port: int, status: int) -> None:
+        """Wait until the port is open and returns this status to a client outside the cluster."""
+        await eventually(lambda: self.http_status(ip, port), equals=status, ignoring=ConnectionRefusedError)
+
     async def http_status(self, ip: str, port: int, path: str = "/") -> int:
         """What somebody outside is answered."""
         with inside(self.namespace("outside")):

@@ -371,9 +371,11 @@ async def test_load_balancers_find_the_nodes_with_endpoints(world: ServiceLab) -
         for who in ("outside", "stranger", "node-2"):
             await world.expect(who, [address], {"client"}, times=4)
         port, health = app.node_ports["TCP"], app.document["spec"]["healthCheckNodePort"]
+        # A node also refuses connections before it has the Service, so wait for the health checks first.
+        await world.expect_http_status(NODE_IPS["node-1"][0], health, 200)
+        await world.expect_http_status(NODE_IPS["node-2"][0], health, 503)
         await world.expect("outside", NODE_IPS["node-1"], {"client"}, port=port, times=4)
         await world.expect("outside", NODE_IPS["node-2"], {REFUSED}, port=port, times=2)
-        assert [await world.http_status(ips[0], health) for ips in NODE_IPS.values()] == [200, 503]
         assert await world.http_status(NODE_IPS["node-1"][0], 10256, "/healthz") == 200
 
 
