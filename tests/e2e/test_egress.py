@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.core.nodes.objects import REFUSED_ANNOTATION
 from agent.features.egress.connections import flush_snat_connections
 from agent.features.egress.handover.guard import RESET_DELAY
 from agent.features.egress.ring import Ring
@@ -248,8 +249,17 @@ async def is_at(client: RestClient, nodes: Sequence[str], egress: str = "web") -
 
 
 async def drain(lab: Lab, client: RestClient, node: str) -> None:
-    """And end its agent, as before the machine is switched off."""
-    await client.patch(NODES_API.path(node), {"spec": {"unschedulable": True}})
+    """Cordon the Node, and stop its agent once that has seen the cordon. Earlier, it would keep its IPs.
+
+    The same patch adds an obsolete annotation, which the agent removes when it gets the update.
+    """
+    path, metadata = NODES_API.path(node), {"annotations": {REFUSED_ANNOTATION: '{"192.0.2.1": "obsolete"}'}}
+
+    async def is_seen() -> bool:
+        return b"obsolete" not in await client.get(path)
+
+    await client.patch(path, {"metadata": metadata, "spec": {"unschedulable": True}})
+    await eventually(is_seen, f"the agent of {node} has seen the cordon")
     await asyncio.to_thread(lab.stop_process, f"{node}/antrea-agent", 30.0)
 
 

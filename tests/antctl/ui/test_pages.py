@@ -230,6 +230,7 @@ def test_an_egress_is_seen_to_lose_its_node_and_to_move(page: Page, scene: Scene
     expect(row(page, "Egress bank")).to_contain_text(re.compile("Not assigned.*Node", re.I))
     link(page, "Egress bank").click()
     expect(card(page, "Pools")).to_contain_text("1 of 8")
+    expect(card(page, "History")).to_contain_text("from Node node-1")  # node-2 may have written the status
     confine("node-2")
     expect(card(page, "Addresses")).to_contain_text("172.31.0.100node-2")
     expect(card(page, "History").locator("tr")).to_contain_text(
