@@ -183,23 +183,23 @@ def test_packets_and_bytes_are_counted_exactly(world: World, collector: Collecto
 
 
 def test_a_traceflow_is_no_connection(lab: Lab, world: World, collector: Collector) -> None:
+    """Only the source's node is certain to have the trace's flows whenever it injects the packet."""
     a, b, ports = world.pods["a"], world.pods["b"], []
-    spec = {"podSelector": {"matchLabels": {"pod": "b"}}, "ingress": [{"ports": [{"port": HTTP}]}]}
+    spec = {"podSelector": {"matchLabels": {"pod": "c"}}, "ingress": [{"ports": [{"port": HTTP}]}]}
 
-    def trace(target: int) -> str:
+    def trace(pod: str, target: int) -> str:
         ports.append(fresh_port())
-        words = ["traceflow", "-S", "x/a", "-D", "x/b", "-f", f"tcp,tcp_src={ports[-1]},tcp_dst={target}"]
+        words = ["traceflow", "-S", "x/a", "-D", pod, "-f", f"tcp,tcp_src={ports[-1]},tcp_dst={target}"]
         return subprocess.check_output(
             [command("antctl"), "-k", lab.kubeconfig, *words, "-t", "2m"], text=True
         )
 
     with applied(lab, manifest("NetworkPolicy", "web", spec, namespace="x")):
-        wait_until(lambda: "dropped" in trace(22).lower(), timeout=120)
-        assert "delivered" in trace(HTTP).lower()
-    later = ask(a, b.ips[0])
-    for node in "node-1", "node-2":
-        collector.expect(node, later, flow_end_reason=EndReason.END_OF_FLOW)
-        assert [collector.records(node, port) for port in ports] == [[]] * len(ports)
+        wait_until(lambda: "dropped" in trace("x/c", 22).lower(), timeout=120)
+        for pod in "x/b", "x/c":
+            assert "delivered" in trace(pod, HTTP).lower()
+    collector.expect("node-1", ask(a, b.ips[0]), flow_end_reason=EndReason.END_OF_FLOW)
+    assert [collector.records("node-1", port) for port in ports] == [[]] * len(ports)
 
 
 def test_records_name_pods_services_and_rules(lab: Lab, world: World, collector: Collector) -> None:

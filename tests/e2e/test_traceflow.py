@@ -189,7 +189,7 @@ async def test_a_pod_that_is_just_starting(arena: Arena, tracing: Tracing) -> No
     assert found == "Leaves the pod network on Node node-1"
 
 
-async def test_services(arena: Arena, tracing: Tracing) -> None:
+async def test_services(lab: Lab, arena: Arena, tracing: Tracing) -> None:
     """The sender's node chooses the endpoint, here or elsewhere, and says which one."""
     ips = {pod.key: pod.ips for pod in arena.pods}
     families: tuple[Document, ...] = ({}, {"ipv6Header": {}})
@@ -198,12 +198,14 @@ async def test_services(arena: Arena, tracing: Tracing) -> None:
         service(arena, "near", "c"), service(arena, "far", "b"), service(arena, "own", "a"),
         service(arena, "none", "nobody", Outcome.REFUSED),
     ):  # fmt: skip
-        for name, pod, ending in (("near", "x/c", here), ("far", "x/b", there), ("own", "x/a", here)):
+        for name, pod, ending in (("near", "x/c", here), ("own", "x/a", here), ("far", "x/b", there)):
             for packet, ip in zip(families, ips[pod], strict=True):
                 status = await tracing.end(await tracing.begin("x/a", f"service:x/{name}", packet=packet))
                 assert status["reason"] == ending.format(pod)
                 assert translated(status) == ["node-1 LB Forwarded " + ip]
+        await eventually(showing(lab, "node-2", 0), "node-2 has ended the last trace")
         live = await tracing.begin("x/a", "service:x/far", liveTraffic=True)
+        await eventually(showing(lab, "node-2", 1), "node-2 is ready for the only packet that gets the tag")
         async with tracing.traffic("x/a", await cluster_ip(arena, "far"), SERVICE_PORT):
             assert (await tracing.end(live))["reason"] == there.format("x/b")
 
