@@ -144,3 +144,20 @@ def test_a_reboot_explains_a_wrong_endpoint_only_on_a_node_without_updates(
     route = Route(frozenset({"node-2", "node-3"}), endpoint="node-3")
     faults = Episode.parse(f"{other},reboot:node-3").faults
     assert bool(exception_for(Symptom.WRONG_ANSWER, route, faults)) == explained
+
+
+@pytest.mark.parametrize(
+    ("episode", "explained"),
+    [
+        ("reregister:node-2,power-off:node-3", True),
+        ("reregister:node-2", False),
+        ("reregister:node-2,drain:node-3", False),
+        ("reregister:node-2,cut-underlay:node-1", False),
+        ("power-off:node-2,power-off:node-3", False),  # node-1 is in the minority, and drops the packets
+    ],
+)
+def test_a_pod_loses_its_egress_ip_only_if_no_node_is_eligible(episode: str, explained: bool) -> None:
+    faults = Episode.parse(episode).faults
+    route = Route(frozenset(NODES), Needs.EGRESS_IP)
+    assert bool(exception_for(Symptom.WRONG_ANSWER, route, faults)) == explained
+    assert not exception_for(Symptom.WRONG_ANSWER, Route(frozenset(NODES), ~Needs.EGRESS_IP), faults)

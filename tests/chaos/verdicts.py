@@ -7,8 +7,9 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from tests.chaos.schedule import AGENTS, REGISTRATIONS, Fault
+from tests.chaos.schedule import AGENTS, NODE_CHANGES, REGISTRATIONS, Fault
 
+EGRESS_NODES = {"node-2", "node-3"}  # as in manifests/features.yaml
 MIN_SAMPLES = 12
 # The growth that counts as flat, by the last word of a measurement's name: (absolute, fraction).
 TOLERANCES = {"memory": (4096, 0.05), "descriptors": (4, 0.0), "disk": (256, 0.0), "counters": (0, 0.25)}
@@ -54,6 +55,8 @@ def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> st
         return "the older release does not copy the NAT state of an Egress IP"
     if symptom is Symptom.WRONG_ANSWER and _has_outdated_endpoint(route, faults):
         return "a rebooted node reused the address of an endpoint while another node could not learn that"
+    if symptom is not Symptom.LEAK and Needs.EGRESS_IP in route.needs and _empties_egress_pool(faults):
+        return "Pods use their node's address while no node is eligible for the Egress IP"
     faults = [fault for fault in faults if fault.host in route.nodes]
     restarting = {fault.host for fault in faults if fault.restarts_agent}
     without_agent = {fault.kind for fault in faults if fault.host in restarting}
@@ -74,6 +77,12 @@ def _has_outdated_endpoint(route: Route, faults: Sequence[Fault]) -> bool:
     return Fault("reboot", route.endpoint) in faults and any(
         fault.kind in ("cut-management", "freeze", "stop") and fault.target in targets for fault in faults
     )
+
+
+def _empties_egress_pool(faults: Sequence[Fault]) -> bool:
+    outages = {"power-off", "cut-underlay", "ovs-gone", *NODE_CHANGES}
+    lost = {fault.host for fault in faults if fault.kind in outages}
+    return lost >= EGRESS_NODES and any(fault.kind in REGISTRATIONS for fault in faults)
 
 
 def _fails_over_with_older_agent(route: Route, faults: Sequence[Fault]) -> bool:
