@@ -12,7 +12,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 
 import pytest
@@ -29,6 +29,7 @@ from tests.e2e.flowlab import PATIENCE, Collector, by_tshark, collecting, outsid
 from tests.e2e.layer7lab import HTTP, answered, policy, status, suricata_of
 from tests.e2e.policysets import Manifest
 from tests.e2e.test_layer7 import World, world  # noqa: F401
+from tests.e2e.test_traceflow import showing
 from tests.support.lab import agent_get, command, running_lab
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
@@ -50,6 +51,7 @@ PATHS = {
     "NetworkPolicy": resources.NETWORK_POLICIES,
     "Egress": resources.EGRESSES,
     "Service": resources.SERVICES,
+    "Traceflow": resources.TRACEFLOWS,
 }
 
 
@@ -182,24 +184,55 @@ def test_packets_and_bytes_are_counted_exactly(world: World, collector: Collecto
         assert time.time() - 300 < last.flow_start_seconds <= last.flow_end_seconds <= time.time()
 
 
-def test_a_traceflow_is_no_connection(lab: Lab, world: World, collector: Collector) -> None:
-    """Only the source's node is certain to have the trace's flows whenever it injects the packet."""
-    a, b, ports = world.pods["a"], world.pods["b"], []
-    spec = {"podSelector": {"matchLabels": {"pod": "c"}}, "ingress": [{"ports": [{"port": HTTP}]}]}
+@contextmanager
+def paused_agent(lab: Lab, node: str) -> Iterator[None]:
+    lab.kill(f"{node}/antrea-agent", "SIGSTOP")
+    try:
+        yield
+    finally:
+        lab.kill(f"{node}/antrea-agent", "SIGCONT")
 
-    def trace(pod: str, target: int) -> str:
-        ports.append(fresh_port())
-        words = ["traceflow", "-S", "x/a", "-D", pod, "-f", f"tcp,tcp_src={ports[-1]},tcp_dst={target}"]
+
+def inject_from_a_to_b(lab: Lab, source_port: int, target_port: int) -> None:
+    """Run a Traceflow that starts first and ends last on node-2, which then recognizes all its packets."""
+    spec = {
+        "source": {"namespace": "x", "pod": "a"},
+        "destination": {"namespace": "x", "pod": "b"},
+        "packet": {"transportHeader": {"tcp": {"srcPort": source_port, "dstPort": target_port}}},
+        "timeout": 300,
+    }
+    dump = ["ovs-ofctl", "-OOpenFlow15", "dump-flows", "br-int"]
+    for node in "node-1", "node-2":
+        wait_until(showing(lab, node, 0))
+    with ExitStack() as pause, ExitStack() as trace:
+        with paused_agent(lab, "node-1"):
+            trace.enter_context(applied(lab, manifest("Traceflow", f"from-{source_port}", spec)))
+            wait_until(showing(lab, "node-2", 1))
+            pause.enter_context(paused_agent(lab, "node-2"))
+        wait_until(lambda: re.search(r"n_packets=[1-9].*nw_tos=", lab.run_on_node("node-2", dump).stdout))
+        trace.close()
+        wait_until(showing(lab, "node-1", 0))
+
+
+def test_a_traceflow_is_no_connection(lab: Lab, world: World, collector: Collector) -> None:
+    a, b, ports = world.pods["a"], world.pods["b"], {22: fresh_port(), HTTP: fresh_port()}
+    spec = {"podSelector": {"matchLabels": {"pod": "b"}}, "ingress": [{"ports": [{"port": HTTP}]}]}
+
+    def trace(target: int) -> str:
+        words = ["traceflow", "-S", "x/a", "-D", "x/b", "-f", f"tcp,tcp_src={fresh_port()},tcp_dst={target}"]
         return subprocess.check_output(
             [command("antctl"), "-k", lab.kubeconfig, *words, "-t", "2m"], text=True
         )
 
     with applied(lab, manifest("NetworkPolicy", "web", spec, namespace="x")):
-        wait_until(lambda: "dropped" in trace("x/c", 22).lower(), timeout=120)
-        for pod in "x/b", "x/c":
-            assert "delivered" in trace(pod, HTTP).lower()
-    collector.expect("node-1", ask(a, b.ips[0]), flow_end_reason=EndReason.END_OF_FLOW)
-    assert [collector.records("node-1", port) for port in ports] == [[]] * len(ports)
+        wait_until(lambda: "dropped" in trace(22).lower(), timeout=120)
+        assert "delivered" in trace(HTTP).lower()
+        for target, source in ports.items():
+            inject_from_a_to_b(lab, source, target)
+    later = ask(a, b.ips[0])
+    for node in "node-1", "node-2":
+        collector.expect(node, later, flow_end_reason=EndReason.END_OF_FLOW)
+        assert [collector.records(node, port) for port in ports.values()] == [[], []]
 
 
 def test_records_name_pods_services_and_rules(lab: Lab, world: World, collector: Collector) -> None:
