@@ -14,7 +14,7 @@ from agent.core.knowncontroller import KnownController
 from agent.core.nodepolicies.enforcement import NodePolicies
 from agent.core.nodepolicies.exceptions import exceptions
 from agent.core.nodes.annotation import TransportAnnotation
-from agent.core.nodes.bootstrap import NodeBootstrap
+from agent.core.nodes.bootstrap import NodeBootstrap, node_settings
 from agent.core.nodes.controller import NodeController
 from agent.core.nodes.ownnode import OwnNode
 from agent.core.nodes.requirements import check_kernel, check_switch, has_fib
@@ -117,7 +117,15 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
     if not settings.external:
         await agent.local_addresses.refresh()
         supervisor.start("local-addresses", agent.local_addresses.run)
-        agent.own_node = OwnNode(settings, node, kube, nodes, host, supervisor.request_restart)
+        agent.own_node = OwnNode(
+            node_settings(settings, bridge),
+            settings.run_dir,
+            node,
+            kube,
+            nodes,
+            host,
+            supervisor.request_restart,
+        )
         agent.local_addresses.on_change(agent.own_node.loop.trigger_now)
     return agent
 

@@ -60,7 +60,7 @@ def find_transport(
         found = [each for ip in node_ips for each in present if each.ip == ip]
         problem = (
             f"No network device of this node has the address {' or '.join(map(str, node_ips))}: check the "
-            "Node's status.addresses, or name the device in transportInterface."
+            "Node's status.addresses and kubelet's --node-ip, or name the device in transportInterface."
         )
     if not found:
         raise MissingPrerequisite(problem)

@@ -11,6 +11,7 @@ TUNNEL_OVERHEAD = {"geneve": (50, 70), "vxlan": (50, 70), "gre": (42, 42), "stt"
 WIREGUARD_OVERHEAD = (60, 80)
 IPSEC_OVERHEAD = 38
 UDP_HEADER = 8
+MINIMUM_MTU = {4: 68, 6: 1280}  # by IP version; the kernel turns the protocol off below it
 ENCAP_LIMIT = 65000  # a tunnel over loopback-like devices must not produce larger packets than IP can carry
 
 

@@ -154,6 +154,17 @@ async def test_running_pods_follow_the_mtu_of_the_transport_interface(cluster):
         await cluster.assert_connected()
 
 
+async def test_the_agent_keeps_running_with_an_mtu_that_is_too_small_for_ipv6(cluster):
+    network = json.loads(await cluster.kube.get(AGENT_INFOS.path("node-2")))["networkInfo"]
+    too_small = (
+        "A Pod MTU of 1279 is too small for IPv6: raise the transport interface's MTU to at least 1350."
+    )
+    for mtu, expected in (1349, too_small), (network["transportInterfaceMTU"], ""):
+        cluster.lab.run_on_node("node-2", ["ovs-vsctl", "set", "interface", "br-phy", f"mtu_request={mtu}"])
+        await cluster.wait_info(problem, expected)
+        await cluster.assert_connected()
+
+
 async def test_a_new_pod_cidr_is_used_and_pods_of_the_old_one_are_reported(cluster):
     old = await cluster.pod("server")
     cidrs = cluster.lab.reregister("node-2", keep_pods=True)

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from pathlib import Path
 
 from pyroute2 import IPRoute
 
-from agent.config import Settings
 from agent.core.nodes.controller import NodeController
 from agent.core.nodes.knownnode import cache_node, get_node
 from agent.core.nodes.objects import NodeFacts
-from agent.core.nodes.prepare import check_pod_cidrs
+from agent.core.nodes.prepare import NodeSettings, check_pod_cidrs, usable_pod_mtu
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.transport import MissingPrerequisite, Transport, find_transport
@@ -37,14 +37,15 @@ class OwnNode:
 
     def __init__(
         self,
-        settings: Settings,
+        settings: NodeSettings,
+        run_dir: Path,
         config: NodeConfig,
         kube: RestClient,
         nodes: NodeController,
         netlink: Netlink,
         restart: Callable[[], None],
     ) -> None:
-        self._settings, self._config, self._kube = settings, config, kube
+        self._settings, self._run_dir, self._config, self._kube = settings, run_dir, config, kube
         self._nodes, self._netlink, self._restart = nodes, netlink, restart
         self._watched: NodeFacts | None = NodeFacts(config.name, config.node_ips, (), config.pod_cidrs)
         self._since = 0.0  # when ``problem`` last changed
@@ -73,7 +74,7 @@ class OwnNode:
             return SETTLE
         self._report(f"The agent is about to restart, because {', and '.join(changes)}." if changes else None)
         if changes and loop_time() - self._since >= SETTLE:
-            await cache_node(self._settings.run_dir, node)
+            await cache_node(self._run_dir, node)
             self._restart()
         return SETTLE / 4 if changes else None
 
@@ -87,6 +88,7 @@ class OwnNode:
         check_pod_cidrs(node, pod_cidrs)
         transport = await self._netlink.run(lambda ipr: self._find_transport(ipr, node))
         self._host.links = frozenset({transport.device})
+        usable_pod_mtu(self._settings, node, transport)
         facts: dict[str, tuple[Iterable[object], Iterable[object]]] = {
             "Node IP": (config.node_ips, node.node_ips),
             "Pod CIDR": (config.pod_cidrs, pod_cidrs),
@@ -102,7 +104,7 @@ class OwnNode:
 
     def _find_transport(self, ipr: IPRoute, node: NodeFacts) -> Transport:
         settings, config = self._settings, self._config
-        interface, subnets = settings.config.transport_interface, settings.transport_subnets
+        interface, subnets = settings.transport_interface, settings.transport_subnets
         found = find_transport(
             ipr, interface, node.node_ips, config.gateway_name, subnets, config.transport_ips
         )
@@ -111,7 +113,7 @@ class OwnNode:
         if lost := needed - {subnet.version for subnet in found.subnets}:
             raise MissingPrerequisite(
                 f"The host has lost its IPv{min(lost)} transport address: restore it, or check the Node's "
-                "status.addresses."
+                "status.addresses and kubelet's --node-ip."
             )
         return found
 
@@ -122,4 +124,4 @@ class OwnNode:
         if problem:
             logger.warning("%s New Pods have to wait", problem)
         else:
-            logger.info("The Node has its previous addresses again")
+            logger.info("The Node has its previous addresses and MTU again")

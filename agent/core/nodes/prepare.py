@@ -18,9 +18,9 @@ from agent.datapath.ovs.bridge import OVSBridge
 from agent.datapath.ovs.ports import UPLINK_OFPORT
 from agent.host.gateway import configure_gateway, settings_of, with_prefix, write_settings
 from agent.host.netlink import Netlink
-from agent.host.transport import MissingPrerequisite, find_transport
+from agent.host.transport import MissingPrerequisite, Transport, find_transport
 from agent.net.model import IPNetwork, NodeConfig, TrafficMode
-from agent.net.mtu import pod_mtu
+from agent.net.mtu import MINIMUM_MTU, pod_mtu
 from runtime import log
 from runtime.errors import ConfigurationError
 
@@ -70,8 +70,8 @@ async def prepare_node(
 ) -> NodeConfig:
     """Create the bridge, gateway and tunnel port, and return the resulting NodeConfig.
 
-    Raises MissingPrerequisite (no Node IP for a family, no transport device), ConfigurationError (the Pod
-    CIDR is too small), DatabaseError and OSError.
+    Raises MissingPrerequisite (no Node IP for a family, no transport device, too small an MTU),
+    ConfigurationError (the Pod CIDR is too small), DatabaseError and OSError.
     """
     chained = settings.traffic_mode.chained
     pod_cidrs = () if chained else node.pod_cidrs
@@ -85,17 +85,7 @@ async def prepare_node(
             settings.transport_subnets,
         )
     )
-    ipv6 = any(ip.version == 6 for ip in node.node_ips)
-    mtu = pod_mtu(
-        transport.mtu,
-        default_mtu=settings.default_mtu,
-        traffic_mode=settings.traffic_mode,
-        tunnel_type=settings.tunnel_type,
-        encryption="wireguard" if settings.multicluster_wireguard else settings.encryption,
-        esp_in_udp=settings.esp_in_udp,
-        ipv6=ipv6,
-        multicluster=settings.multicluster,
-    )
+    mtu = usable_pod_mtu(settings, node, transport)
     await bridge.ensure()
     tunnel_ofport = 0
     if settings.traffic_mode.tunnels or settings.multicluster:
@@ -161,6 +151,30 @@ async def prepare_node(
         node_ips=node.node_ips,
         transport_mtu=transport.mtu,
     )
+
+
+def usable_pod_mtu(settings: NodeSettings, node: NodeFacts, transport: Transport) -> int:
+    """Return the Pod MTU. Raises MissingPrerequisite if it is too small for one of the Pods' IP families."""
+    ipv6 = any(ip.version == 6 for ip in node.node_ips)
+    mtu = pod_mtu(
+        transport.mtu,
+        default_mtu=settings.default_mtu,
+        traffic_mode=settings.traffic_mode,
+        tunnel_type=settings.tunnel_type,
+        encryption="wireguard" if settings.multicluster_wireguard else settings.encryption,
+        esp_in_udp=settings.esp_in_udp,
+        ipv6=ipv6,
+        multicluster=settings.multicluster,
+    )
+    addresses = transport.ips if settings.traffic_mode.chained else node.pod_cidrs
+    version = max((each.version for each in addresses), default=4)
+    if (missing := MINIMUM_MTU[version] - mtu) > 0:
+        setting = "defaultMTU" if settings.default_mtu else "the transport interface's MTU"
+        raise MissingPrerequisite(
+            f"A Pod MTU of {mtu} is too small for IPv{version}: "
+            f"raise {setting} to at least {(settings.default_mtu or transport.mtu) + missing}."
+        )
+    return mtu
 
 
 def check_pod_cidrs(node: NodeFacts, pod_cidrs: tuple[IPNetwork, ...]) -> None:
