@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -37,15 +38,14 @@ async def own_node(
         facts = await wait_for_node(client, name, say, needs_cidr=needs_cidr)
     else:
         facts = await _try_get_node(client, name, needs_cidr) or known
-    if facts != known:
-        await cache_node(directory, facts)
+    await cache_node(directory, facts)
     return facts
 
 
 async def cache_node(directory: Path, facts: NodeFacts) -> None:
     path = directory / _FILE
     try:
-        await asyncio.to_thread(write_private, path, _document(facts))
+        await asyncio.to_thread(_write, path, _document(facts))
     except OSError as error:
         logger.error("%s cannot be written: %s. A restart will need the Kubernetes API", path, error)
 
@@ -77,6 +77,14 @@ def _read(path: Path, name: str, needs_cidr: bool) -> NodeFacts | None:
         logger.warning("The cached Node in %s cannot be read: %s", path, error)
         return None
     return facts if facts.name == name and facts.suffices(needs_cidr) else None
+
+
+def _write(path: Path, document: bytes) -> None:
+    with suppress(OSError):
+        if path.read_bytes() == document:
+            return
+    path.unlink(missing_ok=True)  # on a full disk, this makes room and leaves no outdated copy
+    write_private(path, document)
 
 
 def _document(facts: NodeFacts) -> bytes:

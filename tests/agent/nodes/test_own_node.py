@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
+import pytest
 from aiohttp import web
 
-from agent.core.nodes.knownnode import own_node
+from agent.core.nodes.knownnode import cache_node, own_node
+from agent.core.nodes.objects import NodeFacts, decode_node
 from client.endpoint import Endpoint
 from client.rest import RestClient
+from tests.support.smalldisk import small_disk
 
 
 async def test_the_node_is_waited_for_until_it_says_enough(tmp_path: Path) -> None:
@@ -44,3 +48,13 @@ async def test_the_node_is_waited_for_until_it_says_enough(tmp_path: Path) -> No
         assert await own_node(client, "n1", tmp_path, say) == facts
         assert len(told) == 3
     await runner.cleanup()
+
+
+@pytest.mark.lab
+async def test_a_new_address_is_cached_on_a_full_disk(tmp_path: Path) -> None:
+    old, new = (NodeFacts("n1", (ip_address(ip),), (), ()) for ip in ("192.0.2.1", "192.0.2.2"))
+    with small_disk(tmp_path / "run") as disk:
+        await cache_node(disk.path, old)
+        disk.fill()
+        await cache_node(disk.path, new)
+        assert decode_node((disk.path / "node.json").read_bytes()).node_ips == new.node_ips
