@@ -33,8 +33,9 @@ def silence(conditions: list[Document]) -> str:
 
 def ailment(conditions: list[Document]) -> str:
     """Describe a controller's or agent's unhealthy condition, or return "" if there is none."""
-    return silence(conditions) or " ".join(
+    messages = dict.fromkeys(
         each.get("message") or _DOWN.get(each["type"], f"{each['type']} is {each['status']}.")
         for each in conditions
         if each["status"] != "True" and each["type"] != ENCRYPTED
     )
+    return silence(conditions) or " ".join(messages)

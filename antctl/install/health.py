@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from antctl.checks.encryption import INFOS
 from antctl.commands.featuregates import AGGREGATED
-from antctl.conditions import ENCRYPTED, ailment
+from antctl.conditions import ENCRYPTED, ailment, silence
 from antctl.controller import CONTROLLER_INFO
 from antctl.errors import CommandError, Forbidden
 from antctl.install import manifests
@@ -32,6 +33,7 @@ from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURE
 
 CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
 REINSTALL = "Run antctl install again, or reapply your manifests."
+_DELETED_NODE = "Restart its kubelet to register it again, or wait until Kubernetes deletes its Pods."
 _STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
 _COMPUTED = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
 _NAMED_POLICIES = 20  # each name takes a request
@@ -62,10 +64,13 @@ class Component:
         return "Problem" if self.problems else "OK" if self.complete else "Unknown"
 
 
-def workload(kube: Kube, path: str, *, rolls: bool = True) -> Component | None:
+def workload(
+    kube: Kube, path: str, *, rolls: bool = True, nodes: Container[str] | None = None
+) -> Component | None:
     """Check the Pods and the rollout of a Deployment or DaemonSet. Return None if it does not exist.
 
-    If ``rolls`` is false, an upgrade leaves the Pods running, so outdated ones are healthy.
+    If ``rolls`` is false, an upgrade leaves the Pods running, so outdated ones are healthy. If ``nodes`` is
+    given, Pods on other Nodes are a problem: they stay Ready for a while after their Node is deleted.
     """
     if not (found := kube.get(path)):
         return None
@@ -73,11 +78,14 @@ def workload(kube: Kube, path: str, *, rolls: bool = True) -> Component | None:
     selector = ",".join(f"{key}={value}" for key, value in found["spec"]["selector"]["matchLabels"].items())
     pods = kube.items(f"/api/v1/namespaces/{namespace}/pods", labelSelector=selector)
     pods = [pod for pod in pods if pod["status"].get("phase") not in ("Failed", "Succeeded")]
-    problems = [
-        Problem(f"{name} on {pod['spec'].get('nodeName') or 'no Node'}", *diagnose(pod))
-        for pod in pods
-        if condition(pod, "Ready").get("status") != "True" or pod["metadata"].get("deletionTimestamp")
-    ]
+    problems = []
+    for pod in pods:
+        node = pod["spec"].get("nodeName")
+        subject = f"{name} on {node or 'no Node'}"
+        if node and nodes is not None and node not in nodes:
+            problems.append(Problem(subject, "the Node was deleted", _DELETED_NODE))
+        elif condition(pod, "Ready").get("status") != "True" or pod["metadata"].get("deletionTimestamp"):
+            problems.append(Problem(subject, *diagnose(pod)))
     ready = len(pods) - len(problems)
     desired = found["spec"].get("replicas", status.get("desiredNumberScheduled", 0))
     updated = status.get("updatedReplicas", status.get("updatedNumberScheduled", 0))
@@ -94,11 +102,11 @@ def workload(kube: Kube, path: str, *, rolls: bool = True) -> Component | None:
     return Component(summary if problems else f"{summary}, {containers(found)[0]['image']}", problems)
 
 
-def _required_workload(kube: Kube, path: str) -> Component:
+def _required_workload(kube: Kube, path: str, nodes: Container[str] | None = None) -> Component:
     if in_lab(kube.session):
         return Component("run by antrea-lab", [])
     missing = Problem(path.rpartition("/")[2], "it is not installed", REINSTALL)
-    return workload(kube, path) or Component("missing", [missing])
+    return workload(kube, path, nodes=nodes) or Component("missing", [missing])
 
 
 def controllers(kube: Kube) -> Component:
@@ -110,12 +118,13 @@ def controllers(kube: Kube) -> Component:
 
 
 def agents(kube: Kube) -> Component:
-    """Report one problem per Node: that it is down, else its Pod's state, else its agent's own report."""
-    component = _required_workload(kube, AGENT)
+    """Report one problem per Node: that it is down, or else its Pod's state and its agent's own report."""
+    nodes = kube.linux_nodes()
+    component = _required_workload(kube, AGENT, set(map(name_of, nodes)))
     problems = {problem.subject: problem for problem in component.problems}
     infos = {name_of(info): info for info in kube.items(INFOS)}
     unchecked = []
-    for node in kube.linux_nodes():
+    for node in nodes:
         subject, info = f"antrea-agent on {name_of(node)}", infos.get(name_of(node), {})
         describe = f"kubectl describe node {name_of(node)}"
         conditions = info.get("agentConditions") or []
@@ -128,7 +137,10 @@ def agents(kube: Kube) -> Component:
         elif reason := ailment(conditions) or " ".join(each.get("message", "") for each in unencrypted):
             pod = info.get("podRef", {}).get("name")
             remedy = f"kubectl -n kube-system logs {pod} -c antrea-agent" if pod else describe
-            problems.setdefault(subject, Problem(subject, reason, remedy))
+            if (known := problems.get(subject)) is None:
+                problems[subject] = Problem(subject, reason, remedy)
+            elif not silence(conditions):
+                problems[subject] = replace(known, reason=f"{known.reason}; its last report: {reason}")
         elif ready.get("status") == "False":
             reason = f"the Node is not ready: {ready.get('message', '')}"
             problems.setdefault(subject, Problem(subject, reason, describe))

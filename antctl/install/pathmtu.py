@@ -25,11 +25,12 @@ class Path(NamedTuple):
 def judge(paths: Sequence[Path], noun: str, where: str, unreported: Sequence[str] = ()) -> Component:
     """Report the narrow paths, each with the one defaultMTU that suits them all, to be set in ``where``."""
     measured = sorted((path.mtu, path) for path in paths if path.mtu)
+    lowest = min((size for path in paths for size in (path.mtu, path.pod_mtu) if size), default=0)
     problems = [
         Problem(
             f"Path from {path.name}",
             f"the Pod MTU is {path.pod_mtu}, but packets of more than {mtu} bytes are lost",
-            _remedy(measured[0][0], where),
+            _remedy(lowest, where),
         )
         for mtu, path in measured
         if mtu < path.pod_mtu

@@ -49,3 +49,9 @@ def test_every_remedy_names_the_lowest_mtu():
     problems = status(report(1400), report(1350), report(1450)).problems
     assert [each.remedy.startswith("Set defaultMTU to 1350 ") for each in problems] == [True, True]
     assert "IPv6 needs 1280" in status(report(1200), report(1450)).problems[0].remedy
+
+
+def test_the_remedy_suits_a_node_with_a_smaller_pod_mtu():
+    """An interface can accept a few bytes more than it sends."""
+    [problem] = status(report(1354), Report("v1", 1350, (NodePath("peer", 4, None),))).problems
+    assert problem.remedy.startswith("Set defaultMTU to 1350 ")

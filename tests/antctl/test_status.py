@@ -1,17 +1,18 @@
-"""antctl status reports objects whose feature gate is off."""
+"""antctl status reports objects whose feature gate is off, and why an agent is unhealthy."""
 
 from __future__ import annotations
 
 import json
 from contextlib import closing
+from datetime import UTC, datetime
 from pathlib import Path
 
 from antctl.commands.featuregates import AGGREGATED
 from antctl.install import health
-from antctl.install.kube import Kube
+from antctl.install.kube import AGENT, Kube
 from antctl.mode import current
 from antctl.session import Session
-from client.resources import BGP_POLICIES, TRAFFIC_CONTROLS
+from client.resources import AGENT_INFOS, BGP_POLICIES, NODES, PODS, TRAFFIC_CONTROLS
 from tests.antctl.server import FixedServer, write_kubeconfig
 
 
@@ -29,3 +30,28 @@ def test_a_disabled_gate_is_a_problem_only_if_it_has_objects(tmp_path: Path) -> 
         component = health.feature_gates(kube)
     assert component is not None
     assert [problem.subject for problem in component.problems] == ["TrafficControl"]
+
+
+def test_a_deleted_node_and_the_report_of_an_unready_agent_are_named(tmp_path: Path) -> None:
+    def pod(node, ready):
+        status = {
+            "conditions": [{"type": "Ready", "status": str(ready)}],
+            "containerStatuses": [{"name": "antrea-agent", "ready": ready}],
+        }
+        return {"metadata": metadata, "spec": {"nodeName": node}, "status": status}
+
+    metadata = {"name": "antrea-agent", "namespace": "kube-system", "generation": 1}
+    false = {"status": "False", "message": "No address.", "lastHeartbeatTime": datetime.now(UTC).isoformat()}
+    conditions = [false | {"type": each} for each in ("AgentHealthy", "CNIPluginReady")]
+    documents = {
+        AGENT: {"metadata": metadata, "spec": {"selector": {"matchLabels": {"app": "antrea"}}}},
+        PODS.path(namespace="kube-system"): {"items": [pod("n1", False), pod("n2", True)]},
+        NODES.path(): {"items": [{"metadata": {"name": "n1"}}]},
+        AGENT_INFOS.path(): {"items": [{"metadata": {"name": "n1"}, "agentConditions": conditions}]},
+    }
+    with closing(FixedServer(lambda path, _: (200, json.dumps(documents.get(path, {})).encode()))) as server:
+        kube = Kube(Session(current(), str(write_kubeconfig(tmp_path / "config", server.url))))
+        assert {each.subject: each.reason for each in health.agents(kube).problems} == {
+            "antrea-agent on n1": "the container antrea-agent is not ready; its last report: No address.",
+            "antrea-agent on n2": "the Node was deleted",
+        }

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from agent.host.containerruntime import CNIDirectories, ContainerRuntime, RuntimeQueryError
@@ -48,9 +48,10 @@ def configurations(root: Path, directory: str, strict: bool = False) -> Iterator
         yield entry.name, [str(name)[:60] for name in plugins] or [_UNREADABLE]
 
 
-def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
+def diagnose(runtime: ContainerRuntime, directories: CNIDirectories, withheld: str | None = None) -> str:
     """Return the cause and remedy if new Pods would not start with Antrea, or an empty string.
 
+    ``withheld`` is the agent's reason, if any, not to publish its configuration.
     Raises OSError, or ValueError if a file changes during the check.
     """
     root, conf_dir, bin_dirs = runtime.root, directories.conf_dir, directories.bin_dirs
@@ -73,7 +74,7 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories) -> str:
     if not any("antrea" in plugins for _, plugins in found):
         if _is_full(resolve_in_root(root, conf_dir)):
             return f"The file system of {conf_dir} is full, so it has no CNI configuration. Free some space."
-        return (
+        return withheld or (
             f"{runtime.name} reads CNI configurations from {conf_dir}, which has none for Antrea. "
             f"Run antctl install --cni-conf-dir auto, or set the Helm value cni.hostConfPath to {conf_dir}. "
             "If that is set already, see the logs of the agent's Pod, and restart it."
@@ -117,12 +118,12 @@ class RuntimeCheck:
     def condition(self) -> dict[str, str]:
         return {"type": CONDITION, **self._state}
 
-    async def run(self) -> None:
+    async def run(self, withheld: Callable[[], str | None] = lambda: None) -> None:
         while True:
-            await asyncio.to_thread(self.check)
+            await asyncio.to_thread(self.check, withheld())
             await asyncio.sleep(PERIOD)
 
-    def check(self) -> None:
+    def check(self, withheld: str | None = None) -> None:
         """Update the condition. Blocks."""
         state = {"status": "True"}
         try:
@@ -132,7 +133,7 @@ class RuntimeCheck:
                     "of new Pods or changes of policies. Free some space."
                 )
                 state = {"status": "False", "reason": "DiskFull", "message": problem}
-            elif problem := diagnose(self._runtime, self._directories()):
+            elif problem := diagnose(self._runtime, self._directories(), withheld):
                 state = {"status": "False", "reason": "PluginNotUsed", "message": problem}
         except (RuntimeQueryError, OSError, ValueError) as error:
             state |= {"reason": "NotChecked", "message": f"Cannot check the CNI directories: {error}"}

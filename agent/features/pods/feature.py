@@ -128,7 +128,7 @@ class Pods(Feature):
         if runtime := containerruntime.find(Path("/", settings.config.host_proc_path_prefix, "proc")):
             check = RuntimeCheck(runtime, settings.run_dir)
             self.agent.conditions.append(check.condition)
-            supervisor.start("container-runtime", check.run, OnCrash.RESTART)
+            supervisor.start("container-runtime", lambda: check.run(self._problem), OnCrash.RESTART)
 
     def _problem(self) -> str | None:
         if not self.agent.switch.programmer.has_flows:

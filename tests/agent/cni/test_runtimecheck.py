@@ -68,6 +68,8 @@ def test_condition_names_each_fault_until_it_is_repaired(host: Path) -> None:
 
     assert "CRI-O looks for CNI plugins in /first, /second" in check.condition()["message"]
     assert "cni.hostConfPath to /conf" in after_writing("second/antrea")
+    check.check(withheld="The Node was deleted.")
+    assert check.condition()["message"] == "The Node was deleted."
     assert "cniVersion '9.9'" in after_writing("conf/10-antrea.conflist", "antrea", cniVersion="9.9")
     assert not after_writing("conf/10-antrea.conflist", "antrea")
     assert "uses /conf/07-other.conflist (ptp)" in after_writing("conf/07-other.conflist", "ptp")
