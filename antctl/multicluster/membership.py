@@ -63,6 +63,7 @@ def join(
         progress("Waiting for ClusterSet ready")
         _wait_until_connected(kube, path_of(cluster_set), timeout)
     progress("Member cluster joined successfully")
+    progress("Tunnels and replicated policies are not checked yet. Next: antctl mc status")
 
 
 def remove(kube: Kube, name: str, namespace: str, progress: Progress) -> None:
