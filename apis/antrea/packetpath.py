@@ -9,6 +9,7 @@ import msgspec
 from apis.kubernetes.services import Service
 
 ANNOTATION: Final = "node.antrea.io/packet-path"
+MAX_HOST_ADDRESSES: Final = 256
 
 
 class PacketPath(msgspec.Struct, frozen=True, rename="camel"):
@@ -28,6 +29,7 @@ class PacketPath(msgspec.Struct, frozen=True, rename="camel"):
     filters_masqueraded: bool = False  # earlier agents exempt such connections on the userspace datapath
     multicast: bool = False
     guarded_tunnel_port: str = ""  # such as "6081/UDP": Pods cannot connect to it through the host
+    host_addresses: tuple[str, ...] = ()  # of any interface, such as that of NodeLocal DNSCache
 
     def handles(self, service: Service, protocol: str) -> bool:
         """Return whether AntreaProxy balances the Service, rather than leaving it to kube-proxy."""

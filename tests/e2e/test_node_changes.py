@@ -2,6 +2,7 @@
 
 import json
 import socket
+import subprocess
 from functools import partial
 
 import pytest
@@ -14,7 +15,7 @@ from lab.addressing import OUTSIDE
 from tests.agent.packets import dnsserver
 from tests.e2e.requests import expect, request, run
 from tests.e2e.test_egress import API, pool_and_egress
-from tests.support.lab import running_lab
+from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.waiting import API_ERRORS, eventually
@@ -89,6 +90,13 @@ def resolve(client_netns, host_netns, server):
         return client.recv(512)
 
 
+def explain(lab, server):
+    """Return the verdict and the destinations of the client's DNS query."""
+    words = [command("antctl"), "-k", lab.kubeconfig, "explain", "client", f"{server}:53/udp", "-o", "json"]
+    status = json.loads(subprocess.run(words, stdout=subprocess.PIPE, check=False).stdout)["status"]
+    return status["verdict"], [path.get("destination") for path in status.get("paths", ())]
+
+
 async def test_a_node_local_dns_cache_works_with_an_egress_and_fqdn_rules(cluster):
     client, host = await cluster.pod("client"), str(cluster.lab.node_netns("node-1"))
     for ip in (LOCAL_DNS, CLUSTER_DNS):  # the addresses and rules that the cache sets up
@@ -114,6 +122,7 @@ async def test_a_node_local_dns_cache_works_with_an_egress_and_fqdn_rules(cluste
         await expect("ConnectionRefusedError", client.netns, OUTSIDE[4])
         for ip in (LOCAL_DNS, CLUSTER_DNS):
             await eventually(partial(resolve, client.netns, host, ip), ignoring=(OSError,))
+            await eventually(partial(explain, cluster.lab, ip), equals=("Allowed", [{"node": "node-1"}]))
         await expect(EGRESS_IP, client.netns, OUTSIDE[4])
     finally:
         await cluster.kube.delete(CLUSTER_POLICIES.path("names"))

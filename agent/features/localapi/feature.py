@@ -96,8 +96,8 @@ class LocalAPI(Feature, SupportBundleProvider):
             tuple(self.agent.settings.config.egress.except_cidrs),
         )
         path = packet_path(self.agent.settings, node)
-        mtu = self.agent.find(PathMTUProvider)
+        mtu, local = self.agent.find(PathMTUProvider), self.agent.local_addresses
         writer = InfoWriter(
-            self.agent.kube, self._info, node.name, lambda: self.agent.api.certificate, nat, path, mtu
+            self.agent.kube, self._info, node.name, lambda: self.agent.api.certificate, nat, path, mtu, local
         )
         supervisor.start("agent-info", writer.run)

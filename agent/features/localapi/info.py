@@ -12,6 +12,7 @@ import msgspec
 from agent.core.interfaces import InterfaceStore
 from agent.core.policies.controller import PolicyController
 from agent.core.providers import PathMTUProvider
+from agent.host.localaddresses import LocalAddresses
 from agent.net.model import NodeConfig
 from apis.antrea import packetpath, pathmtu, sourcenat
 from client.overwrite import keep_updated, overwrite
@@ -118,14 +119,12 @@ class InfoWriter:
         nat: sourcenat.SourceNAT,
         path: packetpath.PacketPath | None = None,
         mtu: PathMTUProvider | None = None,
+        local: LocalAddresses | None = None,
     ) -> None:
         self._client = client
         self._info = info
         self._node = node
-        self._mtu = mtu
-        self._annotations = {sourcenat.ANNOTATION: msgspec.json.encode(nat).decode()}
-        if path is not None:
-            self._annotations[packetpath.ANNOTATION] = msgspec.json.encode(path).decode()
+        self._nat, self._path, self._mtu, self._local = nat, path, mtu, local
         self._ca = ca  # PEM of the local API's certificate
 
     async def run(self) -> None:
@@ -134,17 +133,25 @@ class InfoWriter:
             "agent-info", self._write, self._fingerprint, poll=SOON, heartbeat=PERIOD, retry=RETRY
         )
 
-    def _measurements(self) -> dict[str, str]:
-        return {pathmtu.ANNOTATION: msgspec.json.encode(self._mtu.mtu_report()).decode()} if self._mtu else {}
+    def _annotations(self) -> dict[str, str]:
+        values: dict[str, msgspec.Struct] = {sourcenat.ANNOTATION: self._nat}
+        if self._path is not None:
+            ips = sorted(map(str, self._local.assigned)) if self._local else []
+            values[packetpath.ANNOTATION] = msgspec.structs.replace(
+                self._path, host_addresses=tuple(ips[: packetpath.MAX_HOST_ADDRESSES])
+            )
+        if self._mtu is not None:
+            values[pathmtu.ANNOTATION] = self._mtu.mtu_report()
+        return {key: msgspec.json.encode(value).decode() for key, value in values.items()}
 
     def _fingerprint(self) -> str:
-        return self._info.fingerprint() + repr(self._measurements())
+        return self._info.fingerprint() + repr(self._annotations())
 
     async def _write(self) -> None:
         document = {
             "apiVersion": AGENT_INFOS.api_version,
             "kind": "AntreaAgentInfo",
-            "metadata": {"name": self._node, "annotations": self._annotations | self._measurements()},
+            "metadata": {"name": self._node, "annotations": self._annotations()},
             **self._info.document(),
             "apiCABundle": base64.b64encode(self._ca()).decode(),
         }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from apis.kubernetes.services import Service, ServicePort
@@ -90,9 +91,21 @@ class Router:
             address = str(to_ip(place.side.end.addresses[0]))
             if frontend := frontends.at_address(self._table, address, path.traffic):
                 return await self._to_frontend(frontend, place, self._asked.entry_node)
+            if host := await self._own_host_at(address):
+                path = path.step(f"{address} is an address of {host.text}")
+                return await self._to_node(path.to(host, port), forwarding)
             if any(address in each.cluster_ips for each in self._table.at(address)):
                 return [path.check(FixedCheck(INGRESS, False, "no Service has this port at this address"))]
         return [await forwarding.direct(path)]
+
+    async def _own_host_at(self, address: str) -> Place | None:
+        """Return the source's Node if its agent reports that the host has the address."""
+        if not self._source.in_cluster:
+            return None
+        node = await self._topology.node(self._source.node)
+        if address not in node.settings.host_addresses:
+            return None
+        return node.place.with_end(node.end_at(ip_address(address)))
 
     async def _to_name(self, path: Path, name: str) -> list[Path]:
         if (match := _SERVICE_NAME.fullmatch(name)) and (match[2], match[1]) in self._table.objects:
@@ -161,6 +174,13 @@ class Router:
         path = self._path(place, port.node_port if frontend.kind is Kind.NODE_PORT else port.port)
         if not frontend.is_external and not self._source.in_cluster:
             path = path.step("the source is assumed to have a route to ClusterIPs")
+        if not frontend.is_external and (host := await self._own_host_at(frontend.address)):
+            settings = (await self._topology.node(host.node)).settings
+            if not frontend.is_balanced_by_antrea(settings, self._source.pod is not None):
+                path = path.step(
+                    "the host has this ClusterIP, and is assumed to serve it, as a DNS cache does"
+                )
+                return [await self._forwarding(frontend.version).direct(path.to(host, port.port))]
         endpoints = await backends.fetch(self._topology, frontend.service, port, frontend.version)
         balancing = Balancing(self._forwarding(frontend.version), frontend, endpoints)
         return await balancing.paths(path, entry_node)
