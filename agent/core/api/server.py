@@ -107,6 +107,7 @@ class LocalServer:
         self._apply_tls(tls)
         bound = await self._listener.listen(address, port, tls=tls)
         try:
+            self._token_file.unlink(missing_ok=True)  # on a full disk, this makes room
             write_private(self._token_file, self._token.encode())
         except OSError as error:
             logger.error(
