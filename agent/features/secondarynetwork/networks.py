@@ -12,6 +12,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from agent.config.secondarynetwork import LINK_NAME
+from agent.net.mtu import MINIMUM_MTU
 from apis.antrea.ippools import ALLOWED_NAMESPACES, split_list
 from client.errors import ApiError
 from client.rest import RestClient
@@ -142,6 +143,10 @@ class Network(msgspec.Struct, rename="camel"):
     resource_name: str = ""  # from the annotation
     ignored: list[str] = []  # the settings that have no effect
 
+    def __post_init__(self) -> None:
+        if 0 < self.mtu < MINIMUM_MTU[4]:
+            raise ValueError(f"mtu must be at least {MINIMUM_MTU[4]}")
+
 
 _COMMON_KEYS = ("cniVersion", "cniVersions", "name")
 _LIST_KEYS = (*_COMMON_KEYS, "plugins")
@@ -189,7 +194,7 @@ def _plugin_type(plugin: dict[str, Any]) -> Any:
 
 
 class _PluginList(msgspec.Struct):
-    plugins: list[dict[str, Any]] = []
+    plugins: list[dict[str, Any]] | None = None
 
 
 def _parse_config(text: str) -> Network | None:
@@ -197,7 +202,7 @@ def _parse_config(text: str) -> Network | None:
     config = msgspec.json.decode(text, type=dict[str, Any])
     ignored: list[str] = []
     if _plugin_type(config) != "antrea":
-        plugins = msgspec.convert(_select_keys(config, _LIST_KEYS, ignored), _PluginList).plugins
+        plugins = msgspec.convert(_select_keys(config, _LIST_KEYS, ignored), _PluginList).plugins or []
         types = [_plugin_type(plugin) for plugin in plugins]
         if "antrea" not in types:
             return None

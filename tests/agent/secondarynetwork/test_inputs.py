@@ -67,6 +67,7 @@ def definition(annotations: dict[str, str], **keys: Any) -> dict[str, Any]:
     ("keys", "cause"),
     [
         ({"vlan": 4095}, "vlan"),
+        ({"mtu": 5}, "mtu must be at least 68"),
         ({"vlan": None}, "vlan"),
         ({"type": "", "plugins": {"type": "antrea"}}, "plugins"),
         ({"networkType": "overlay"}, "overlay"),
@@ -79,6 +80,10 @@ def definition(annotations: dict[str, str], **keys: Any) -> dict[str, Any]:
 def test_an_invalid_network_names_the_cause(keys: dict[str, Any], cause: str) -> None:
     with pytest.raises(NetworkError, match=cause):
         read_network(definition({}, **keys), "owner", False)
+
+
+def test_another_plugins_network_may_have_a_null_list() -> None:
+    assert read_network(definition({}, type="macvlan", plugins=None), "owner", False) is None
 
 
 def test_a_vlan_key_in_upper_case_is_not_ignored() -> None:
