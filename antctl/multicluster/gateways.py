@@ -45,7 +45,7 @@ def local(kube: Kube, namespace: str) -> tuple[Component, dict[str, details.Gate
     """Return the health of this cluster's Gateways, and the reports of the live ones by name."""
     gateways, reports, problems = kube.items(GATEWAYS.path(namespace=namespace)), {}, {}
     if not gateways:
-        remedy = f"kubectl annotate node NODE {names.GATEWAY}=true"
+        remedy = f"kubectl annotate node NODE {names.GATEWAY}=true --overwrite"
         return Component("none", [Problem("Gateways", "no ready Node is a gateway", remedy)]), {}
     times = {}
     for gateway in gateways:
@@ -122,6 +122,8 @@ def _diagnose(peer: Peer, imported: Object) -> tuple[str, str] | None:
     ]
     if failed:
         return f"cannot reach gateway {abbreviate(failed)}", _CHECK_NETWORK
+    if peer.path == names.DIRECT and not peer.probes:
+        return "this cluster has no live gateway", "Correct the problem under Gateways."
     if peer.path == names.DIRECT and not any(peer.probes.values()):
         return "no gateway has probed it yet", _CHECK_AGENT
     return None
