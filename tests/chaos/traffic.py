@@ -6,6 +6,7 @@ The servers run here too, so a denied datagram counts when it arrives, even if n
 from __future__ import annotations
 
 import asyncio
+import errno
 import socket
 import struct
 import time
@@ -69,12 +70,22 @@ def _open(host: Host, kind: int) -> socket.socket:
     return sock
 
 
+def bind_next_port(sock: socket.socket, ip: str, ports: SourcePorts) -> None:
+    """Skip the ports that other programs of the host use, such as the BGP router."""
+    while True:
+        try:
+            return sock.bind((ip, ports.take("chaos")))
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+
+
 @asynccontextmanager
 async def connect(source: Host, destination: tuple[str, int], timeout: float) -> AsyncIterator[Streams]:
     """Connect from a port that no conntrack entry has. Raises OSError."""
     with _open(source, socket.SOCK_STREAM) as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        sock.bind((source.ip, _ports.take("chaos")))
+        bind_next_port(sock, source.ip, _ports)
         await wait_for(asyncio.get_running_loop().sock_connect(sock, destination), timeout)
         reader, writer = await asyncio.open_connection(sock=sock.dup())
         with closing(writer):
