@@ -49,6 +49,8 @@ def test_conntrack_is_lost_only_if_a_node_loses_ovs_during_a_rollback(node: str,
     [
         ("agent memory", [80_000 + 300 * step for step in range(40)], True),
         ("agent memory", [60_000] * 5 + [90_000] * 35, False),
+        ("flow-aggregator memory", [68_000] * 15 + [62_000] + [68_000] * 24, False),
+        ("flow-aggregator memory", [68_000 + 300 * step for step in range(40)], True),
         ("agent descriptors", list(range(40)), True),
         ("node counters", [260] * 15 + [110] + [260] * 24, False),
         ("node counters", [260] * 25 + [340] * 15, True),

@@ -7,7 +7,7 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from tests.chaos.schedule import AGENTS, NODE_CHANGES, REGISTRATIONS, Fault
+from tests.chaos.schedule import AGENTS, AGGREGATOR, NODE_CHANGES, REGISTRATIONS, Fault
 
 EGRESS_NODES = {"node-2", "node-3"}  # as in manifests/features.yaml
 MIN_SAMPLES = 12
@@ -129,9 +129,10 @@ def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
 def levels(name: str, values: Sequence[int]) -> tuple[int, int]:
     """Return the minimums of the second and the last quarter, which ignores warm-up and peaks.
 
-    Counter flows have dips instead of peaks, because outages end connections, so their medians are compared.
+    Two measurements also have dips, so their medians are compared: counter flows, because outages end
+    connections, and the aggregator's memory, because DuckDB releases some at irregular times.
     """
-    level = statistics.median_low if name.endswith(" counters") else min
+    level = statistics.median_low if name.endswith((" counters", f"{AGGREGATOR} memory")) else min
     quarter = max(1, len(values) // 4)
     return level(values[quarter : 2 * quarter] or values), level(values[-quarter:])
 
