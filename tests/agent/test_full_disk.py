@@ -74,11 +74,13 @@ def test_an_agent_comes_up_on_full_disks_and_sends_nothing(machine: Machine) -> 
     machine.attach_pod()
     node.start()
     assert node.stop() == 0
+    token = node.run_dir / "apiserver/loopback-client-token"
+    old_token = token.read_text()
     machine.fill()
     log = node.start()
     assert mods(log) == [0, 0, 0, 0, 0]
     assert machine.enforced()
-    assert "loopback-client-token cannot be written" in log
+    assert token.read_text() not in ("", old_token)
     assert node.stop() == 0
 
 
@@ -92,6 +94,7 @@ def test_a_first_start_on_full_disks_enforces_and_the_next_one_begins_a_new_roun
     assert machine.enforced()
     for sentence in ("conjunction ids cannot be written", "cannot write the round number"):
         assert sentence in log
+    assert "loopback-client-token cannot be written" in log
     assert node.stop() == 0
     machine.empty()
     log = node.start()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import socket
 import ssl
 from collections.abc import AsyncIterator
@@ -15,7 +14,6 @@ from agent.core.api.server import LIMITS, LocalServer
 from apiserver.request import Context
 from client.endpoint import Endpoint
 from client.rest import RestClient
-from tests.support.smalldisk import small_disk
 
 
 @pytest.fixture
@@ -102,16 +100,3 @@ async def test_connections_of_one_peer_are_bounded(server: tuple[LocalServer, in
     finally:
         for peer in peers:
             peer.close()
-
-
-@pytest.mark.lab
-async def test_a_restart_on_a_full_disk_replaces_the_token(token_file: Path) -> None:
-    with small_disk(token_file.with_name("run")) as disk:
-        shutil.copy(token_file.with_name("self-signed.pem"), disk.path)
-        (path := disk.path / token_file.name).write_text("old")
-        disk.fill()
-        async with RestClient(Endpoint("http://127.0.0.1:1")) as kube:
-            server = LocalServer(kube, path)
-            await server.listen("127.0.0.1", 0)
-            await server.close()
-        assert path.read_text() not in ("", "old")
