@@ -19,6 +19,7 @@ def describe_source(flow: Flow, half: Flow) -> None:
     flow.source_pod_uid = half.source_pod_uid
     flow.source_node_name = half.source_node_name
     flow.source_node_uid = half.source_node_uid
+    flow.destination_domain_name = half.destination_domain_name
     flow.egress_network_policy_type = half.egress_network_policy_type
     flow.egress_network_policy_namespace = half.egress_network_policy_namespace
     flow.egress_network_policy_name = half.egress_network_policy_name

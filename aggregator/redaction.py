@@ -1,4 +1,4 @@
-"""Hide other Namespaces' Pods, labels and policies in the flows that a team reads.
+"""Hide other Namespaces' Pods, labels, policies and DNS queries in the flows that a team reads.
 
 The peer's Namespace and address, the Service, and the name of a cluster policy stay visible.
 """
@@ -27,9 +27,10 @@ def _policy_fields(side: str) -> dict[str, str]:
 
 
 _EGRESS_FIELDS: Final = ("egress_name", "egress_ip", "egress_uid", "egress_node_name", "egress_node_uid")
+_CLIENT_FIELDS: Final = (*_EGRESS_FIELDS, "destination_domain_name")
 # For each field that holds a Namespace: the fields that belong to that Namespace, with their replacements.
 OWNED_FIELDS: Final = {
-    "source_pod_namespace": _pod_fields("source") | dict.fromkeys(_EGRESS_FIELDS, ""),
+    "source_pod_namespace": _pod_fields("source") | dict.fromkeys(_CLIENT_FIELDS, ""),
     "destination_pod_namespace": _pod_fields("destination"),
     "egress_network_policy_namespace": _policy_fields("egress"),
     "ingress_network_policy_namespace": _policy_fields("ingress"),

@@ -49,7 +49,7 @@ FLOWS = ResourceInfo(
     verbs=("list", "watch"),
     columns=(
         Column("Source", lambda document: words.source(_flow(document))),
-        Column("Destination", lambda document: words.destination(_flow(document))),
+        Column("Destination", lambda document: words.destination_with_domain(_flow(document))),
         Column("Port", lambda document: words.port(_flow(document))),
         Column("Verdict", lambda document: words.verdict(_flow(document))),
     ),

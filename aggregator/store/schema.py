@@ -23,7 +23,7 @@ def prepare(database: duckdb.DuckDBPyConnection) -> None:
     database.begin()
     tables = {name for (name,) in database.execute("SHOW TABLES").fetchall()}
     if not tables:
-        columns = ", ".join(f"{name} {kind}" for name, kind in columnar.COLUMNS.items())
+        columns = ", ".join(map(_definition, columnar.COLUMNS))
         database.execute(f"CREATE TABLE format AS SELECT {FORMAT} AS version")
         database.execute(f"CREATE TABLE flows (sequence BIGINT, received BIGINT, {columns})")
     if (version := _version(database)) is None:
@@ -37,9 +37,14 @@ def prepare(database: duckdb.DuckDBPyConnection) -> None:
     if not present >= _REQUIRED:
         raise UnknownFormat("it has no table of flow records")
     database.commit()
-    for name, kind in columnar.COLUMNS.items():
+    for name in columnar.COLUMNS:
         if name not in present:
-            database.execute(f"ALTER TABLE flows ADD {name} {kind} DEFAULT {columnar.DEFAULTS[name]}")
+            database.execute(f"ALTER TABLE flows ADD {_definition(name)}")
+
+
+def _definition(column: str) -> str:
+    """Define a column with a default, which fills it if an older aggregator writes after a rollback."""
+    return f"{column} {columnar.COLUMNS[column]} DEFAULT {columnar.DEFAULTS[column]}"
 
 
 def _columns(database: duckdb.DuckDBPyConnection, table: str) -> set[str]:

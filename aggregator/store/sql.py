@@ -10,6 +10,7 @@ from duckdb import DuckDBPyConnection
 from aggregator.redaction import OWNED_FIELDS
 from aggregator.sinks.columnar import COLUMNS
 from aggregator.store import filters
+from apis.flow.domains import domain_pattern
 from apis.flow.query import MAX_LIMIT, TOP, FlowQuery
 from apis.flow.record import Flow, FlowType, PolicyType, RuleAction, column_name
 from apis.flow.workloads import POD_SUFFIX
@@ -32,7 +33,7 @@ _ORDER = {"bytes": "octet + reverseOctet", "packets": "packet + reversePacket", 
 _TRAFFIC = ", ".join(
     [f"{side}NetworkPolicy{what}" for side in _SIDES for what in ("Name", "RuleName", "RuleAction")]
     + ["destinationTransportPort", "protocolIdentifier", "destinationServicePortName"]
-    + ["egressName", "proxySnatIP", "destinationServicePort"]
+    + ["egressName", "proxySnatIP", "destinationServicePort", "destinationDomainName"]
 )
 _WORKLOAD = {end: f"regexp_replace({end}PodName, '{POD_SUFFIX}', '')" for end in _SIDES.values()}
 _PODS = ", ".join(f"{end}PodNamespace, {end}PodName, {end}IP" for end in _SIDES.values())
@@ -147,9 +148,9 @@ class SQLQuery:
         if text != "outside" and not re.search("[/.:*]", text):
             raise ValueError(
                 f"cannot exclude {text!r}: use dns, a port, a protocol, "
-                "NAMESPACE/POD, NAMESPACE/* or an address"
+                "NAMESPACE/POD, NAMESPACE/*, a domain name or an address"
             )
-        ends = ("destination",) if re.match("(service|svc)/.*/", text) else _SIDES.values()
+        ends = ("destination",) if re.match(r"(service|svc)/.*/|\*\.", text) else _SIDES.values()
         return " OR ".join(f"({self._end(end, text)})" for end in ends)
 
     def _policy(self, side: str) -> str:
@@ -181,12 +182,22 @@ class SQLQuery:
             return f"{end}PodNamespace = {self._value(parts[1])} AND {named}"
         if text.count(":") == 1 or "]:" in text:
             raise ValueError(f"the {end} {text!r} cannot have a port: use the port filter")
+        if end == "destination" and (domain := domain_pattern(text)):
+            if domain.startswith("*"):
+                return f"ends_with(destinationDomainName, {self._value(domain[1:])})"
+            # The name of a Pod can have dots too.
+            return f"destinationDomainName = {self._value(domain)} OR {self._pod(end, text)}"
         if ":" in text or ("." in parts[0] and parts[0].replace(".", "").isdigit()):
             return " OR ".join(f"({self._within(column, text)})" for column in _ADDRESSES[end])
+        return self._pod(end, text)
+
+    def _pod(self, end: str, text: str) -> str:
+        parts = text.split("/")
         if len(parts) > 2 or not all(parts) or "*" in text[:-1]:
             raise ValueError(
                 f"the {end} {text!r} is none of [NAMESPACE/]POD (* at the end for any rest), an address, "
-                "a CIDR, outside, workload/NAMESPACE/NAME and, for a destination, service/NAMESPACE/NAME"
+                "a CIDR, outside, workload/NAMESPACE/NAME and, for a destination, service/NAMESPACE/NAME, "
+                "DOMAIN or *.DOMAIN"
             )
         name = self._value(parts[-1].removesuffix("*"))
         pod = f"starts_with({end}PodName, {name})" if text.endswith("*") else f"{end}PodName = {name}"

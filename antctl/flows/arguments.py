@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from antctl.errors import CommandError
 from antctl.explain import destination
 from antctl.explain.ends import KINDS
+from apis.flow.domains import domain_pattern
 from apis.flow.query import FlowQuery
 
 _PREFIXES = {"Pod": "", "Service": "service/", "Deployment": "workload/"}
@@ -17,9 +18,8 @@ _PREFIXES = {"Pod": "", "Service": "service/", "Deployment": "workload/"}
 def with_connection(query: FlowQuery, source: str, target: str, namespace: str) -> FlowQuery:
     """Add the positional arguments to a query. Raises CommandError."""
     query = with_port(replace(query, destination=target))
-    return replace(
-        query, source=_filter(source, namespace), destination=_filter(query.destination, namespace)
-    )
+    target = domain_pattern(query.destination) or _filter(query.destination, namespace)
+    return replace(query, source=_filter(source, namespace), destination=target)
 
 
 def with_port(query: FlowQuery) -> FlowQuery:
@@ -48,6 +48,7 @@ def _filter(text: str, namespace: str) -> str:
         prefix, text = _PREFIXES[kind], rest
     elif not rest and "." in text:
         raise CommandError(
-            f"flows have no domain names: replace {text} with an address or svc/NAMESPACE/NAME"
+            f"flows cannot be selected by {text}: only the destination can be a domain name, "
+            "written as api.example.com or '*.example.com'"
         )
     return prefix + (text if "/" in text else f"{namespace}/{text}")

@@ -18,6 +18,7 @@ from apis.flow.record import Flow
 from apis.flow.words import printable, verdict
 
 REMEMBERED = 100_000  # lines
+_LAST_COLUMNS = ("stagedVerdict", "stagedPolicy", "destinationDomainName")
 _connection = attrgetter(
     "source_ip", "source_transport_port", "destination_ip", "destination_transport_port",
     "protocol_identifier", "flow_start_seconds",
@@ -33,13 +34,15 @@ class Printer:
         self._form, self._sums = form, sums
         self._said: set[int] = set()
         fields = (*KEPT, msgspec.structs.fields(FlowSum)[-1]) if sums else KEPT
+        # Scripts may read CSV by position, so the domain name follows all other columns.
+        fields = tuple(field for field in fields if field.name != "destination_domain_name")
         self._values = attrgetter(*(field.name for field in fields))
         if form == "csv":
-            click.echo(",".join([*(field.encode_name for field in fields), "stagedVerdict", "stagedPolicy"]))
+            click.echo(",".join([*(field.encode_name for field in fields), *_LAST_COLUMNS]))
 
     def write(self, flows: Sequence[Flow]) -> None:
         if self._form == "csv":
-            lines = [csvtext.lines(self._values(flow) + _mark(flow) for flow in flows)]
+            lines = [csvtext.lines(self._values(flow) + _last_values(flow) for flow in flows)]
         elif self._form == "json":
             lines = [printable(msgspec.json.encode(flow).decode()) + "\n" for flow in flows]
         else:
@@ -59,8 +62,9 @@ class Printer:
                 yield flow
 
 
-def _mark(flow: Flow) -> tuple[str, str]:
-    return (flow.staged_verdict, flow.staged_policy) if isinstance(flow, MarkedFlow) else ("", "")
+def _last_values(flow: Flow) -> tuple[str, ...]:
+    mark = (flow.staged_verdict, flow.staged_policy) if isinstance(flow, MarkedFlow) else ("", "")
+    return *mark, flow.destination_domain_name
 
 
 def _latest(flows: Sequence[Flow]) -> Iterable[Flow]:

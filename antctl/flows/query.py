@@ -19,6 +19,7 @@ from antctl.flows.printing import Printer, note
 from antctl.flows.staged import StagedMarker, warning
 from antctl.session import Session, status_message
 from antctl.transport import finish
+from apis.flow.domains import domain_pattern
 from apis.flow.query import MAX_LIMIT, FlowList, FlowQuery, unserved
 from apis.flow.record import Flow
 
@@ -87,6 +88,8 @@ def show(session: Session, query: FlowQuery, form: str, follow: bool, would_drop
         note("no flows match: check the names; agents with the FlowExporter on report within a minute or two")
         if hint := _how_ends_are_read(query):
             note(hint)
+        if domain_pattern(query.destination):
+            note("domain names are recorded only with flowExporter.domainNames and an up-to-date aggregator")
         if query.labels:
             note("labels are recorded only if recordContents.podLabels is on in the aggregator")
 

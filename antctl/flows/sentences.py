@@ -53,7 +53,7 @@ def size(count: float) -> str:
 
 
 def _phrases(flow: Flow) -> list[str]:
-    said = [words.source(flow), f"→ {words.destination(flow)} {words.port(flow)}"]
+    said = [words.source(flow), f"→ {words.destination_with_domain(flow)} {words.port(flow)}"]
     if service := words.service(flow):
         said.append(f"via Service {service}")
     if flow.egress_name:

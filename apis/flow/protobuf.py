@@ -17,6 +17,7 @@ from apis.envelope import EnvelopeError, read_varint, varint
 from apis.flow import columns
 from apis.flow import v1alpha1_pb2 as pb
 from apis.flow.batch import Batch
+from apis.flow.domains import is_domain_name
 from apis.flow.record import Flow
 from apis.flow.values import ADDRESSES, MalformedError, Memo, address_bytes
 
@@ -137,7 +138,8 @@ def _kubernetes(data: bytes) -> tuple[Any, ...]:
         names[at] = ADDRESSES[names[at]]
     if reduce(or_, _numbers(names), kind) >> 8 or message.destination_service_port >> 16:
         raise ValueError("a type, an action or the Service's port is out of range")
-    return kind, *names, *map(sys.intern, _uids(message))
+    resolved = message.destination_domain_name
+    return kind, *names, *map(sys.intern, _uids(message)), resolved if is_domain_name(resolved) else ""
 
 
 def _addresses(data: bytes) -> tuple[str, str]:
@@ -256,7 +258,7 @@ def _batch(table: Sequence[Sequence[Any]], exporter: str) -> Batch:
     """Build a batch from non-empty columns in the order of ``columns.FIELDS``."""
     start, end, reason, ip, k8s, app, snat, snat_port, domain, source, port, protocol, state, *counts = table
     addresses = _transposed(map(_ADDRESS_PAIRS.__getitem__, ip))
-    kind, *described = _transposed(map(_KUBERNETES_VALUES.__getitem__, k8s))
+    kind, *described, resolved = _transposed(map(_KUBERNETES_VALUES.__getitem__, k8s))
     masked: tuple[Sequence[str], Sequence[int]] = _NO_TEXT, (0,)
     if any(snat):
         ports = [number if address else 0 for address, number in zip(snat, snat_port, strict=True)]
@@ -268,7 +270,7 @@ def _batch(table: Sequence[Sequence[Any]], exporter: str) -> Batch:
         _times(start), _times(end), reason, kind,
         *addresses, source, port, protocol, list(map(_STATES.__getitem__, state)), *counts,
         *described[: len(_NAMES)], *masked, *layer7, *_ADDED_LATER, *described[len(_NAMES) :],
-        domain, (exporter,), (Flow().flow_direction,),
+        domain, (exporter,), (Flow().flow_direction,), resolved,
     )  # fmt: skip
     return Batch.of_columns(len(start), values)
 

@@ -26,7 +26,7 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     namespace: str = ""  # of either end
     source: str = ""  # namespace/pod (a * at the end for any rest), an address, a CIDR, or "outside"
-    destination: str = ""  # the same, or service/namespace/name
+    destination: str = ""  # the same, service/namespace/name, or a domain name such as *.example.com
     denied: bool = False
     allowed: bool = False
     policy: str = ""  # [kind:][namespace/]name
@@ -70,7 +70,7 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class FlowSum(Flow):
-    """The summed traffic between two endpoints for one port and the same policies.
+    """The summed traffic between two endpoints for one port, one domain name and the same policies.
 
     It is their last record, without a source port and with summed counters. ``connections`` is 0 in a plain
     record.

@@ -136,3 +136,5 @@ class Flow(msgspec.Struct, rename=column_name, omit_defaults=True, gc=False):
     original_observation_domain_id: int = 0
     original_exporter_ip: str = ""
     flow_direction: int = 255  # 0 into that node, 1 out of it; known in mode Proxy
+    # The name that the source Pod resolved (see apis.flow.domains). Agents send it over gRPC only.
+    destination_domain_name: str = ""

@@ -79,6 +79,11 @@ def destination(flow: Flow) -> str:
     return f"{flow.destination_pod_namespace}/{name}" if name else flow.destination_ip
 
 
+def destination_with_domain(flow: Flow) -> str:
+    domain = flow.destination_domain_name
+    return f"{destination(flow)} ({domain})" if domain else destination(flow)
+
+
 def service(flow: Flow) -> str:
     """Return the flow's Service as namespace/name, or ""."""
     return flow.destination_service_port_name.partition(":")[0]

@@ -96,7 +96,7 @@ def test_each_field_of_an_agents_record_comes_back_in_its_place() -> None:
         for number, field in enumerate(fields, 1)
         if not any(part in field.name for part in ours)
     }
-    flow = Flow(**values)
+    flow = Flow(**values | {"destination_domain_name": "www.example.com"})
     assert protobuf.decode(protobuf.encode([flow], 0, START), flow.original_exporter_ip) == [flow]
 
 

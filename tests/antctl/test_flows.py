@@ -262,7 +262,7 @@ async def test_refusals_say_what_to_do(antctl: Antctl) -> None:
         "--exclude kube-system": "NAMESPACE/*",
         "-l a='b": "unable to parse requirement",
         "web": "either as SRC DST:PORT",
-        "web example.org:80": "no domain names",
+        "example.org web:80": "only the destination can be a domain name",
         "-n shop,office": "is no Namespace",
         "--policy shop/": "has no name",
         "--from \udcff": "is not utf-8 text",
