@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO
 
 from runtime import userfiles
+from runtime.locations import FieldPath
 from runtime.userfiles import UserFileError
 
 Document = dict[str, Any]
@@ -64,18 +65,34 @@ def _files(path: Path, below: bool) -> list[Path]:
 def unfold(documents: Iterable[object], source: str) -> Iterator[Document]:
     """Yield the objects of parsed documents, and the items of Lists. Raises UserFileError."""
     for document in documents:
-        if not isinstance(document, dict) or not document.get("kind") or not document.get("apiVersion"):
-            missing = [
-                key for key in ("apiVersion", "kind") if isinstance(document, dict) and not document.get(key)
-            ]
-            why = f"{' and '.join(missing)} missing" if missing else "it is not a mapping"
-            raise UserFileError(f"{source} holds something that is no Kubernetes object: {why}")
-        if not isinstance(document.get("metadata") or {}, dict):
-            raise UserFileError(f"{source} holds a {document['kind']} whose metadata is not a mapping")
-        if str(document["kind"]).endswith("List") and isinstance(document.get("items"), list):
-            yield from unfold(_items(document), source)
-        else:
-            yield document
+        yield from (each for _, each in with_paths(document, lambda _: source))
+
+
+def with_paths(
+    document: object, place: Callable[[FieldPath], object], path: FieldPath = ()
+) -> Iterator[tuple[FieldPath, Document]]:
+    """Yield a document's object, or the items of a List, each with its path in the document.
+
+    Raises UserFileError, which starts with the ``place`` of the offending path.
+    """
+    if not isinstance(document, dict) or not document.get("kind") or not document.get("apiVersion"):
+        missing = [
+            key for key in ("apiVersion", "kind") if isinstance(document, dict) and not document.get(key)
+        ]
+        why = f"{' and '.join(missing)} missing" if missing else "it is not a mapping"
+        raise UserFileError(
+            f"{place(path)} holds something that is no Kubernetes object: {why}; correct or remove it"
+        )
+    if not isinstance(document.get("metadata") or {}, dict):
+        raise UserFileError(
+            f"{place((*path, 'metadata'))} holds a {document['kind']} whose metadata is not a mapping: "
+            "write `name: NAME` below it"
+        )
+    if str(document["kind"]).endswith("List") and isinstance(document.get("items"), list):
+        for index, item in enumerate(_items(document)):
+            yield from with_paths(item, place, (*path, "items", index))
+    else:
+        yield path, document
 
 
 def _items(listed: Document) -> Iterator[object]:

@@ -25,7 +25,7 @@ def check_namespaces(state: State, entries: Sequence[Entry], offline: bool) -> N
         if (namespace := entry.identity[1]) and namespace not in known:
             hint = "".join(f" (did you mean {each}?)" for each in get_close_matches(namespace, known, 1))
             raise CommandError(
-                f"{entry} is in the unknown Namespace {namespace}{hint}: "
+                f"{entry.at('metadata', 'namespace')} is in the unknown Namespace {namespace}{hint}: "
                 "set metadata.namespace or -n, or add the Namespace's manifest"
             )
 
@@ -41,6 +41,8 @@ def apply(state: State, entries: Sequence[Entry], *, replacing: bool, dry_run: b
                 f"{entry.kind.name} {entry.identity[2]} decides nothing: {entry.kind.gate} is off"
             )
             continue
+        manifests.check_same_kustomization(state.entries.get(entry.identity, entry), entry)
+        state.entries[entry.identity] = entry
         first = entry.identity not in state.applied
         previous, stored = _stored(state, entry)
         document = written = merge.with_defaults(entry.document)

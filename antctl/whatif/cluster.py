@@ -10,11 +10,13 @@ from antctl.output import decode
 from antctl.session import Session, refusal
 from antctl.whatif.kinds import KINDS, Kind
 from antctl.whatif.manifests import Entry
+from client.resources import Resource
 from runtime.features import FeatureGates
 from runtime.manifestfiles import Document
 
 GATES_PATH: Final = "/apis/system.antrea.io/v1beta1/controllerinfos/antrea-controller/featuregates"
 PAGE: Final = 5000  # objects per list request
+_METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
 # Admission and authorization both answer with status 403. Only the message differs.
 _ADMISSION_MESSAGES: Final = (b"admission webhook", b"ValidatingAdmissionPolicy", b"exceeded quota")
 
@@ -51,6 +53,25 @@ def list_objects(session: Session, kind: Kind, notes: list[str], namespace: str 
         yield from items
         token = metadata.continue_
         if not token:
+            return
+
+
+def list_documents(
+    session: Session, resource: Resource, namespace: str, *, whole: bool
+) -> Iterator[Document]:
+    """Yield a Namespace's objects undecoded; unless ``whole``, only their metadata. Raises CommandError."""
+    path, query = resource.path(namespace=namespace), {"limit": str(PAGE)}
+    while True:
+        answer = session.request(path, query, accept="application/json" if whole else _METADATA_ONLY)
+        if answer.status == 404:
+            return
+        if answer.status >= 400:
+            error = Forbidden if answer.status == 403 else CommandError
+            raise error(f"{resource.full_name} cannot be listed: {refusal(path, answer)}")
+        page = decode(answer.body)
+        yield from page.get("items") or ()
+        query["continue"] = page.get("metadata", {}).get("continue", "")
+        if not query["continue"]:
             return
 
 

@@ -68,4 +68,13 @@ KINDS: Final = (
 
 WORDS: Final = {word: kind for kind in KINDS for word in kind.words}
 BY_NAME: Final = {(kind.group, kind.name): kind for kind in KINDS}
+# The kinds of policy, by the type in a computed policy's source reference.
+BY_SOURCE_TYPE: Final = {
+    "K8sNetworkPolicy": WORDS["netpol"],
+    "AntreaClusterNetworkPolicy": WORDS["acnp"],
+    "AntreaNetworkPolicy": WORDS["annp"],
+    "K8sClusterNetworkPolicy": WORDS["cnp"],
+    "AdminNetworkPolicy": WORDS["anp"],
+    "BaselineAdminNetworkPolicy": WORDS["banp"],
+}
 PODS, NAMESPACES, TIERS = WORDS["pod"], WORDS["namespace"], WORDS["tier"]

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
 from difflib import get_close_matches
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from antctl.errors import CommandError
-from antctl.whatif.kinds import BY_NAME, KINDS, Kind
+from antctl.whatif.kinds import BY_NAME, KINDS, NAMESPACES, Kind
 from antctl.whatif.repository import Manifest
+from antctl.whatif.sources import Source, place
 from client.resources import Resource
 from computation.whatif import validation
+from runtime.locations import FieldPath
 from runtime.manifestfiles import Document
 
 Identity = tuple[Resource, str, str]  # resource, namespace, name
@@ -36,6 +41,11 @@ _SKIPPED: Final = {
     "ExternalNode FlowExporterDestination IPPool NodeLatencyMonitor PacketCapture SupportBundleCollection "
     "Traceflow TrafficControl",
 }
+_OTHER_PLUGINS: Final = {
+    "projectcalico.org": "Calico",
+    "crd.projectcalico.org": "Calico",
+    "cilium.io": "Cilium",
+}
 
 
 class Entry(NamedTuple):
@@ -47,52 +57,119 @@ class Entry(NamedTuple):
     kind: Kind | None
 
     def __str__(self) -> str:
-        return f"{self.source}: {self.document['kind']} {self.identity[2]}"
+        return self.at()
+
+    def at(self, *path: str | int) -> str:
+        """Return the start of a message about a field: its file and line, and the object's kind and name."""
+        return f"{place(self.source, path)}: {self.document['kind']} {self.identity[2]}"
 
 
 def entries(manifests: Iterable[Manifest], namespace: str, notes: list[str]) -> Iterator[Entry]:
     """Yield each object once. ``namespace`` is for objects that name none. Raises CommandError."""
     seen: dict[Identity, Entry] = {}
+    skipped: Counter[str] = Counter()
     for source, document in manifests:
         entry = _entry(source, document, namespace)
         if entry is None:
-            name = (document.get("metadata") or {}).get("name") or "without a name"
-            notes.append(f"skipped {document['kind']} {name} in {source}: this kind is not compared")
+            skipped[str(document["kind"])] += 1
         elif (first := seen.setdefault(entry.identity, entry)) is entry:
             yield entry
-        elif first.document != entry.document:
-            raise CommandError(
-                f"{entry} is also defined, differently, in {first.source}: "
-                "remove one, or name only the file or kustomize overlay that you apply"
-            )
+        else:
+            check_same_kustomization(first, entry)
+            if first.document != entry.document:
+                raise CommandError(
+                    f"{entry} is also defined, differently, in {place(first.source)}: "
+                    "remove one, or name only the file or kustomize overlay that you apply"
+                )
+    if skipped:
+        counts = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
+        notes.append(f"skipped objects of kinds that are not analyzed: {counts}")
+
+
+def check_same_kustomization(first: Entry, second: Entry) -> None:
+    """Raise CommandError if one object comes from two kustomizations, neither of which the user named.
+
+    They are alternative overlays, or a base that an overlay starts or ceases to list. To assume that both are
+    applied would hide a change. Independent applications often repeat their Namespace, so that is accepted.
+    """
+    subfolders = {each.source.subfolder for each in (first, second) if isinstance(each.source, Source)}
+    if len(subfolders - {""}) > 1 and first.kind is not NAMESPACES:
+        raise CommandError(
+            f"{second} is built by both {first.source} and {second.source}: "
+            "name the kustomization that you apply instead of the folder above it"
+        )
 
 
 def _entry(source: str, document: Document, namespace: str) -> Entry | None:
     written, api_version = str(document["kind"]), str(document["apiVersion"])
-    group, _, version = api_version.rpartition("/")
+    group = api_version.rpartition("/")[0]
     metadata = dict(document.get("metadata") or {})
     name = metadata.get("name") or (metadata.get("generateName") and f"{metadata['generateName']}new")
     if (written, api_version) not in _COMPARED:
-        if remedy := _misspelling(written, group):
-            raise CommandError(
-                f"{source}: {written} {name} of {api_version} is not understood here: {remedy}"
-            )
+        if reason := _rejection(written, group):
+            subject = f"{written} {name}" if name else written
+            raise CommandError(f"{place(source, ['kind'])}: {subject} of {api_version} {reason}")
         if not _is_custom_workload(document):
             return None
     if not name:
-        raise CommandError(f"{source}: a {written} has no metadata.name: give it one")
+        raise CommandError(f"{place(source, ['metadata'])}: a {written} has no metadata.name: give it one")
     if not isinstance(name, str):
-        raise CommandError(f"{source}: the name {name} of a {written} is not a string: put it in quotes")
+        where = place(source, ["metadata", "name"])
+        raise CommandError(f"{where}: the name {name} of a {written} is not a string: put it in quotes")
     kind = BY_NAME.get((group, written))
     metadata.update(name=name, namespace=metadata.get("namespace") or namespace)
     if kind is not None and not kind.namespaced:
         del metadata["namespace"]
-    resource = kind.resource if kind else Resource(group, version, f"{written.lower()}s")
+    resource = kind.resource if kind else resource_of(api_version, written)
     identity = resource, metadata.get("namespace", ""), name
     entry = Entry(source, {**document, "metadata": metadata}, identity, kind)
-    if problem := next(validation.manifest_problems(entry.document), None):
-        raise CommandError(f"{entry} {problem}")
+    if problem := _manifest_problem(entry.document):
+        raise CommandError(f"{entry.at(*faulty_field(entry.document, _manifest_problem))} {problem}")
     return entry
+
+
+def resource_of(api_version: str, kind: str) -> Resource:
+    """Return the resource of a kind of workload."""
+    group, _, version = api_version.rpartition("/")
+    return Resource(group, version, f"{kind.lower()}s")
+
+
+def _manifest_problem(document: Document) -> str:
+    return next(validation.manifest_problems({"metadata": {}, **document}), "")
+
+
+def faulty_field(value: Any, problem: Callable[[Any], object]) -> FieldPath:
+    """Return the path of the field that causes a problem, for checks that report no path.
+
+    At each level, that is the last field of the shortest beginning of the value that has the same problem.
+    """
+    if not isinstance(value, dict | list):
+        return ()
+    expected = problem(value)
+    items = list(value.items() if isinstance(value, dict) else enumerate(value))
+
+    def check(kept: list[tuple[Any, Any]]) -> object:
+        return problem(dict(kept) if isinstance(value, dict) else [each for _, each in kept])
+
+    count = bisect_left(range(len(items)), True, key=lambda size: check(items[:size]) == expected)
+    if not count:
+        return ()
+    *before, (step, child) = items[:count]
+    return step, *faulty_field(child, lambda part: check([*before, (step, part)]))
+
+
+@lru_cache(maxsize=256)
+def _rejection(kind: str, group: str) -> str:
+    """Return why an unknown kind cannot be skipped, with the remedy, or "" if it can."""
+    if group in _OTHER_PLUGINS and kind.lower().endswith("networkpolicy"):
+        return (
+            f"is a {_OTHER_PLUGINS[group]} policy, which Antrea does not enforce: "
+            "rewrite it as a Kubernetes or Antrea policy, or leave it out"
+        )
+    if group == "kustomize.config.k8s.io":
+        return "is not built: save it as kustomization.yaml, and name its folder"
+    remedy = _misspelling(kind, group)
+    return remedy and f"is not understood here: {remedy}"
 
 
 def _misspelling(kind: str, group: str) -> str:
@@ -118,12 +195,22 @@ def _is_custom_workload(document: Document) -> bool:
     return False
 
 
-def decode(entry: Entry, kind: Kind, document: Document) -> Any:
-    """Return the struct for an entry's document, which has its defaults. Raises CommandError."""
+def decode(entry: Entry, kind: Kind, document: Document, path: FieldPath = ()) -> Any:
+    """Return the struct for a document that has its defaults and is at ``path`` in the entry.
+
+    Raises CommandError."""
+    value, problem = _decode(kind, document)
+    if problem:
+        field = faulty_field(document, lambda part: _decode(kind, part)[1])
+        raise CommandError(entry.at(*path, *field) + problem)
+    return value
+
+
+def _decode(kind: Kind, document: Document) -> tuple[Any, str]:
+    """Return the struct, and the end of an error message if the document is invalid."""
     try:
         value = kind.codec.object(msgspec.json.encode(document))
     except msgspec.ValidationError as error:
-        raise CommandError(f"{entry}: {error}: correct it") from None
-    if kind.strict and (problem := next(validation.policy_problems(document, value), None)):
-        raise CommandError(f"{entry} {problem}")
-    return value
+        return None, f": {error}: correct it"
+    problem = next(validation.policy_problems(document, value), "") if kind.strict else ""
+    return value, problem and f" {problem}"

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from antctl.errors import CommandError
 from antctl.whatif.kinds import PODS
-from antctl.whatif.manifests import WORKLOADS, Entry, decode
+from antctl.whatif.manifests import WORKLOADS, Entry, Identity, decode, resource_of
 from apis.kubernetes.core import Container, Pod
 from apis.labels import LabelSelector, Selector, SelectorError, from_label_selector
 from runtime.manifestfiles import Document
@@ -56,13 +56,14 @@ class Workload(NamedTuple):
 def read(entry: Entry, document: Document) -> Workload:
     """Decode a workload. Raises CommandError."""
     kind = document["kind"]
-    spec: Any = document.get("spec")
-    for step in TEMPLATES.get(kind, ()):
+    path = ("spec", *TEMPLATES.get(kind, ()))
+    spec: Any = document
+    for step in path:
         spec = spec.get(step) if isinstance(spec, dict) else None
     match spec:
         case {"template": {"spec": {"containers": [_, *_]} as pod_spec} as template}:
             pod_spec = {"serviceAccountName": pod_spec.get("serviceAccount", ""), **pod_spec}
-            pod = decode(entry, PODS, {**template, "spec": pod_spec})
+            pod = decode(entry, PODS, {**template, "spec": pod_spec}, (*path, "template"))
         case _:
             raise CommandError(f"{entry} has no template of Pods with containers: {_FRAGMENT}")
     _, pod.metadata.namespace, pod.metadata.name = entry.identity
@@ -71,7 +72,7 @@ def read(entry: Entry, document: Document) -> Workload:
         labels |= dict.fromkeys(("job-name", "batch.kubernetes.io/job-name"), pod.metadata.name)
         pod.metadata.labels = labels
     elif not labels and kind != "CronJob":
-        raise CommandError(f"{entry} has no labels in its Pod template: {_FRAGMENT}")
+        raise CommandError(f"{entry.at(*path, 'template')} has no labels in its Pod template: {_FRAGMENT}")
     written = spec.get("selector") or {"matchLabels": labels}
     if kind == "ReplicationController":
         written = {"matchLabels": spec.get("selector") or labels}
@@ -79,10 +80,37 @@ def read(entry: Entry, document: Document) -> Workload:
         selector = from_label_selector(msgspec.convert(written, LabelSelector))
         replicas = msgspec.convert(spec.get("replicas", 2 if kind == "DaemonSet" else 1), int)
     except (msgspec.ValidationError, SelectorError) as error:
-        raise CommandError(f"{entry}: {error}: correct spec.selector or spec.replicas") from None
+        raise CommandError(f"{entry.at(*path)}: {error}: correct spec.selector or spec.replicas") from None
     if selector is None or not selector.matches(labels):
-        raise CommandError(f"{entry} has a selector that does not match its Pod template: correct the labels")
+        raise CommandError(
+            f"{entry.at(*path, 'selector')} has a selector that does not match its Pod template: "
+            "correct the labels"
+        )
     return Workload(pod, replicas, selector, kind == "StatefulSet")
+
+
+def template_metadata(document: Document) -> Document:
+    """Return the metadata of the Pod template of a workload that `read` has accepted."""
+    for step in ("spec", *TEMPLATES.get(document["kind"], ()), "template", "metadata"):
+        document = document.get(step) or {}
+    return document
+
+
+def controller_of(metadata: Document) -> tuple[str, Identity] | None:
+    """Return the kind and identity of the workload that controls an object, from its owner references.
+
+    A ReplicaSet is named after its Deployment and the Pod's template hash, so it need not be read.
+    """
+    owners = metadata.get("ownerReferences")
+    for owner in owners if isinstance(owners, list) else ():
+        match owner:
+            case {"controller": True, "apiVersion": str(api), "kind": str(kind), "name": str(name)}:
+                suffix = f"-{(metadata.get('labels') or {}).get('pod-template-hash')}"
+                if kind == "ReplicaSet" and name.endswith(suffix):
+                    kind, name = "Deployment", name.removesuffix(suffix)
+                if kind != "Node":  # which owns its static Pods
+                    return kind, (resource_of(api, kind), metadata.get("namespace", ""), name)
+    return None
 
 
 def rolled_out(pod: Pod, old: Pod, new: Pod) -> Pod:

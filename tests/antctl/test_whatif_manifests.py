@@ -171,7 +171,7 @@ def test_skipped_input_and_policies_without_pods_are_reported(what_if: WhatIf) -
     assert json.loads(what_if(files)[1])["notes"] == [
         "skipped repo/c.yaml.tmpl: its name does not end in .yaml, .yml, .json",
         "skipped repo/values.yaml: it holds no Kubernetes object",
-        "skipped ConfigMap tcp in repo/a.yaml: this kind is not compared",
+        "skipped objects of kinds that are not analyzed: 1 ConfigMap",
         "NetworkPolicy idle selects no Pod in Namespace shop",
     ]
 
@@ -198,7 +198,7 @@ def test_every_antrea_kind_is_compared_or_skipped() -> None:
         if (spec := each.get("spec", {})).get("group") == "crd.antrea.io"
     ]
     compared = list(manifests.entries((("file", each) for each in documents), "default", notes))
-    assert (len(compared), len(notes)) == (6, len(documents) - 6)
+    assert (len(compared), notes[0].count(" 1 ")) == (6, len(documents) - 6)
 
 
 def test_a_malformed_stored_policy_does_not_block_a_preview(tmp_path: Path) -> None:

@@ -1,0 +1,49 @@
+"""Parse the text of manifests, and remember where each object is written."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+
+from runtime import manifestfiles, userfiles
+from runtime.locations import FieldPath, Location, Locator
+from runtime.manifestfiles import Document
+
+
+class Source(str):
+    """The name of an object's file or kustomization, with a function that finds the object's fields.
+
+    ``subfolder`` is the relative path of a kustomization that was found below the folder that the user named.
+    """
+
+    __slots__ = ("locate", "subfolder")
+    locate: Callable[[FieldPath], Location]
+    subfolder: str
+
+    def __new__(cls, name: str, locate: Callable[[FieldPath], Location], subfolder: str = "") -> Source:
+        source = super().__new__(cls, name)
+        source.locate, source.subfolder = locate, subfolder
+        return source
+
+
+def place(source: str, path: FieldPath = ()) -> str:
+    """Return FILE:LINE for a message, or only the name of a source that has no lines."""
+    return str(source.locate(path)) if isinstance(source, Source) else source
+
+
+def parse(text: str, file: str) -> list[tuple[Source, Document]]:
+    """Return the objects of a file's text. Raises UserFileError."""
+    return objects(userfiles.documents(text, file, separated=True), Locator(file, text))
+
+
+def objects(documents: Iterable[object], locator: Locator) -> list[tuple[Source, Document]]:
+    """Return the objects of a file's parsed documents. Raises UserFileError."""
+    return [
+        (Source(locator.file, partial(_locate, locator, number, prefix)), each)
+        for number, document in enumerate(documents)
+        for prefix, each in manifestfiles.with_paths(document, partial(locator.locate, document=number))
+    ]
+
+
+def _locate(locator: Locator, document: int, prefix: FieldPath, path: FieldPath) -> Location:
+    return locator.locate((*prefix, *path), document)
