@@ -25,7 +25,7 @@ _SWITCHES = {
     "--follow", "--denied", "--allowed", "--suggest-policy", "--audit", "-A", "--all-namespaces",
     "--no-browser", "--sum", "--would-drop", "--replace", "--prune", "--pods-only",
     "--flows", "--skip-node-checks", "--take-ownership", "--no-wait", "-y", "--yes", "--delete-policies",
-    "--dry-run", "--skip-checks",
+    "--dry-run", "--skip-checks", "--fqdn", "--include-would-drop",
 }  # fmt: skip
 FORMATS = ("json", "table", "yaml", "raw")
 

@@ -20,7 +20,8 @@ FORMATS = ("text", "json", "csv")
 TEXT = """Print who talked to whom, and what policies did about it
 
 SRC and DST:PORT are written as for `antctl explain`. An END is [NAMESPACE/]POD (a * at the end matches any
-rest), workload/NAMESPACE/NAME, an address, a CIDR, or outside; for --to also service/NAMESPACE/NAME.
+rest), workload/NAMESPACE/NAME, an address, a CIDR, or outside; for --to also service/NAMESPACE/NAME or a
+domain name such as '*.example.com'.
 
 \b
   antctl flows -f -n shop
@@ -29,16 +30,17 @@ rest), workload/NAMESPACE/NAME, an address, a CIDR, or outside; for --to also se
   antctl flows --would-drop --sum --since 1d
   antctl flows --denied --policy shop/db --since 1h
   antctl flows -n shop --to outside --top bytes
-  antctl flows -n shop --suggest-policy"""
+  antctl flows -n shop --suggest-policy --audit"""
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    def invoke(output: str, follow: bool, suggest_policy: bool, audit: bool, **values: Any) -> None:
+    def invoke(output: str, follow: bool, suggest_policy: bool, **values: Any) -> None:
         from antctl.flows import query as asking
         from apis.flow.query import FlowQuery
 
         session = session_of(mode, values)
         everywhere, would_drop = values.pop("all_namespaces"), values.pop("would_drop")
+        options = {key: values.pop(key) for key in ("audit", "fqdn", "include_would_drop")}
         if everywhere:
             values["namespace"] = None
         query = _query(session, **values)
@@ -58,13 +60,13 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             ):
                 raise CommandError(
                     "--suggest-policy prints YAML, from all flows of the Namespace: "
-                    "it goes with --since and --audit only"
+                    "it goes with --since, --audit, --fqdn and --include-would-drop only"
                 )
             from antctl.flows.suggestion import suggest
 
-            click.echo(suggest(session, query, audit), nl=False)
-        elif audit:
-            raise CommandError("--audit is about the policies of --suggest-policy: say both")
+            click.echo(suggest(session, query, **options), nl=False)
+        elif flags := [key.replace("_", "-") for key, value in options.items() if value]:
+            raise CommandError(f"--{flags[0]} applies to suggested policies: add --suggest-policy")
         elif output not in ("", *FORMATS):
             raise CommandError(f"unsupported format type: {output}: flows come as {', '.join(FORMATS)}")
         elif follow and query.top:
@@ -96,6 +98,8 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         click.Option(["--limit"], type=int, metavar="N", help="at most so many: 100, up to 10000"),
         click.Option(["--suggest-policy"], is_flag=True, help="NetworkPolicies that allow what was seen"),
         click.Option(["--audit"], is_flag=True, help="suggest them staged: they drop nothing"),
+        click.Option(["--fqdn"], is_flag=True, help="suggest domain names instead of addresses"),
+        click.Option(["--include-would-drop"], is_flag=True, help="also suggest what policies would drop"),
         click.Option(["-o", "--output"], default="", metavar="FORMAT", help="|".join(FORMATS)),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar="[SRC DST:PORT]"),

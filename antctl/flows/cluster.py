@@ -53,6 +53,15 @@ class Cluster:
             self._lists[key] = time.monotonic(), found
         return self._lists[key][1]
 
+    def owners(self, namespace: str) -> list[Object]:
+        """List the workloads that have an immutable selector, as far as they are served and readable."""
+        quiet = Cluster(self._session)  # Pod labels can stand in, so nothing is recorded as forbidden
+        return [
+            each
+            for plural in ("deployments", "statefulsets", "daemonsets")
+            for each in quiet.items(plural, namespace, "/apis/apps/v1", optional=True)
+        ]
+
     def labels(self, flow: Flow, end: str) -> Labels | None:
         """Return the labels of a flow's source or destination Pod.
 

@@ -130,7 +130,8 @@ class StagedMarker:
         namespace, _, name = words.service(flow).partition("|")[0].partition("/")
         if name:
             spec["service"] = {"namespace": namespace, "name": name}
-        return msgspec.json.encode(spec)
+        domain = "" if flow.destination_pod_name or name else flow.destination_domain_name
+        return msgspec.json.encode([spec, domain])
 
     def _end(self, flow: Flow, end: str) -> Object:
         """Return the flow's Pod, another replica if it is gone, or the address if there is no visible Pod."""
@@ -151,8 +152,13 @@ class StagedMarker:
 
     def _review(self, spec: bytes) -> _Mark:
         expires = time.monotonic() + REVIEW_SECONDS
+        connection, domain = msgspec.json.decode(spec)
         try:
-            status = question.ask(self._session, msgspec.json.decode(spec), self._namespace)["status"]
+            status = self._status(connection)
+            if domain and _needs_allowed_name(status):
+                by_name = self._status(connection | {"destination": {"fqdn": domain}})
+                if by_name.get("staged", by_name)["egress"]["verdict"] == "Allowed":
+                    status["staged"]["egress"]["verdict"] = "Allowed"
         except CommandError as error:
             return _Mark(UNCHECKED, problem=str(error), expires=expires)
         for verdict, mark in (("Denied", WOULD_DROP), ("Unknown", MAY_DROP)):
@@ -161,6 +167,20 @@ class StagedMarker:
                 if staged["verdict"] == verdict and status[direction]["verdict"] not in (verdict, "Denied"):
                     return _Mark(mark, _responsible(staged), expires=expires)
         return _Mark(expires=expires)
+
+    def _status(self, connection: Object) -> Object:
+        status: Object = question.ask(self._session, connection, self._namespace)["status"]
+        return status
+
+
+def _needs_allowed_name(status: Object) -> bool:
+    """Return whether the staged egress verdict is unknown only because Allow rules may match.
+
+    A recorded name cannot rule out a Drop rule, whose own name may resolve to the same address.
+    """
+    egress = status.get("staged", {}).get("egress", {})
+    actions = {each.get("action") for each in egress.get("rules", ()) if each["answer"] == "MayFit"}
+    return egress.get("verdict") == "Unknown" and actions == {"Allow"}
 
 
 def _may_be_affected(flow: Flow, namespaces: set[str]) -> bool:

@@ -8,40 +8,38 @@ all of its endpoints, including any source NAT on the path to each.
 from __future__ import annotations
 
 import ipaddress
+import re
 from collections import defaultdict
-from copy import deepcopy
-from dataclasses import dataclass
+from collections.abc import Iterable
 from functools import cache
 
 from msgspec.structs import replace
 
 from antctl.errors import CommandError
-from antctl.flows.cluster import Cluster, Object, labels_of
-from antctl.flows.isolation import STAGED
+from antctl.flows.cluster import Cluster, Labels, Object, labels_of
+from antctl.flows.labels import NAMING
+from antctl.flows.policies import SUGGESTED, Domain, Peer, Port, WholeNamespace, manifests, replacement_notes
 from antctl.flows.printing import note
 from antctl.flows.query import ask
+from antctl.flows.screening import INCLUDE_FLAG, objections
 from antctl.flows.services import Services, Use
-from antctl.flows.workloads import Workload
+from antctl.flows.workloads import Workload, Workloads
 from antctl.session import Session
 from apis.flow import words
+from apis.flow.domains import is_domain_name
 from apis.flow.query import HIDDEN, MAX_LIMIT, FlowQuery
 from apis.flow.record import Flow, FlowType
 from runtime.yamlwriting import dump
 
+__all__ = ["SUGGESTED", "Peer", "Port", "Suggestion", "WholeNamespace", "suggest"]
 
-@dataclass(frozen=True)
-class WholeNamespace:
-    """A peer that covers an entire Namespace, used when the user may not read its Pods."""
-
-    name: str
+_DNS_PORT = 53
+_CLUSTER_NAME = re.compile(r"\.(svc|pod)(\.|$)")
 
 
-Peer = Workload | WholeNamespace | str  # or a CIDR
-Port = tuple[str, int]
-SUGGESTED = {"flow.antrea.io/suggested": "true"}
-
-
-def suggest(session: Session, query: FlowQuery, audit: bool) -> str:
+def suggest(
+    session: Session, query: FlowQuery, audit: bool, fqdn: bool = False, include_would_drop: bool = False
+) -> str:
     """Return policy manifests that allow the observed flows. Notes go to stderr. Raises CommandError."""
     found = ask(session, replace(query, allowed=True, top="packets", limit=MAX_LIMIT))
     if found.more:
@@ -49,22 +47,45 @@ def suggest(session: Session, query: FlowQuery, audit: bool) -> str:
             f"{query.namespace} has more than {len(found.items)} pairs of ends, and policies for a part of "
             "them would stop the others: take a shorter time (--since)"
         )
-    suggestion = Suggestion(Cluster(session), query.namespace)
-    for flow in found.items:
-        suggestion.add(flow)
+    namespace, flows = query.namespace, found.items
+    suggestion = Suggestion(Cluster(session), namespace, flows, fqdn)
+    disputed = set()
+    for flow, objection in zip(flows, objections(session, namespace, flows), strict=True):
+        if include_would_drop or not objection:
+            suggestion.add(flow)
+        if objection:
+            outcome = "is included, though" if include_would_drop else "is left out:"
+            disputed.add(f"{_title(flow)} {outcome} it {objection}")
     policies = suggestion.policies(audit)
-    for text in suggestion.notes() if found.items else ():
+    for text in sorted(disputed):
+        note(text)
+    if disputed and not include_would_drop:
+        note(f"to allow the flows above too, add {INCLUDE_FLAG}")
+    for text in suggestion.notes() if flows else ():
         note(text)
     if len(policies) == 1:
         raise CommandError(
             f"no flow of {query.namespace} is known that a policy could allow, so it would stop everything: "
             f"see `antctl flows --namespace {query.namespace}`"
         )
+    for text in replacement_notes(Cluster(session), namespace, policies):
+        note(text)
     return dump(*policies)
 
 
 class Suggestion:
-    def __init__(self, cluster: Cluster, namespace: str) -> None:
+    """Collects rules. Selectors also take the Pods of ``recorded`` into account, which may be gone."""
+
+    def __init__(
+        self, cluster: Cluster, namespace: str, recorded: Iterable[Flow] = (), fqdn: bool = False
+    ) -> None:
+        self._fqdn = fqdn
+        self._recorded: dict[str, dict[str, Labels]] = defaultdict(dict)
+        for flow in recorded:
+            for end in ("source", "destination"):
+                name = getattr(flow, f"{end}_pod_name")
+                if name not in ("", HIDDEN) and (labels := cluster.labels(flow, end)) is not None:
+                    self._recorded[getattr(flow, f"{end}_pod_namespace")][name] = labels
         self._cluster = cluster
         self._namespace = namespace
         self._rules: dict[tuple[Workload, str], dict[Peer, set[Port]]] = defaultdict(lambda: defaultdict(set))
@@ -72,7 +93,7 @@ class Suggestion:
         self._notes: set[str] = set()
         self._services = Services(cluster, namespace)
         self._behind = cache(self._endpoints)
-        self._neighbours = cache(self._workloads)
+        self._workloads = cache(self._list_workloads)
 
     def add(self, flow: Flow) -> None:
         if flow.protocol_identifier not in words.WITH_PORTS or not flow.destination_transport_port:
@@ -82,7 +103,7 @@ class Suggestion:
             return
         if _unconfirmed(flow):
             self._notes.add(
-                f"{words.source(flow)} → {words.destination(flow)} {words.port(flow)} is left out: "
+                f"{_title(flow)} is left out: "
                 "nothing came back, and the other node has not said whether it let it in"
             )
             return
@@ -91,13 +112,14 @@ class Suggestion:
             return
         if _unheard(flow):
             self._notes.add(
-                f"{words.source(flow)} → {words.destination(flow)} {words.port(flow)} is allowed, though "
+                f"{_title(flow)} is allowed, though "
                 "no server seems to listen there: remove it if that was a scan or a mistake"
             )
         protocol = words.PROTOCOLS[flow.protocol_identifier]
         sources = {source, *filter(None, [_cidr(flow.proxy_snat_ip)])}  # behind another node's NodePort
-        targets = {(self._peer(flow, "destination"), flow.destination_transport_port)}
         uses = list(self._services.uses(flow))
+        domain = None if uses else self._domain(flow)
+        targets = {(domain or self._peer(flow, "destination"), flow.destination_transport_port)}
         for use in uses:
             targets |= self._behind(use)
             if use.frontend is not None:
@@ -123,46 +145,31 @@ class Suggestion:
                     self._allow(target, "ingress", each, port)
 
     def policies(self, audit: bool) -> list[Object]:
-        specs: dict[str, Object] = {}
-        for (own, direction), peers in sorted(self._rules.items()):
-            by_ports = defaultdict(list)
-            for peer in sorted(peers, key=str):
-                by_ports[tuple(sorted(peers[peer]))].append(self._written(peer))
-            specs.setdefault(own.name, self._written(own))[direction] = [
-                {
-                    "from" if direction == "ingress" else "to": written,
-                    "ports": [{"protocol": protocol, "port": number} for protocol, number in ports],
-                }
-                for ports, written in sorted(by_ports.items())
-            ]
-        specs["default-deny"] = {"podSelector": {}}  # last, or it stops everything while the rest is applied
-        metadata = {"namespace": self._namespace, "labels": SUGGESTED}
-        if audit:
-            metadata["annotations"] = STAGED
-        return [
-            {
-                "apiVersion": "networking.k8s.io/v1",
-                "kind": "NetworkPolicy",
-                "metadata": {"name": f"suggested-{name}", **deepcopy(metadata)},
-                "spec": {**spec, "policyTypes": ["Ingress", "Egress"]},
-            }
-            for name, spec in specs.items()
-        ]
+        return manifests(self._namespace, self._rules, audit)
 
     def notes(self) -> list[str]:
-        said = set(self._notes)
         talking = {own for own, _ in self._rules}
         pods = self._cluster.named("pods", self._namespace)
-        by_workload = {self._of(pod): name for name, pod in pods.items()}
-        for workload, name in by_workload.items():
-            if isinstance(workload, Workload) and workload not in talking:
+        by_workload = {self._of(pod): pod for pod in pods.values()}
+        said = set(self._notes)
+        for workload, pod in by_workload.items():
+            if isinstance(workload, Workload) and not any(own.selects(labels_of(pod)) for own in talking):
+                name = pod["metadata"]["name"]
                 said.add(f"no allowed flow of {self._namespace}/{name} was seen: it will be cut off")
         for workload in self._seen:
-            if not workload.labels:
-                said.add(f"Pods without labels in {workload.namespace} cannot be told apart: label them")
-        outward = [peers for (_, direction), peers in self._rules.items() if direction == "egress"]
-        if not any(number == 53 for peers in outward for ports in peers.values() for _, number in ports):
+            if dict(workload.labels).keys().isdisjoint(NAMING):
+                said.add(f"{workload} has no label such as {NAMING[0]}: check that it selects one workload")
+        outward = {own: peers for (own, direction), peers in self._rules.items() if direction == "egress"}
+        resolving = {
+            own
+            for own, peers in outward.items()
+            if any(number == _DNS_PORT for ports in peers.values() for _, number in ports)
+        }
+        if not resolving:
             said.add("nothing was seen on port 53, so DNS there is not allowed")
+        for own in outward.keys() - resolving:
+            if any(isinstance(peer, Domain) for peer in outward[own]):
+                said.add(f"{own} has fqdn rules, but its DNS queries were not seen: allow its DNS server")
         if self._cluster.forbidden:
             what = ", ".join(sorted(self._cluster.forbidden, key=lambda each: ("pods " not in each, each)))
             said.add(f"you may not list {what}: peers there are as the records have them")
@@ -186,7 +193,38 @@ class Suggestion:
                 "the aggregator keeps them with recordContents.podLabels"
             )
             return None
-        return Workload.of(namespace, labels)
+        return self._workload(namespace, name, labels)
+
+    def _workload(self, namespace: str, pod: str, labels: Labels) -> Workload | None:
+        workloads = self._workloads(namespace)
+        found = workloads.find(pod, labels)
+        if found is None:
+            self._notes.add(
+                f"{namespace}/{workloads.owner_name(pod, labels)} is left out and its flows will be stopped: "
+                f"no stable label identifies its Pods; give them one such as {NAMING[0]}"
+            )
+        return found
+
+    def _domain(self, flow: Flow) -> Domain | None:
+        """Return the name to allow instead of an external address. The Pod chose it, so it is untrusted."""
+        name = flow.destination_domain_name
+        if (
+            flow.flow_type != FlowType.TO_EXTERNAL
+            or flow.destination_pod_name
+            or words.service(flow)
+            or flow.destination_transport_port == _DNS_PORT  # must be reachable before any name is resolved
+            or _CLUSTER_NAME.search(name)
+        ):
+            return None
+        usable = is_domain_name(name) and "_" not in name  # the API rejects underscores
+        if usable and self._fqdn:
+            return Domain(name)
+        if usable:
+            self._notes.add("some addresses have domain names: add --fqdn to allow the names instead")
+        elif self._fqdn:
+            reason = "its name is not valid in a rule" if name else "no domain name was recorded"
+            self._notes.add(f"{_title(flow)} is allowed by address: {reason}")
+        return None
 
     def _whole(self, namespace: str) -> WholeNamespace:
         self._notes.add(f"you may not see the Pods of {namespace}: all of them are allowed on the ports seen")
@@ -214,27 +252,21 @@ class Suggestion:
             )
         return set(filter(None, map(_cidr, nodes)))
 
-    @staticmethod
-    def _of(pod: Object) -> Peer | None:
+    def _of(self, pod: Object) -> Peer | None:
         if pod["spec"].get("hostNetwork"):  # no selector finds it
             return _cidr(pod.get("status", {}).get("podIP", ""))
-        return Workload.of(pod["metadata"]["namespace"], labels_of(pod))
+        return self._workload(pod["metadata"]["namespace"], pod["metadata"]["name"], labels_of(pod))
 
-    def _workloads(self, namespace: str) -> set[Workload]:
-        present = {
-            Workload.of(namespace, labels_of(p)) for p in self._cluster.named("pods", namespace).values()
-        }
-        return present | {each for each in self._seen if each.namespace == namespace}
+    def _list_workloads(self, namespace: str) -> Workloads:
+        pods = self._cluster.named("pods", namespace)
+        present = {name: labels_of(pod) for name, pod in pods.items() if not pod["spec"].get("hostNetwork")}
+        return Workloads(
+            namespace, (self._recorded[namespace] | present).items(), self._cluster.owners(namespace)
+        )
 
-    def _written(self, peer: Peer) -> Object:
-        if isinstance(peer, str):
-            return {"ipBlock": {"cidr": peer}}
-        if isinstance(peer, WholeNamespace):
-            return {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": peer.name}}}
-        pods = {"podSelector": peer.selector(self._neighbours(peer.namespace))}
-        if peer.namespace == self._namespace:
-            return pods
-        return {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": peer.namespace}}, **pods}
+
+def _title(flow: Flow) -> str:
+    return f"{words.source(flow)} → {words.destination(flow)} {words.port(flow)}"
 
 
 def _unconfirmed(flow: Flow) -> bool:

@@ -295,6 +295,7 @@ async def test_suggested_policies_allow_what_was_seen_and_nothing_else(
     )
     (tmp_path / "policies.yaml").write_text(await antctl("flows -n shop --suggest-policy"))
     assert "shop/idle was seen: it will be cut off" in antctl.told
+    assert "shop/bare is left out" in antctl.told
     (tmp_path / "pods.yaml").write_text(dump(*PODS))
     answer = await antctl(f"what-if --from {tmp_path}/pods.yaml -f {tmp_path}/policies.yaml -o json", 2)
     closed = {
@@ -311,7 +312,6 @@ async def test_suggested_policies_allow_what_was_seen_and_nothing_else(
         ("office/pc", "shop/canary", "TCP", 8081),  # behind the same Service
         *((web, "shop/db", "TCP", 5432) for web in webs),
         *((web, f"kube-system/dns-{n}", "UDP", 53) for web in webs for n in (1, 2)),
-        ("shop/bare", "shop/db", "TCP", 8081),
     }
 
 

@@ -110,8 +110,11 @@ def _remedies(cluster: Cluster, spec: Document, status: Document) -> Iterator[Co
     ends = [spec[end].get("pod", {}) for end in ("source", "destination")]
     source, destination = (cluster.pods.objects.get((end.get("namespace"), end.get("name"))) for end in ends)
     if isolated and source and destination and spec["protocol"] != "ICMP":
-        draft = allowing(source, destination, Traffic(spec["protocol"], spec.get("port")), isolated)
-        yield button("Allow it…", address("/what-if", yaml=draft), True)
+        traffic = Traffic(spec["protocol"], spec.get("port"))
+        if draft := allowing(source, destination, traffic, isolated, cluster.pods.objects.values()):
+            yield button("Allow it…", address("/what-if", yaml=draft), True)
+        else:
+            yield tag("p", "To draft a policy, give both Pods a label such as app.kubernetes.io/name.")
 
 
 def _direction(title: str, answer: Document) -> Iterator[Content]:

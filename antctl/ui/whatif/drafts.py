@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Any
 
-from antctl.flows.workloads import PASSING
+from antctl.flows.workloads import Workloads
 from antctl.whatif.state import NAME_LABEL
 from apis.kubernetes.core import Pod
 from apis.kubernetes.enforcement import ANNOTATION
@@ -38,8 +38,15 @@ def editable(stored: Document, enforce: bool) -> str:
     )
 
 
-def allowing(source: Pod, destination: Pod, traffic: Traffic, directions: Iterable[str]) -> str:
-    """Draft a NetworkPolicy that allows the connection, for each direction in which it is isolated."""
+def allowing(
+    source: Pod, destination: Pod, traffic: Traffic, directions: Iterable[str], pods: Collection[Pod] = ()
+) -> str:
+    """Draft a NetworkPolicy that allows the connection, for each direction in which it is isolated.
+
+    The selectors exclude other workloads among ``pods``. Return "" if an end has no stable label.
+    """
+    if not (_selector(source, pods) and _selector(destination, pods)):
+        return ""
     documents = []
     for direction in directions:
         own, other, side = (
@@ -47,11 +54,11 @@ def allowing(source: Pod, destination: Pod, traffic: Traffic, directions: Iterab
         )
         peer = {
             "namespaceSelector": {"matchLabels": {NAME_LABEL: other.metadata.namespace}},
-            "podSelector": _selector(other),
+            "podSelector": _selector(other, pods),
         }
         port = {"protocol": traffic.protocol, **({"port": traffic.port} if traffic.port else {})}
         spec = {
-            "podSelector": _selector(own),
+            "podSelector": _selector(own, pods),
             "policyTypes": [direction.title()],
             direction: [{side: [peer], "ports": [port]}],
         }
@@ -60,12 +67,12 @@ def allowing(source: Pod, destination: Pod, traffic: Traffic, directions: Iterab
     return dump(*documents)
 
 
-def _selector(pod: Pod) -> Document:
-    return {
-        "matchLabels": {
-            key: value for key, value in (pod.metadata.labels or {}).items() if key not in PASSING
-        }
-    }
+def _selector(pod: Pod, pods: Iterable[Pod]) -> Document | None:
+    meta = pod.metadata
+    neighbours = (each.metadata for each in pods if each.metadata.namespace == meta.namespace)
+    workloads = Workloads(meta.namespace, ((each.name, each.labels or {}) for each in neighbours))
+    found = workloads.find(meta.name, meta.labels or {})
+    return found.selector() if found else None
 
 
 def _policy(namespace: str, name: str, spec: Document) -> Document:
