@@ -53,6 +53,7 @@ class FlowExporter(FeatureSection):
     idle_flow_export_timeout: Annotated[str, when_unset(IDLE_TIMEOUT)] = ""
     protocol_filter: Annotated[list[str] | None, when_unset([])] = None
     max_counted_connections: int = 10_000  # antrea-py only; for the userspace datapath
+    domain_names: bool = False  # antrea-py only
 
     def inherit(self, old: Mapping[str, str]) -> None:
         """Fill unset keys from the Antrea 1.x keys. An old collector address implies ``enable``."""
@@ -82,7 +83,7 @@ class FlowExporter(FeatureSection):
         export settings must not take down a Node's network during an upgrade.
         """
         if not gates.enabled("FlowExporter"):
-            if self.enable or gates.enabled("L7FlowExporter"):
+            if self.enable or self.domain_names or gates.enabled("L7FlowExporter"):
                 yield f"No flows are exported: that needs the feature gate FlowExporter in {source}, too."
             return
 
@@ -94,6 +95,9 @@ class FlowExporter(FeatureSection):
         except ValueError as error:
             self.enable, remedy = False, f"{error}, then :tcp, :udp, :tls or :grpc"
             yield wrong("flowCollectorAddr", self.flow_collector_addr, "where no flows can be sent", remedy)
+        if self.enable and self.domain_names and split_address(self.flow_collector_addr)[2] != "grpc":
+            remedy = f"use gRPC, as in {AGGREGATOR}:14739:grpc"
+            yield wrong("flowCollectorAddr", self.flow_collector_addr, "which gets no domain names", remedy)
         for name, key, least in (
             ("flow_poll_interval", "flowPollInterval", 1),
             ("active_flow_export_timeout", "activeFlowExportTimeout", 0),

@@ -19,6 +19,7 @@ _HEADER = struct.Struct("!HHHHHH")
 HEADER_SIZE = _HEADER.size
 _RECORD = struct.Struct("!HHIH")
 MAX_NAME = 255
+MAX_RECORDS = 65535
 _UNUSUAL = re.compile(rb"[^!-~]|[.\\]")  # bytes to escape in a label, including a literal dot
 _address = functools.lru_cache(maxsize=4096)(ipaddress.ip_address)  # most responses repeat earlier ones
 
@@ -41,7 +42,7 @@ class Answer:
     ofport: int = 0  # of the Pod that receives an intercepted response
 
 
-def read(message: bytes, *, partly: bool = False, ofport: int = 0) -> Answer:
+def read(message: bytes, *, partly: bool = False, ofport: int = 0, max_records: int = MAX_RECORDS) -> Answer:
     """Parse a DNS response. With ``partly``, accept a truncated message and keep its complete records. Raises
     NotDNS, also for a server failure, which carries no information about the name.
     """
@@ -58,7 +59,7 @@ def read(message: bytes, *, partly: bool = False, ofport: int = 0) -> Answer:
         raise NotDNS("the message ends inside of its question") from None
     found: dict[IPAddress, int] = {}
     cut = bool(flags & _TRUNCATED)
-    for _ in range(answers):
+    for _ in range(min(answers, max_records)):
         try:
             offset = _skip_name(message, offset)
             kind, family, ttl, length = _RECORD.unpack_from(message, offset)

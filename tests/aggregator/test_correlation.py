@@ -164,3 +164,9 @@ async def test_uids_are_looked_up() -> None:
     await listed(bench.metadata.services, {"metadata": {"name": "api", "namespace": "shop", "uid": "s"}})
     [flow] = bench.at(0, whole())
     assert (flow.source_node_uid, flow.destination_service_uid) == ("n", "s")
+
+
+@both_orders
+def test_the_domain_name_comes_from_the_source_node(order: int) -> None:
+    [flow] = Bench().at(0, *[from_source(destination_domain_name="api.test"), from_destination()][::order])
+    assert flow.destination_domain_name == "api.test"

@@ -304,3 +304,9 @@ def test_counts_that_would_overflow_are_dropped(way: str, count: str) -> None:
     pipeline = Pipeline(mock.Mock())
     pipeline.take([whole(**{f"{way}{count}_count": 2**64 - 100})])
     assert (pipeline.dropped, pipeline.correlator.connections) == (1, {})
+
+
+@pytest.mark.parametrize("name", ["*.test", "<b>.test", "10.0.0.1", "a." * 127 + "test"], ids=lambda n: n[:8])
+def test_an_invalid_domain_name_is_removed_from_its_record(name: str) -> None:
+    sent = Flow(destination_ip="192.0.2.1", destination_domain_name=name)
+    assert protobuf.decode(protobuf.encode([sent], 0, START)) == [Flow(destination_ip="192.0.2.1")]

@@ -14,6 +14,7 @@ from lab.directory import write_atomically
 from lab.handle import Lab
 from lab.probing import Prober
 from lab.supervisor.flows import configuration_file
+from tests.docs.flow_domains import check_domain_names
 from tests.docs.pages import blocks
 from tests.docs.reader import SKIP, LabReader
 from tests.e2e.servicelab import ServiceLab
@@ -23,7 +24,12 @@ from tests.support.lab import command, running_lab
 @pytest.mark.lab
 @pytest.mark.timeout(900)
 def test_from_packets_to_policies(tmp_path: Path) -> None:
-    with running_lab("flows", flows=True, proxy_all=True) as lab, (tmp_path / "live").open("w") as live:
+    settings = tmp_path / "antrea-agent.conf"
+    settings.write_text("flowExporter: {domainNames: true}")
+    with (
+        running_lab("flows", flows=True, proxy_all=True, agent_config=settings) as lab,
+        (tmp_path / "live").open("w") as live,
+    ):
         path = configuration_file(lab.directory)
         logger = {"flowLogger": {"enable": True, "path": str(tmp_path / "log")}}
         write_atomically(path, yaml.safe_dump(yaml.safe_load(path.read_text()) | logger))
@@ -48,6 +54,7 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
         own = reader.run("kubectl get flows -n office --no-headers --as system:serviceaccount:office:default")
         assert {"office/client" in line for line in own.splitlines()} == {True}
         asyncio.run(suggest_for_node_port(lab, reader))
+        check_domain_names(lab, reader)
 
 
 async def suggest_for_node_port(lab: Lab, reader: LabReader) -> None:

@@ -58,7 +58,9 @@ _Buffers = OrderedDict[Hashable, _Buffer]  # the least recently used first
 
 
 class DNSReassembler:
-    def __init__(self) -> None:
+    def __init__(self, max_records: int = dns.MAX_RECORDS) -> None:
+        """``max_records`` limits how many records are read from each response."""
+        self._max_records = max_records
         self._pods: OrderedDict[bytes, _Buffers] = OrderedDict()  # by IP address
 
     def feed(self, packet: Packet, ofport: int = 0) -> list[dns.Answer] | None:
@@ -76,7 +78,7 @@ class DNSReassembler:
     def _datagram(self, packet: Packet, ofport: int) -> list[dns.Answer]:
         fragment = fragment_of(packet)
         if fragment is None:
-            return _read(packet.payload[_UDP_HEADER:], ofport)
+            return self._read(packet.payload[_UDP_HEADER:], ofport)
         buffers, key = self._buffers(packet), (packet.source, fragment.identifier)
         buffer = buffers.pop(key, None)
         if buffer is None or time.monotonic() - buffer.created > FRAGMENT_TIMEOUT:
@@ -85,7 +87,7 @@ class DNSReassembler:
         if not fragment.more:
             buffer.length = fragment.offset + len(packet.payload)
         if buffer.length is not None and buffer.next >= buffer.length:
-            return _read(bytes(buffer.data[_UDP_HEADER : buffer.length]), ofport)
+            return self._read(bytes(buffer.data[_UDP_HEADER : buffer.length]), ofport)
         _keep(buffers, key, buffer)
         return []
 
@@ -106,7 +108,7 @@ class DNSReassembler:
         buffer = buffers.pop(key, None)
         if buffer is None or position != buffer.next % _SEQUENCE_SPACE:
             # The agent may have missed a part of the connection. Check whether a response starts here.
-            found = _read(data[2 : 2 + int.from_bytes(data[:2])], ofport, partly=True)
+            found = self._read(data[2 : 2 + int.from_bytes(data[:2])], ofport, partly=True)
         if buffer is None:
             if not found:
                 return found
@@ -115,10 +117,16 @@ class DNSReassembler:
         while len(buffer.data) >= (end := 2 + int.from_bytes(buffer.data[:2])):
             if end < dns.HEADER_SIZE:
                 return found  # this is not DNS
-            found += _read(bytes(buffer.data[2:end]), ofport)
+            found += self._read(bytes(buffer.data[2:end]), ofport)
             del buffer.data[:end]
         _keep(buffers, key, buffer)
         return found
+
+    def _read(self, message: bytes, ofport: int, *, partly: bool = False) -> list[dns.Answer]:
+        try:
+            return [dns.read(message, partly=partly, ofport=ofport, max_records=self._max_records)]
+        except dns.NotDNS:
+            return []
 
     def _buffers(self, packet: Packet) -> _Buffers:
         buffers = self._pods.setdefault(packet.destination, OrderedDict())
@@ -133,10 +141,3 @@ def _keep(buffers: _Buffers, key: Hashable, buffer: _Buffer) -> None:
         buffers[key] = buffer
     while len(buffers) > MAX_BUFFERS or sum(each.size for each in buffers.values()) > MAX_BYTES:
         buffers.popitem(last=False)
-
-
-def _read(message: bytes, ofport: int, *, partly: bool = False) -> list[dns.Answer]:
-    try:
-        return [dns.read(message, partly=partly, ofport=ofport)]
-    except dns.NotDNS:
-        return []

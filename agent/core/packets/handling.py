@@ -112,7 +112,9 @@ class PacketHandling:
                     count, before = counts.get(number, 0), last.get(number, 0)
                     by_namespaces[general] += count - before if count >= before else count
                 last = counts
-                self.dropped_by_meters = {key: count + by_namespaces[key] for key, count in counts.items()}
+                self.dropped_by_meters = {
+                    key: counts.get(key, 0) + by_namespaces[key] for key in (*counts, *by_namespaces)
+                }
             except (ProgrammerError, OpenFlowError) as error:
                 logger.log(log.V(2), "The meters cannot be read at the moment: %s", error)
             await asyncio.sleep(METER_PERIOD)

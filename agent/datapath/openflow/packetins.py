@@ -29,6 +29,8 @@ logger = log.get(__name__)
 # Flows use this ID so that no other client of the socket gets the packets. Unlike upstream's, it is fixed, so
 # that a restart need not reinstall those flows.
 CONTROLLER_ID = 1
+# OVS drops packet-ins when a connection's queue is full, so background categories have their own connection.
+BACKGROUND_CONTROLLER_ID = 2
 
 RATE = 5000  # packets per second per category (packetInRate); the burst is twice that
 SLICE = 0.002  # seconds of packet handling before an equally long pause
@@ -51,6 +53,10 @@ class Category(enum.IntEnum):
     STAGED = 6  # not in upstream
     DENIED = 7  # not in upstream
     GATEWAY_PROBE = 8  # not in upstream
+    DNS_COPY = 9  # not in upstream
+
+
+BACKGROUND = frozenset((Category.DNS_COPY,))  # handled only while no DNS response waits in the queue
 
 
 def label(category: Category, namespace: str) -> bytes:
@@ -148,13 +154,14 @@ class PacketIns:
     def _handle_slice(self, pace: Pace) -> bool:
         """Handle packets round-robin by category for one time slice. Return whether any remain."""
         while True:
-            waiting = [queue for queue in self._queues.values() if queue.packets]
+            waiting = {category: queue for category, queue in self._queues.items() if queue.packets}
             if not waiting:
                 return False
-            for queue in waiting:
-                self._handle(queue)
+            for category, queue in waiting.items():
+                if category not in BACKGROUND or Category.DNS not in waiting:
+                    self._handle(queue)
             if pace.due():
-                return any(queue.packets for queue in waiting)
+                return any(queue.packets for queue in waiting.values())
 
     def _handle(self, queue: _Queue) -> None:
         packet = queue.packets.take()

@@ -3,6 +3,7 @@
 These flows override the general ones of packet_in_flows, whose meters are then left to cluster-scoped
 policies. A packet passes its Namespace's meter, then one that all Namespaces share, and arrives labelled with
 the Namespace. Logged and rejected packets count for the policy's Namespace, DNS responses for the Pod's.
+The flow exporter's copies of DNS responses first pass a meter of their Pod.
 """
 
 from __future__ import annotations
@@ -14,7 +15,13 @@ from collections.abc import Callable, Iterator, Mapping
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import KEY_LENGTH
-from agent.datapath.openflow.packetins import CONTROLLER_ID, Category, label
+from agent.datapath.openflow.packetins import (
+    BACKGROUND,
+    BACKGROUND_CONTROLLER_ID,
+    CONTROLLER_ID,
+    Category,
+    label,
+)
 from agent.datapath.openflow.packetqueue import namespace_rate
 from agent.datapath.pipeline import cookies, packet_in_flows
 from agent.datapath.pipeline import registers as r
@@ -26,15 +33,18 @@ from agent.datapath.pipeline.rule_flows import RuleFlows
 from agent.net.model import Action, Direction, PolicyRule
 from runtime.quota import Usage
 
-NUMBERS = range(1024, 32768)  # a Namespace needs at most three, and only while it has a Pod on the node
+NUMBERS = range(1024, 32768)  # at most one for each Pod on the node, and four for its Namespace
+BACKGROUND_PERCENT = 20  # of the usual rates
+POD_PERCENT = 25  # of its Namespace's rate
 _ALL = "*"  # in place of a Namespace
 _GENERAL = {
     Category.POLICY: packet_in_flows.POLICY_METER,
     Category.DNS: packet_in_flows.DNS_METER,
     Category.STAGED: packet_in_flows.STAGED_METER,
+    Category.DNS_COPY: packet_in_flows.DNS_COPY_METER,
 }
 
-_Key = tuple[Category, str]
+_Key = tuple[Category, str]  # with _ALL, NAMESPACE or NAMESPACE/POD
 
 
 class NamespaceMeters:
@@ -100,7 +110,8 @@ class NamespaceMeters:
         The meters must already be allocated, for example by ``set``.
         """
         names = (namespace, _ALL) if self._programmer.node.meters else ()
-        send = a.controller(CONTROLLER_ID, label(category, namespace), pause=category is Category.DNS)
+        controller = BACKGROUND_CONTROLLER_ID if category in BACKGROUND else CONTROLLER_ID
+        send = a.controller(controller, label(category, namespace), pause=category is Category.DNS)
         return (*(a.meter(self._numbers[category, name]) for name in names), send)
 
     def general_meters(self) -> Mapping[int, int]:
@@ -108,7 +119,7 @@ class NamespaceMeters:
         return {number: _GENERAL[category] for (category, _), number in self._numbers.items()}
 
     def usage(self) -> Usage:
-        counts = Counter(namespace for _, namespace in self._numbers if namespace != _ALL)
+        counts = Counter(name.partition("/")[0] for _, name in self._numbers if name != _ALL)
         return Usage(len(self._numbers), len(NUMBERS), max(counts.values(), default=0))
 
     def _matches(self, rule: PolicyRule, number: int | None) -> Iterator[tuple[bytes, ...]]:
@@ -142,11 +153,26 @@ class NamespaceMeters:
         for key in sorted(keys - self._numbers.keys()):
             number = self._numbers[key] = self._free_number(key)
             if self._programmer.node.meters:
-                rate = self._rate if key[1] == _ALL else self._namespace_rate
+                rate = self._rate_of(*key)
                 self._programmer.want_meter("namespace-meters", packet_in_flows.meter(number, rate))
         self._users.update(keys)
         self.release(owner)
         self._held[owner] = keys
+
+    def hold_for_pod(self, owner: str, category: Category, namespace: str, pod: str) -> tuple[bytes, ...]:
+        """Allocate the meters of a Pod and its Namespace, and return ``actions`` behind the Pod's meter.
+
+        The datapath must have meters.
+        """
+        name = f"{namespace}/{pod}"
+        self.hold(owner, category, [namespace, name])
+        return a.meter(self._numbers[category, name]), *self.actions(category, namespace)
+
+    def _rate_of(self, category: Category, name: str) -> int:
+        rate = self._rate if name == _ALL else self._namespace_rate
+        if category in BACKGROUND:
+            rate = namespace_rate(rate, BACKGROUND_PERCENT)
+        return namespace_rate(rate, POD_PERCENT) if "/" in name else rate
 
     def _drop(self, owner: str) -> None:
         if owner in self._held:

@@ -30,6 +30,7 @@ POLICY_METER, TRACEFLOW_METER, DNS_METER = 256, 257, 258
 STAGED_METER = 259  # not in upstream; keeps staged rules from using the rate of enforced ones
 DENIED_METER = 260  # not in upstream; the same for flow export
 GATEWAY_PROBE_METER = 261  # not in upstream; the same for probes of multi-cluster gateways
+DNS_COPY_METER = 262  # not in upstream, and not installed: it stands for the meters of DNS copies in metrics
 
 DNS_CONJUNCTION = 1  # no rule gets this id
 DNS_PRIORITY = ESTABLISHED + 1

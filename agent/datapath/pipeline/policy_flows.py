@@ -80,7 +80,7 @@ class PolicyFlows:
         self.on_failures: Callable[[], None] = lambda: None  # ``failures`` may have changed, for any rule
         numbers = (POLICY_METER, TRACEFLOW_METER, DNS_METER) if node.meters else ()
         self._meters = [meter(number, packet_in_rate) for number in numbers]
-        self._namespace_meters: NamespaceMeters | None = None
+        self.namespace_meters: NamespaceMeters | None = None
         self.rule_info = RuleInfoCache()
         # Called for each enforced layer 7 rule with flows; with None once it is deleted or no longer layer 7.
         self.on_layer7: Callable[[str, PolicyRule | None], None] = lambda *_: None
@@ -101,7 +101,7 @@ class PolicyFlows:
 
     def use_meters(self, meters: NamespaceMeters) -> None:
         """Meter packet-ins by Namespace. Call it before the first rule is set."""
-        self._namespace_meters = self.staged.namespace_meters = meters
+        self.namespace_meters = self.staged.namespace_meters = meters
 
     def isolation(self, rule: PolicyRule, pod: frozenset[Address]) -> list[Flow]:
         """Return the default-deny flows that a Kubernetes policy rule has for one of its Pods."""
@@ -135,8 +135,8 @@ class PolicyFlows:
             self._rules.check(rule)
             if rule.asking:  # even with no addresses yet, because interception is how they are learned
                 self._programmer.set_flows(_dns_owner(rule.id), self._rules.dns_intercept_flows(rule))
-                if self._namespace_meters is not None:
-                    self._namespace_meters.set_dns(rule)
+                if self.namespace_meters is not None:
+                    self.namespace_meters.set_dns(rule)
             if decides:
                 self._set_native(rule)
             else:
@@ -170,8 +170,8 @@ class PolicyFlows:
         )
 
     def _want(self, rule: PolicyRule, number: int | None, priority: int | None) -> None:
-        if self._namespace_meters is not None:
-            self._namespace_meters.set(rule, number)
+        if self.namespace_meters is not None:
+            self.namespace_meters.set(rule, number)
         if rule.staged:
             self.staged.set(_owner(rule.id), rule, number, priority)
         else:
@@ -187,8 +187,8 @@ class PolicyFlows:
     def delete(self, rule_id: str) -> None:
         """Remove a rule's flows and release its ID and priority."""
         self._programmer.remove_owner(_dns_owner(rule_id))
-        if self._namespace_meters is not None:
-            self._namespace_meters.delete_dns(rule_id)
+        if self.namespace_meters is not None:
+            self.namespace_meters.delete_dns(rule_id)
         self._end(rule_id)
 
     def _end(self, rule_id: str) -> None:
@@ -204,8 +204,8 @@ class PolicyFlows:
         self._retire(rule_id)
         self._parts.drop(_owner(rule_id))
         self.staged.delete(rule_id)
-        if self._namespace_meters is not None:
-            self._namespace_meters.delete(rule_id)
+        if self.namespace_meters is not None:
+            self.namespace_meters.delete(rule_id)
         self.on_rule(rule_id, None, None)
         for listener in self.rule_listeners:
             listener(rule_id, None, None)

@@ -15,6 +15,8 @@ places       classifies IPs
 clock        converts monotonic time to wall-clock time
 flows        OpenFlow flows that identify allowed connections and denied packets
 history      past owners of IPs and rule IDs
+dns_copies   copies and reads the DNS responses to Pods
+domain_names the names that each Pod has resolved
 targets      FlowExporterDestinations and collector connections
 metrics      metrics and loss counters
 """

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections import OrderedDict
+from collections import OrderedDict, deque
 
 from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec.events import PacketIn
@@ -17,7 +17,7 @@ from agent.features.flowexport.tracker import Tracker
 from agent.net.model import Direction, OFPort
 from agent.net.packet import Packet, address
 from apis.flow.record import RuleAction
-from runtime.pace import Pace
+from runtime.pace import Pace, paced
 
 MOST = 50_000
 KEPT = 60.0  # seconds after the last packet
@@ -29,6 +29,7 @@ _ORIGINAL_SOURCE = {4: f.CT_NW_SRC, 6: f.CT_IPV6_SRC}
 class Denied:
     def __init__(self, tracker: Tracker, layout: t.Layout, losses: Losses) -> None:
         self.known: OrderedDict[Way, Connection] = OrderedDict()  # the longest silent first
+        self._new: deque[Connection] = deque(maxlen=MOST)  # since the last poll
         self._tracker = tracker
         self._losses = losses
         self._last_of_egress = layout.number(t.EGRESS_METRIC)
@@ -51,12 +52,19 @@ class Denied:
             )
             from_host = r.PKT_SOURCE.read(registers) == r.FROM_GATEWAY
             connection.names = self._tracker.describer.describe(connection, ingress, egress, from_host)
+            self._new.append(connection)
         self.known[way] = connection
         connection.changed = time.monotonic()
         if connection.names is not None:
             for backlog in self._tracker.backlogs:
                 backlog.touch(connection)
         connection.counts = (connection.counts[0] + 1, connection.counts[1] + packet.length, 0, 0)
+
+    async def update_domain_names(self) -> None:
+        """Name the new connections whose packet-in has overtaken the copy of their DNS response."""
+        new, self._new = self._new, deque(maxlen=MOST)
+        async for connection in paced(new):
+            self._tracker.describer.update_domain_name(connection)
 
     async def expire(self) -> None:
         pace, oldest = Pace(), time.monotonic() - KEPT

@@ -32,12 +32,15 @@ class Describer:
         host: Lookup = lambda _: None,
         egress: Callable[[bytes, bytes], UsedEgress | None] = lambda *_: None,
         node_port_local: Callable[[int, bytes, int], str] = lambda *_: "",
+        domain_name: Callable[[Pod, bytes, float], str] = lambda *_: "",
     ) -> None:
         """Set the sources of flow record metadata.
 
         ``host`` looks up a connection in the host's conntrack zone. ``egress`` returns the Egress for a
         source and destination. ``node_port_local`` returns the Service for a protocol, Pod IP and Node port.
+        ``domain_name`` returns the name that a Pod had resolved to an address at a given time.
         """
+        self._domain_name = domain_name
         self._node_port_local = node_port_local
         self._node = node
         self._pods = pods
@@ -75,9 +78,11 @@ class Describer:
                 if self._places.of(endpoint) is AddressKind.POD:
                     return None  # kube-proxy sends it through the bridge again, and then it counts
         protocol, source, source_port, frontend, frontend_port = first
+        client = self._pods.at(source, connection.start)
         names = self._shared(
             protocol, source, frontend, frontend_port, endpoint, port, ingress, egress,
-            self._pods.at(source, connection.start), self._pods.at(endpoint, connection.start),
+            client, self._pods.at(endpoint, connection.start),
+            self._domain_name(client, frontend, connection.start) if client else "",
         )  # fmt: skip
         if from_host and names is not None:
             seen_as = masked[3:] if masked else asked[1:3]
@@ -85,6 +90,14 @@ class Describer:
                 names = replace(names, source_transport_port=source_port)
                 names.proxy_snat_ip, names.proxy_snat_port = _text(seen_as[0]), seen_as[1]
         return names
+
+    def update_domain_name(self, connection: Connection) -> None:
+        """Look up the name again, for a connection that was described before its DNS response was read."""
+        _, source, _, destination, _ = connection.asked
+        if connection.names is not None and (client := self._pods.at(source, connection.start)):
+            name = self._domain_name(client, destination, connection.start)
+            if name and name != connection.names.destination_domain_name:
+                connection.names = replace(connection.names, destination_domain_name=name)
 
     def _names(
         self,
@@ -98,6 +111,7 @@ class Describer:
         egress: Decision | None,
         client: Pod | None,
         server: Pod | None,
+        domain_name: str,
     ) -> Flow | None:
         origin = AddressKind.POD if client else self._places.of(source)
         target = AddressKind.POD if server else self._places.of(endpoint)
@@ -107,7 +121,7 @@ class Describer:
         flow = Flow(0, 0, 0, kind.value, _text(source), _text(endpoint), 0, port, protocol)
         if client:
             flow.source_pod_namespace, flow.source_pod_name, flow.source_pod_uid = client
-            flow.source_node_name = self._node
+            flow.source_node_name, flow.destination_domain_name = self._node, domain_name
         if server:
             flow.destination_pod_namespace, flow.destination_pod_name, flow.destination_pod_uid = server
             flow.destination_node_name = self._node

@@ -22,6 +22,8 @@ from agent.features.flowexport.counters import Counters
 from agent.features.flowexport.denied import Denied
 from agent.features.flowexport.describing import Describer
 from agent.features.flowexport.destination import Destination
+from agent.features.flowexport.dns_copies import DNSCopies
+from agent.features.flowexport.domain_names import DomainNames
 from agent.features.flowexport.history import Pods, Rules
 from agent.features.flowexport.http.listener import Listener
 from agent.features.flowexport.http.mirror import Mirror
@@ -42,6 +44,7 @@ logger = log.get(__name__)
 CONFIGURED = "flowCollectorAddr"  # the name of that destination; no object can have it
 PATIENCE = 10.0  # seconds for which the last agent's flows are kept while the API does not answer
 EGRESS_TIMEOUT = 5.0  # seconds for which the first poll waits for the names of Egresses
+SLOW_POLL = 30.0  # seconds that a poll may take to find the last connections of a deleted Pod
 
 
 class Exporter:
@@ -64,10 +67,12 @@ class Exporter:
         self._egresses = egress.egresses if egress is not None else None
         self._no_egress = tuple(agent.settings.config.egress.exceptions) if self._egresses else ()
 
-        self._tracker = Tracker(
-            Describer(node.name, pods, self._places, self._lookups.find, self._egress, self._local_service),
-            rules,
+        domains = DomainNames(retention=self._section.poll + SLOW_POLL)
+        self._dns_copies = self._copy_dns(domains) if self._section.domain_names else None
+        describer = Describer(
+            node.name, pods, self._places, self._lookups.find, self._egress, self._local_service, domains.at
         )
+        self._tracker = Tracker(describer, rules)
         self._denied = Denied(self._tracker, self._programmer.layout, self._losses)
         self._tracker.denied = self._denied.known
         switch.packet_ins.on(packetins.Category.DENIED, self._denied.handle)
@@ -92,10 +97,22 @@ class Exporter:
             self._programmer.want_meter("flow-export", meter(DENIED_METER, switch.packet_ins.rate))
         self._want()
 
+    def _copy_dns(self, domains: DomainNames) -> DNSCopies | None:
+        agent, meters = self._agent, self._agent.switch.policies.namespace_meters
+        if meters is None or not agent.node.meters:
+            logger.warning(
+                "Ignoring flowExporter.domainNames: the datapath has no meters to limit the copies of DNS "
+                "responses. Upgrade the Node's kernel"
+            )
+            return None
+        return DNSCopies(domains, self._programmer, meters, agent.switch.packet_ins, agent.interfaces)
+
     def start(self, supervisor: Supervisor) -> None:
         path = FLOW_EXPORTER_DESTINATIONS.path()
         supervisor.start("destinations", Reflector(self._agent.kube, path, self._objects, optional=True).run)
         supervisor.start("polls", lambda: self._run(supervisor))
+        if self._dns_copies is not None:
+            supervisor.start("dns-copies", self._dns_copies.run)
         if self._agent.settings.gates.enabled("L7FlowExporter"):
             self._start_http(supervisor)
 
@@ -200,6 +217,7 @@ class Exporter:
         if self._requests is not None:
             await self._requests.join()
         await self._denied.expire()
+        await self._denied.update_domain_names()
         metrics.OURS.set(len(self._conntrack.known))
         metrics.DENIED.set(len(self._denied.known))
         self._losses.log_pending()

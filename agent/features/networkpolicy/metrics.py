@@ -13,6 +13,7 @@ from agent.core.policies.controller import PolicyController
 from agent.datapath.openflow.packetins import Category
 from agent.datapath.pipeline.packet_in_flows import (
     DENIED_METER,
+    DNS_COPY_METER,
     DNS_METER,
     POLICY_METER,
     STAGED_METER,
@@ -28,6 +29,7 @@ METER_NAMES = {
     STAGED_METER: "PacketInMeterStagedPolicy",
     DENIED_METER: "PacketInMeterFlowExporter",
     DNS_METER: "PacketInMeterDNSInterception",
+    DNS_COPY_METER: "PacketInMeterDomainNames",
 }
 
 

@@ -27,7 +27,7 @@ def draw(
 ) -> Node:
     denied = {(each.source, each.destination) for each in edges if each.connections.keys() == {"Denied"}}
     layout = arrange([(each.source, each.destination) for each in edges], denied)
-    sizes = Counter(box.group for box in members)
+    sizes = Counter(box.group for box in members if box not in layout.boxes)
     internal = {each.source: each for each in edges if each.source == each.destination}
     arrows = [each for each in edges if each.source != each.destination]
     largest = max([1, *(each.octets for each in arrows)])
@@ -82,7 +82,7 @@ def _box(box: Box, at: Point, members: int, internal: Edge | None, url: str, foc
         "a.box" if box.name else "a.box.group",
         tag("title", _summary(internal) if internal else str(box)),
         tag("rect", width=WIDTH, height=HEIGHT, rx=6),
-        tag("text", _shortened(box.name or box.group), x=9, y=18),
+        tag("text", _domain_end(box.name) if box.is_domain else _shortened(box.name or box.group), x=9, y=18),
         tag("text.minor", _shortened(box.group if box.name else count), x=9, y=33),
         None if internal is None else tag(f"text.loop.{VERDICTS[internal.verdict]}", "↻", x=WIDTH - 19, y=35),
         href=url,
@@ -96,6 +96,11 @@ def _box(box: Box, at: Point, members: int, internal: Edge | None, url: str, foc
 
 def _shortened(text: str) -> str:
     return text if len(text) <= _LETTERS else f"{text[: _LETTERS - 8]}…{text[-7:]}"
+
+
+def _domain_end(name: str) -> str:
+    """Keep the end of a long domain name, because that part shows who owns it."""
+    return name if len(name) <= _LETTERS else f"…{name[1 - _LETTERS :]}"
 
 
 def _arrow(edge: Edge, layout: Layout, largest: int, url: str) -> Node:

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from antctl.flows.staged import MAY_DROP, WOULD_DROP, MarkedFlow, warning
 from apis.flow import words
+from apis.flow.domains import is_domain_name
 from apis.flow.query import HIDDEN, FlowSum
 from apis.flow.record import Flow, FlowType
 from apis.flow.workloads import workload_name
@@ -27,7 +28,7 @@ VERDICTS: Final = {
 
 
 class Box(NamedTuple):
-    """A workload or address in its group. Without a name, the whole group."""
+    """A workload, domain name or address in its group. Without a name, the whole group."""
 
     group: str
     name: str = ""
@@ -38,6 +39,10 @@ class Box(NamedTuple):
     @property
     def has_pods(self) -> bool:
         return self.group not in (OUTSIDE, NODES)
+
+    @property
+    def is_domain(self) -> bool:
+        return self.group == OUTSIDE and is_domain_name(self.name)
 
     @property
     def filter(self) -> str:
@@ -80,6 +85,7 @@ def summarize(flows: Sequence[Flow], focus: str = "") -> Traffic:
     """Return the traffic of a group or a ``GROUP/NAME``, or all of it.
 
     If there are too many workloads for one drawing, each Namespace outside the focus becomes one box.
+    Domain names have their own boxes if all of them fit.
     """
     rows = [(_box(each, "source"), _box(each, "destination"), each) for each in flows]
     members = {box for row in rows for box in row[:2]}
@@ -94,6 +100,9 @@ def summarize(flows: Sequence[Flow], focus: str = "") -> Traffic:
     if sum(box.has_pods for box in boxes) <= MAX_BOXES - 2 or len(namespaces) == 1:
         expanded |= namespaces
     drawn = {box: box if box.group in expanded else Box(box.group) for box in boxes}
+    with_domains = drawn | {box: box for box in boxes if box.is_domain}
+    if len(set(with_domains.values())) <= MAX_BOXES:
+        drawn = with_domains
     edges: dict[tuple[Box, Box], Edge] = {}
     for source, destination, flow in rows:
         key = drawn[source], drawn[destination]
@@ -107,6 +116,8 @@ def _box(flow: Flow, end: str) -> Box:
     if pod := getattr(flow, f"{end}_pod_name"):
         return Box(getattr(flow, f"{end}_pod_namespace"), workload_name(pod))
     inside = flow.flow_type in (FlowType.INTRA_NODE, FlowType.INTER_NODE)
+    if end == "destination" and not inside and is_domain_name(flow.destination_domain_name):
+        return Box(OUTSIDE, flow.destination_domain_name)
     return Box(NODES if inside else OUTSIDE, getattr(flow, f"{end}_ip"))
 
 

@@ -122,6 +122,8 @@ flowExporter:
   idleFlowExportTimeout: 15s
   # null: all protocols.
   protocolFilter: null
+  # Adds the domain name that the Pod resolved to each flow.
+  domainNames: false
 
 # -- The APIs of agent and controller
 

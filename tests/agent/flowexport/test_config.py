@@ -64,3 +64,9 @@ def test_a_missing_gate_is_named(tmp_path: Path, text: str) -> None:
 
 def test_the_observation_domain_is_fnv_1() -> None:
     assert observation_domain("foobar") == 0x31F0B262
+
+
+@pytest.mark.parametrize(("protocol", "warned"), [("grpc", False), ("tls", True)])
+def test_domain_names_need_grpc(tmp_path: Path, protocol: str, warned: bool) -> None:
+    section = f"flowExporter: {{enable: true, domainNames: true, flowCollectorAddr: 'a:1:{protocol}'}}"
+    assert any("gets no domain names" in each for each in load(tmp_path, GATE + section).notes) == warned

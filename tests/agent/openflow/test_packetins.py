@@ -153,3 +153,14 @@ async def test_packet_in_flood_is_bounded_and_does_not_starve_other_work() -> No
     assert packets.dropped[1] > 150_000
     assert max(memory) - memory[0] < 32
     assert max(in_turn.values()) <= 12, "others wait for one slice at most"
+
+
+async def test_dns_copies_wait_for_the_responses_of_fqdn_policies() -> None:
+    packets, seen = PacketIns(), []
+    for category in (Category.DNS_COPY, Category.DNS):
+        packets.on(category, lambda event: seen.append(event.userdata[0]))
+        for _ in range(3):
+            packets.receive(received(packet_in(bytes((category,)))))
+    task = await running(packets)
+    await eventually(lambda: seen, equals=[Category.DNS] * 3 + [Category.DNS_COPY] * 3)
+    task.cancel()

@@ -7,7 +7,8 @@ import json
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator
+import time
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
@@ -18,11 +19,17 @@ from agent.core.policies.stream import Put
 from agent.datapath.openflow.codec import messages
 from agent.datapath.openflow.codec.events import PacketIn
 from agent.datapath.openflow.packetins import Category, labelled_namespace
+from agent.datapath.pipeline.namespace_meters import NamespaceMeters
+from agent.features.flowexport.dns_copies import DNSCopies
+from agent.features.flowexport.domain_names import DomainNames
 from agent.net import dns
+from runtime.tasks import Supervisor
+from tests.agent.packets import dnsserver
 from tests.agent.packets.conftest import HandlingAgent
 from tests.agent.policies.support import group_message, policy_message
 from tests.support.patience import stretched
 from tests.support.podnet import Host, PodNet, inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -189,3 +196,73 @@ async def test_an_answer_waits_for_a_switch_that_is_behind(
     assert await agent.controller.readiness.wait_realized(stretched(10))
     assert await asyncio.to_thread(look_up, pod, server, "www.example.com") == {ALLOWED}
     assert await asyncio.to_thread(first_packet_passes, pod, ALLOWED)
+
+
+@pytest.fixture
+async def names(
+    net: PodNet, server: str, agent: HandlingAgent, request: pytest.FixtureRequest
+) -> AsyncIterator[DomainNames]:
+    """The flow exporter's names, once copies of DNS responses arrive. The parameter is packetInRate."""
+    meters = NamespaceMeters(
+        agent.programmer, getattr(request, "param", 5000), 40, agent.interfaces.namespace_at
+    )
+    agent.policies.use_meters(meters)
+    made, supervisor = DomainNames(retention=30), Supervisor()
+    supervisor.start(
+        "copies", DNSCopies(made, agent.programmer, meters, agent.packet_ins, agent.interfaces).run
+    )
+    await agent.programmer.commit()
+    await agent.settled()
+    pod = net.hosts["c"]
+    await eventually(lambda: look_up(pod, server, "example.org") and name_of(made, pod, OTHER))
+    yield made
+    await supervisor.close()
+
+
+def name_of(names: DomainNames, pod: Host, address: str) -> str:
+    return names.at((*pod.interface.key, pod.interface.pod_uid), socket.inet_aton(address), time.monotonic())
+
+
+async def test_flow_export_learns_names_without_holding_responses(net, outside, names) -> None:
+    """The lookups block the agent's event loop, so a response that waited for it would never arrive."""
+    pod = net.hosts["a"]
+    for family in (4, 6):
+        for name, kind in ("www.example.com", socket.SOCK_DGRAM), ("large.example.com", socket.SOCK_STREAM):
+            assert ALLOWED in look_up(pod, outside.ip(family), name, kind)
+            await eventually(lambda: name_of(names, pod, ALLOWED), equals=name)
+    assert name_of(names, pod, MANY[-1]) == "", "only the first records of a response are read"
+    assert name_of(names, net.hosts["b"], ALLOWED) == ""
+
+
+async def test_flow_export_ignores_a_response_that_the_pod_did_not_ask_for(net, server, names) -> None:
+    pod = net.hosts["a"]
+    with inside(pod.namespace):
+        receiver = socket.socket(type=socket.SOCK_DGRAM)
+    with inside(net.hosts["b"].namespace):
+        sender = socket.socket(type=socket.SOCK_DGRAM)
+    with receiver, sender:
+        receiver.settimeout(stretched(15))
+        receiver.bind((pod.ip(4), 0))
+        sender.bind((net.hosts["b"].ip(4), 53))
+        for _ in range(2):  # the second one belongs to an established connection
+            sender.sendto(
+                dnsserver.answer(dns.question(1, "example.org", dns.A), ZONE), receiver.getsockname()
+            )
+            receiver.sendto(*receiver.recvfrom(512))
+    look_up(pod, server, "www.example.com")
+    await eventually(lambda: name_of(names, pod, ALLOWED))
+    assert name_of(names, pod, OTHER) == ""
+
+
+@pytest.mark.parametrize("names", [100], indirect=True)
+async def test_a_pod_past_its_rate_of_copies_loses_no_response_and_disturbs_no_other_pod(
+    net, server, agent, names
+) -> None:
+    pod = net.hosts["a"]
+    await restrict(agent, pod, server)
+    for _ in range(200):
+        assert look_up(net.hosts["b"], server, "example.org") == {OTHER}
+    assert await asyncio.to_thread(look_up, pod, server, "www.example.com") == {ALLOWED}
+    assert first_packet_passes(pod, ALLOWED)
+    await eventually(lambda: name_of(names, pod, ALLOWED), equals="www.example.com")
+    assert agent.packet_ins.received[Category.DNS_COPY] < 200

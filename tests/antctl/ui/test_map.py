@@ -37,3 +37,14 @@ def test_any_traffic_is_drawn_completely_and_without_overlap(calls: list[int], n
             for before, after in pairwise(curves):
                 x, y = (before[-1][0] + after[0][0]) / 2, after[0][1]
                 assert not any(0 < x - left < WIDTH and 0 < y - top < HEIGHT for left, top in corners)
+
+
+def test_each_domain_name_is_one_box_while_all_of_them_fit() -> None:
+    def destinations(names: list[str], focus: str = "") -> list[str]:
+        flows = [flow(to=f"192.0.2.{n}", destination_domain_name=name) for n, name in enumerate(names)]
+        return sorted(edge.destination.filter for part in summarize(flows, focus).parts for edge in part)
+
+    assert destinations(["a.test", "a.test", "b.test", ""]) == ["a.test", "b.test", "outside"]
+    many = sorted(f"{number}.test" for number in range(MAX_BOXES))
+    assert destinations(many) == ["outside"]
+    assert destinations(many, focus="Outside") == many

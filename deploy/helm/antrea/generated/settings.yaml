@@ -55,6 +55,7 @@
 - {"value": "flowExporter.activeFlowExportTimeout", "default": "5s", "keys": {"antrea-agent.conf": "flowExporter.activeFlowExportTimeout"}}
 - {"value": "flowExporter.idleFlowExportTimeout", "default": "15s", "keys": {"antrea-agent.conf": "flowExporter.idleFlowExportTimeout"}}
 - {"value": "flowExporter.protocolFilter", "default": null, "keys": {"antrea-agent.conf": "flowExporter.protocolFilter"}}
+- {"value": "flowExporter.domainNames", "default": false, "keys": {"antrea-agent.conf": "flowExporter.domainNames"}}
 - {"value": "tlsCipherSuites", "default": "", "keys": {"antrea-agent.conf": "tlsCipherSuites", "antrea-controller.conf": "tlsCipherSuites"}}
 - {"value": "tlsMinVersion", "default": "", "keys": {"antrea-agent.conf": "tlsMinVersion", "antrea-controller.conf": "tlsMinVersion"}}
 - {"value": "clientCAFile", "default": "", "keys": {"antrea-controller.conf": "clientCAFile"}}
