@@ -9,6 +9,7 @@ from ipaddress import ip_address
 from agent.net import dns
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
+from lab.inventory import LabPod
 from tests.agent.packets import dnsserver
 from tests.docs.reader import LabReader
 from tests.e2e.test_flow_export import knock, opened
@@ -47,28 +48,36 @@ spec: {nodeName: node-1, containers: [{name: client, image: client}]}
 """
 
 
+async def _pods(lab: Lab) -> dict[str, LabPod]:
+    async with lab.client() as client:
+        return {pod.full_name: pod for pod in await lab.pods(client)}
+
+
 def check_domain_names(lab: Lab, reader: LabReader) -> None:
     """Allowed, denied and would-drop flows have the name that their Pod resolved."""
     (reader.directory / "domains.yaml").write_text(OBJECTS)
     reader.run("kubectl apply -f domains.yaml")
     reader.run("kubectl wait --for=condition=Ready pod --all -n domains")
     service = reader.run("kubectl get service dns -n domains -o jsonpath={.spec.clusterIP}")
-    pods = {pod.full_name: pod for pod in asyncio.run(lab.pods())}
+    pods = asyncio.run(_pods(lab))
     client, server = pods["domains/client"], pods["domains/dns"]
     version = ip_address(service).version
     zone = {"api.example.com": [str(OUTSIDE[version])], "peer.test": [server.ips[0]]}
 
     def resolve() -> bool:
-        with opened(client, service, socket.SOCK_DGRAM) as asking, inside(server.netns):
-            with socket.socket(asking.family, socket.SOCK_DGRAM) as answering:
-                answering.bind(("", 5353))
-                for sock in asking, answering:
-                    sock.settimeout(2)
-                for name in zone:
-                    asking.sendto(dns.question(1, name, dns.A if version == 4 else dns.AAAA), (service, 53))
-                    query, sender = answering.recvfrom(512)
-                    answering.sendto(dnsserver.answer(query, zone), sender)
-                    asking.recv(512)
+        with (
+            opened(client, service, socket.SOCK_DGRAM) as asking,
+            inside(server.netns),
+            socket.socket(asking.family, socket.SOCK_DGRAM) as answering,
+        ):
+            answering.bind(("", 5353))
+            for sock in asking, answering:
+                sock.settimeout(2)
+            for name in zone:
+                asking.sendto(dns.question(1, name, dns.A if version == 4 else dns.AAAA), (service, 53))
+                query, sender = answering.recvfrom(512)
+                answering.sendto(dnsserver.answer(query, zone), sender)
+                asking.recv(512)
         return True
 
     wait_until(resolve, ignoring=OSError)

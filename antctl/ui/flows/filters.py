@@ -21,7 +21,7 @@ RETRY = 5.0  # seconds
 MARK_SECONDS = 1.0  # of reviews between two updates of the page
 FIELDS = {
     "source": ("From", "namespace/pod, CIDR"),
-    "destination": ("To", "also: outside, a domain"),
+    "destination": ("To", "also: outside, domain"),
     "namespace": ("Namespace", "of either end"),
     "policy": ("Policy", "namespace/name"),
     "egress": ("Egress", "name"),

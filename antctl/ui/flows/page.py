@@ -84,7 +84,7 @@ class FlowsPage(FilteredPage):
             [
                 self._filter(destination, "destination"),
                 flow.destination_domain_name
-                and tag("small", self._filter(flow.destination_domain_name, "destination")),
+                and tag("small.wraps", self._filter(flow.destination_domain_name, "destination")),
                 service
                 and tag("small", "via Service ", self._filter(service, "destination", f"service/{service}")),
                 flow.egress_name

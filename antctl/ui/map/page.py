@@ -113,7 +113,10 @@ class MapPage(FilteredPage):
             if verdict in edge.connections
         ]
         return [
-            *(link(str(box), self._focus_url(box)) for box in (edge.source, edge.destination)),
+            *(
+                tag("div.wraps", link(str(box), self._focus_url(box)))
+                for box in (edge.source, edge.destination)
+            ),
             drawing.ports(edge, 4),
             [counts, [tag("small", reason) for reason in sorted(edge.reasons)[:3]]],
             size(edge.octets),
