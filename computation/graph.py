@@ -44,8 +44,8 @@ from computation.namespaces import LabelSet, Namespace
 from computation.native.members import GroupQueries
 from computation.native.policies import NativePolicies, antrea_source
 from computation.pods import Endpoint, labels_key, members, pod_labels
-from computation.policies import KubernetesPolicy
-from computation.populations import Populations
+from computation.policies import KubernetesPolicy, Policy
+from computation.populations import Populations, Selected
 from computation.reading import Warn, ignore_warning, malformed
 from computation.scopes import Selection
 from computation.translation import Translation, Translator
@@ -121,16 +121,20 @@ class Graph:
         place = self._pods.namespaces.get(namespace)
         return place.pods.get(name) if place is not None else None
 
-    def node(self, name: str) -> Endpoint | None:
-        """Look up a Node for use with computation.querying. Pending changes must have been flushed."""
-        return self._populations.node(name)
+    def node(self, name: str, secondary: bool = False) -> Endpoint | None:
+        """Look up a Node, or the member with its secondary addresses. Pending changes must have been flushed."""
+        return self._populations.node(name, secondary)
+
+    def entity(self, namespace: str, name: str) -> Endpoint | None:
+        """Look up an ExternalEntity. Pending changes must have been flushed."""
+        return self._populations.entity(namespace, name)
 
     def applied_service(self, namespace: str, name: str, node: str) -> Endpoint | None:
         """Return the applied-to group member for a Service on a Node, or None if no policy applies to it."""
         return self._populations.applied_service(namespace, name, node)
 
     def selected_kind(self, selection: Selection) -> str:
-        """Return what a peer's selector selects: Pod, Node or ExternalEntity."""
+        """Return what a selector selects: Pod, Node, ExternalEntity or Service."""
         return self._populations.selected_kind(selection)
 
     def with_address(self, address: bytes) -> Generator[None, None, list[Endpoint]]:
@@ -313,6 +317,16 @@ class Graph:
             for policy in list(found.policies.values()):
                 if policy.targets and not policy.staged:
                     yield Subject(namespace, "", str(policy.targets[0].selection.pod_selector or ""))
+
+    def policies(self) -> Iterator[Policy]:
+        """Yield the policies of every kind."""
+        for namespace in self._pods.namespaces.values():
+            yield from namespace.policies.values()
+        yield from self._native.policies()
+
+    def cluster_set_peers(self) -> set[Selected]:
+        """Return the selectors of the enforced peers that have ``scope: ClusterSet``."""
+        return self._native.cluster_set_peers()
 
     def namespaces_with_policies(self) -> list[str]:
         """Return the Namespaces that have a Kubernetes NetworkPolicy."""

@@ -160,6 +160,8 @@ class Populations:
     def selected_kind(self, selection: Selection) -> str:
         if selection.scope.owner is self._nodes.selections:
             return "Node"
+        if selection.scope.owner is self._services.population.selections:
+            return "Service"
         return "ExternalEntity" if selection.scope.owner is self._entities.selections else "Pod"
 
     def _of(self, selected: Selected) -> tuple[Population, Selector | None]:
@@ -225,9 +227,13 @@ class Populations:
                     found.append(present)
         return found
 
-    def node(self, name: str) -> Endpoint | None:
-        home = self._nodes.namespaces.get(_NO_NAMESPACE)
+    def node(self, name: str, secondary: bool = False) -> Endpoint | None:
+        home = self._nodes.namespaces.get(_SECONDARY if secondary else _NO_NAMESPACE)
         return home.pods.get(name) if home is not None else None
+
+    def entity(self, namespace: str, name: str) -> Endpoint | None:
+        home = self._entities.namespaces.get(namespace)
+        return home.pods.get(f"{_ENTITY}{name}") if home is not None else None
 
     def applied_service(self, namespace: str, name: str, node: str) -> Endpoint | None:
         home = self._services.population.namespaces.get(namespace)

@@ -200,6 +200,12 @@ class NativePolicies:
 
     # --- results ---
 
+    def policies(self) -> Iterator[NativePolicy]:
+        return iter(self._policies.values())
+
+    def cluster_set_peers(self) -> set[Selected]:
+        return {peer for policy, peers in self._stretched.items() if not policy.staged for peer in peers}
+
     def subjects(self) -> Iterator[Subject]:
         """Yield selectors for the Pods that tiered policies apply to, skipping staged policies."""
         for policy in list(self._policies.values()):

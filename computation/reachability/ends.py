@@ -7,11 +7,14 @@ is not given or a domain name may resolve to any address. So a `Match` has a cer
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from ipaddress import IPv4Address, IPv6Address
 from typing import Final, NamedTuple
 
 from apis.addresses import is_ipv4
 from apis.wildcards import Wildcard
+from computation.reachability.dimensions import SOURCE
 from computation.reachability.rules import Block, Net, Port, Rule
+from computation.reachability.sets import ConnectionSet
 
 CLIENT_PORTS: Final = (1024, 65535)  # the usual range of client source ports
 
@@ -44,6 +47,10 @@ class Address(NamedTuple):
     def of(cls, address: bytes) -> Address:
         return cls(4, int.from_bytes(address[-4:])) if is_ipv4(address) else cls(6, int.from_bytes(address))
 
+    @property
+    def ip(self) -> IPv4Address | IPv6Address:
+        return IPv4Address(self.number) if self.version == 4 else IPv6Address(self.number)
+
 
 UNKNOWN: Final = (Address(4, 0), Address(6, 0))
 
@@ -52,6 +59,17 @@ class NamedPort(NamedTuple):
     name: str
     protocol: str
     number: int
+
+
+class PossibleGroup(NamedTuple):
+    """A group that an endpoint is in if its unknown labels meet a condition."""
+
+    name: str
+    as_source: ConnectionSet
+    as_destination: ConnectionSet
+
+    def condition(self, role: str) -> ConnectionSet:
+        return self.as_source if role == SOURCE else self.as_destination
 
 
 class End(NamedTuple):
@@ -69,6 +87,10 @@ class End(NamedTuple):
     name: str = ""
     service: tuple[str, str] | None = None
     identity: int | None = 0  # the label identity of a source in another cluster; None if it is not given
+    unknown_ports: bool = False  # whether any of its ports may have any name
+    possible_targets: tuple[PossibleGroup, ...] = ()
+    possible_groups: tuple[PossibleGroup, ...] = ()
+    possible_services: frozenset[tuple[str, str]] = frozenset()  # that clients may reach it through
 
 
 class Traffic(NamedTuple):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable
+from collections.abc import Generator
 from typing import Final, NamedTuple
 
 from apis.controlplane.v1beta2_pb2 import AddressGroup as AddressGroupMessage
@@ -113,9 +113,9 @@ def direction(rules: Rules, traffic: Traffic, subject: End, other: End) -> Direc
     decides = last is not None and (last.rule.action != "Pass" or last.rule in rules.baseline)
     if last is not None and last.answer == FITS and decides:
         return Direction(allowed, tuple(looks), last.rule, ())
-    return Direction(allowed, tuple(looks), None, () if allowed else _policies(rules.kubernetes))
+    return Direction(allowed, tuple(looks), None, () if allowed else isolating_rules(rules))
 
 
-def _policies(rules: Iterable[Rule]) -> tuple[Rule, ...]:
-    """One rule of each policy."""
-    return tuple({rule.policy: rule for rule in rules}.values())
+def isolating_rules(rules: Rules) -> tuple[Rule, ...]:
+    """Return one rule of each Kubernetes policy."""
+    return tuple({rule.policy: rule for rule in rules.kubernetes}.values())

@@ -69,14 +69,14 @@ def peer_groups(
 
 def _group(graph: Graph, selection: Selection, expand: bool) -> PeerGroup:
     if not isinstance(selection, Union):
-        selector = _selector(graph, selection)
+        selector = selector_of(graph, selection)
         return PeerGroup(str(selector), (selector,))
     name = f"{'Group' if '/' in selection.name else 'ClusterGroup'} {selection.name}"
-    parts = tuple(_selector(graph, part) for part in islice(selection.parts, MAX_LISTED + 1) if expand)
+    parts = tuple(selector_of(graph, part) for part in islice(selection.parts, MAX_LISTED + 1) if expand)
     return PeerGroup(f"{name} ({listed(map(str, parts))})" if parts else name, parts)
 
 
-def _selector(graph: Graph, selection: Selection) -> PeerSelector:
+def selector_of(graph: Graph, selection: Selection) -> PeerSelector:
     scope = selection.scope
     return PeerSelector(
         graph.selected_kind(selection),

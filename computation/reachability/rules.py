@@ -7,10 +7,11 @@ are unordered and additive; and the baseline tiers.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from ipaddress import IPv4Address
 from typing import Final, NamedTuple
 
 from apis.addresses import is_ipv4
-from apis.controlplane.v1beta2_pb2 import IPNet, NetworkPolicy, NetworkPolicyRule, Service
+from apis.controlplane.v1beta2_pb2 import IPNet, L7Protocol, NetworkPolicy, NetworkPolicyRule, Service
 from apis.multicluster.identities import UNKNOWN_ID
 from computation.evaluation import BASELINE
 from computation.querying import Source, is_remote, numbered, peer_of, source_of
@@ -45,6 +46,7 @@ class Port(NamedTuple):
     end_port: int | None = None
     source_ports: tuple[int, int] | None = None
     narrowed: bool = False  # whether it matches only some ICMP or IGMP messages
+    message: tuple[int | None, int | None, int | None] = (None, None, None)  # their type, code and group
 
 
 class Rule(NamedTuple):
@@ -68,6 +70,13 @@ class Rule(NamedTuple):
     layer7: bool = False  # whether it also matches on HTTP or TLS
     staged: bool = False
     identities: frozenset[int] = frozenset()  # of sources in other clusters; UNKNOWN_ID for all unknown ones
+    requests: tuple[str, ...] = ()  # its layer 7 conditions, as text
+
+    @property
+    def works_on_nodes(self) -> bool:
+        """Whether a Node enforces the rule on itself. Keep this consistent with agent.core.policies.capabilities."""
+        unsupported_port = any(isinstance(each.port, str) or each.protocol == "IGMP" for each in self.ports)
+        return not (self.action == "Pass" or self.names or self.services or self.layer7 or unsupported_port)
 
     @property
     def place(self) -> tuple[int, float, int, str]:
@@ -140,6 +149,16 @@ def _rule(
         tuple(map(_port, rule.services)),
         bool(rule.l7Protocols),
         bool(policy.stagedRules),
+        requests=tuple(map(_request, rule.l7Protocols)),
+    )
+
+
+def _request(protocol: L7Protocol) -> str:
+    return " or ".join(
+        " ".join(
+            [kind.name.upper(), *(f"{field.name} {value!r}" for field, value in each.ListFields() if value)]
+        )
+        for kind, each in protocol.ListFields()
     )
 
 
@@ -158,10 +177,27 @@ def _port(service: Service) -> Port:
     sources = None
     if service.HasField("srcPort"):
         sources = (service.srcPort, service.srcEndPort or service.srcPort)
+    message = (
+        service.icmpType
+        if service.HasField("icmpType")
+        else service.igmpType
+        if service.HasField("igmpType")
+        else None,
+        service.icmpCode if service.HasField("icmpCode") else None,
+        _group(service.groupAddress) if service.groupAddress else None,
+    )
     return Port(
         service.protocol or ("" if isinstance(port, str) else "TCP"),
         port,
         service.endPort or None,
         sources,
-        any(map(service.HasField, ("icmpType", "icmpCode", "igmpType"))) or bool(service.groupAddress),
+        any(each is not None for each in message),
+        message,
     )
+
+
+def _group(address: str) -> int:
+    try:
+        return int(IPv4Address(address))
+    except ValueError:
+        return 0  # no multicast group has this address

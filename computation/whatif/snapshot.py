@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
 from typing import Any, Final
 
@@ -80,22 +80,43 @@ class Snapshot:
             self.objects[Namespace, "", name] = _with_defaults(Namespace(NamespaceMeta(name)))
         for name, priority in BUILT_IN.items():
             self.objects.setdefault((Tier, "", name), Tier(ObjectMeta(name), TierSpec(priority)))
+        self.namespaces: dict[str, Mapping[str, str]] = {
+            key[2]: each.metadata.labels for key, each in self.objects.items() if key[0] is Namespace
+        }
+        self.assumed_namespaces: dict[str, Mapping[str, str]] = {}
+        self.ip_versions = frozenset(
+            6 if ":" in each.ip else 4 for pod in self.pods.values() for each in pod.status.pod_ips or ()
+        )
         self.graph = self._compute()
+        self.flush()
         self.state = State(self.graph)
 
     def _compute(self) -> Graph:
         graph = Graph(self.warnings.append, fail_closed=True)
-        ipv6 = {":" in each.ip for pod in self.pods.values() for each in pod.status.pod_ips or ()}
-        unknown = tuple(PodIP("::" if each else "0.0.0.0") for each in sorted(ipv6)) or UNKNOWN_IPV4
+        unknown = (
+            tuple(PodIP("::" if each == 6 else "0.0.0.0") for each in sorted(self.ip_versions))
+            or UNKNOWN_IPV4
+        )
         for key, value in self.objects.items():
             try:
                 if problem := UPSERT[key[0]](graph, _running(value, unknown) if key[0] is Pod else value):
                     self.malformed[key] = problem
             except MalformedObject as error:
                 self.malformed[key] = error
-        for _ in graph.steps():
-            pass
         return graph
+
+    def flush(self) -> bool:
+        """Bring the graph up to date, and return whether anything has changed."""
+        return sum(1 for _ in self.graph.flush()) > 0
+
+    def assume_namespaces(self, labels: Mapping[str, Mapping[str, str]]) -> bool:
+        """Add empty Namespaces to the graph, unless they exist. Return whether any policy has changed."""
+        for name in labels.keys() - self.namespaces.keys():
+            self.assumed_namespaces[name] = labels[name]
+            self.graph.upsert_namespace(
+                Namespace(NamespaceMeta(name, labels={NAME_LABEL: name, **labels[name]}))
+            )
+        return self.flush()
 
     def end(self, pod: Key) -> End | None:
         """Return the Pod as policies see it, or None if it is not in the Pod network."""

@@ -1,0 +1,121 @@
+"""Build the models of one or several snapshots, with the same classes in each."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from computation.reachability.ends import Address, End
+from computation.reachability.inventory import Inventory, Zones
+from computation.reachability.members import (
+    ENTITY,
+    NODE,
+    OTHER_NAMESPACE,
+    OTHER_PODS,
+    Member,
+)
+from computation.reachability.model import Model
+from computation.reachability.peers import PeerSelector
+from computation.reachability.rules import Rule
+from computation.reachability.standins import StandInMatcher
+from computation.reachability.state import State
+from computation.whatif.snapshot import Snapshot, declared_ports
+
+ABSENT: Final = End(addresses=())  # a member that exists only in another snapshot
+_FOREIGN: Final = (OTHER_PODS, Member(ENTITY, OTHER_NAMESPACE), Member(NODE))
+
+
+class Options(NamedTuple):
+    """How to model what the snapshots do not show.
+
+    ``stand_ins`` are further selectors to create stand-ins for. With ``any_labels``, stand-ins may have labels
+    besides the required ones. With ``ipv6``, Pods of manifests have IPv6 addresses even if no rule names any.
+
+    With ``namespace``, the snapshots hold only that Namespace. One Pod, one Node and one ExternalEntity, each
+    with any labels and no policies, then stand for everything else.
+    """
+
+    stand_ins: Sequence[PeerSelector] = ()
+    any_labels: bool = False
+    ipv6: bool = False
+    namespace: str = ""
+
+
+DEFAULTS: Final = Options()
+
+
+def build(snapshots: Sequence[Snapshot], options: Options = DEFAULTS) -> list[Model]:
+    """Return a model of each snapshot. Raises TooComplex."""
+    namespaces = {name: labels for each in snapshots for name, labels in each.namespaces.items()}
+    inventories = [Inventory(each, namespaces) for each in snapshots]
+    versions = frozenset[int]().union(*(each.ip_versions for each in snapshots))
+    stand_ins = _stand_ins(inventories, options, from_manifests=not versions)
+    remote_pods = sorted({member for each in inventories for member in each.remote_pods()})
+    ends = [each.identify(remote_pods) for each in inventories]
+    rules = [rule for each in inventories for rule in each.load_rules()]
+    if not versions:
+        versions = frozenset({4, 6} if options.ipv6 or any(map(_names_ipv6, rules)) else {4})
+    unknown = tuple(Address(version, 0) for version in sorted(versions))
+    services = {service for rule in rules for service in rule.services}
+    applied = [each.applied_services() for each in inventories]
+    for inventory, found, targets in zip(inventories, ends, applied, strict=True):
+        found |= inventory.pods_and_addresses(unknown, services) | inventory.machines(unknown)
+        for member in set[Member]().union(*applied):
+            found[member] = End(targets.get(member, frozenset()), addresses=unknown)
+        matcher = StandInMatcher(inventory.uses, inventory.namespaces, unknown)
+        found |= {member: _stand_in(matcher, member, options) for member in stand_ins}
+    # What-if lists declared ports separately, so they divide classes too.
+    ports = {
+        member: tuple(declared_ports(pod) for each in snapshots if (pod := each.pods.get(member[1:3])))
+        for member in set[Member]().union(*ends)
+        if member.is_known_pod
+    }
+    return classify([each.state for each in inventories], ends, ports)
+
+
+def classify(
+    states: Sequence[State], ends: Sequence[Mapping[Member, End]], tags: Mapping[Member, object]
+) -> list[Model]:
+    """Return a model of each state. Members share a class if they have the same tag and no state differs."""
+    zones = Zones(rule for state in states for rule in state.all_rules())
+    found: dict[object, list[Member]] = {}
+    for member in sorted(set[Member]().union(*ends), key=lambda each: (not each.is_known_pod, each)):
+        alike = [zones.normalize(each.get(member, ABSENT)) for each in ends]
+        found.setdefault((member.kind, bool(member.name), tags.get(member), *alike), []).append(member)
+    classes = list(found.values())
+    return [
+        Model(classes, [each.get(members[0], ABSENT) for members in classes], state)
+        for state, each in zip(states, ends, strict=True)
+    ]
+
+
+def _names_ipv6(rule: Rule) -> bool:
+    """Return whether a rule has an IPv6 block, other than as half of "any address"."""
+    anywhere = {block.cidr.version for block in rule.blocks if block.cidr.is_everything and not block.excepts}
+    return len(anywhere) < 2 and any(block.cidr.version == 6 for block in rule.blocks)
+
+
+def _stand_ins(inventories: Sequence[Inventory], options: Options, from_manifests: bool) -> set[Member]:
+    def needed() -> set[Member]:
+        return set[Member]().union(
+            *(each.stand_ins(options.stand_ins, options.namespace) for each in inventories)
+        )
+
+    found = needed()
+    if options.namespace:
+        return {each for each in found if each.namespace == options.namespace} | set(_FOREIGN)
+    if from_manifests:  # a repository never shows the whole cluster
+        found.add(OTHER_PODS)
+    # A `namespaces` peer becomes one rule for each Namespace, so new Namespaces can bring new selectors.
+    changed = [each.assume_namespaces(found) for each in inventories]
+    return found | needed() if any(changed) else found
+
+
+def _stand_in(matcher: StandInMatcher, member: Member, options: Options) -> End:
+    if options.namespace and member in _FOREIGN:
+        return matcher.with_any_labels(member)._replace(possible_targets=())
+    return (
+        matcher.with_any_labels(member)
+        if options.any_labels and member != OTHER_PODS
+        else matcher.exact(member)
+    )

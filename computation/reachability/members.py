@@ -1,0 +1,56 @@
+"""The sources and destinations that the model knows."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from apis.naming import SERVICE_ACCOUNT_LABEL
+
+POD: Final = "Pod"
+NODE: Final = "Node"
+ENTITY: Final = "ExternalEntity"
+SERVICE: Final = "Service"  # the NodePorts and external IPs of a Service that a policy is applied to
+REMOTE_POD: Final = "ClusterSet"  # a Pod of another cluster
+ADDRESSES: Final = "Addresses"  # all other addresses, and their domain names
+
+ANY_VALUE: Final = "*"  # of a label that a selector requires to exist
+
+Labels = tuple[tuple[str, str], ...]  # sorted
+
+
+class Member(NamedTuple):
+    """A source or destination.
+
+    A *stand-in* has no name. It represents the unknown objects that a selector would match, and has the
+    ``labels`` that the selector requires. If its Namespace is unknown too, ``namespace_labels`` is set.
+    ``address`` is set if policies may tell the addresses of one object apart.
+    """
+
+    kind: str
+    namespace: str = ""
+    name: str = ""
+    address: str = ""
+    labels: Labels = ()
+    namespace_labels: Labels = ()
+
+    @property
+    def is_known_pod(self) -> bool:
+        return self.kind == POD and bool(self.name)
+
+    def __str__(self) -> str:
+        """Return text such as ``shop/web``, ``shop/{app=db}``, ``{team=a}/{}`` or ``node/worker``."""
+        if self.kind == ADDRESSES:
+            return "other addresses"
+        kind = "" if self.kind == POD else self.kind.lower()
+        text = "/".join(filter(None, (kind, self.namespace, self.name or braced(self.labels))))
+        return f"{text}@{self.address}" if self.address else text
+
+
+def braced(labels: Labels) -> str:
+    text = ",".join(map("=".join, labels)).replace(SERVICE_ACCOUNT_LABEL, "serviceAccount")
+    return f"{{{text}}}"
+
+
+OTHER_ADDRESSES: Final = Member(ADDRESSES)
+OTHER_NAMESPACE: Final = braced(())
+OTHER_PODS: Final = Member(POD, OTHER_NAMESPACE)  # without labels, in a Namespace that is not known
