@@ -30,6 +30,11 @@ class Location(NamedTuple):
         return f"{self.file}:{self.line}"
 
 
+def field_path(text: str) -> FieldPath:
+    """Parse a path such as ``spec.ingress[2].from``."""
+    return [int(step) if step.isdecimal() else step for step in re.findall(r"[^.\[\]]+", text)]
+
+
 class _Node(NamedTuple):
     line: int  # within the document, counted from 0
     children: dict[str | int, _Node]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+import shlex
 
 import click
 
@@ -18,7 +18,8 @@ TEXT = """Print whether policies let a connection pass, which rules were asked, 
 
 SRC and DST are Pods, Deployments, Services, Nodes ([KIND/][NAMESPACE/]NAME), addresses or domain names;
 a machine outside of the cluster is externalnode/NAMESPACE/NAME, and a Pod of another cluster POD@CLUSTER.
-The port is a number or a name, with /udp, /sctp or /icmp behind it for another protocol than TCP."""
+The port is a number or a name, with /udp, /sctp or /icmp behind it for another protocol than TCP.
+With --from, the answer comes from manifests and names the file and line of the deciding rule."""
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
@@ -26,6 +27,13 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         connection.namespace_option(),
         peerclusters.option(),
         click.Option(["--via"], default="", metavar="NODE", help="the Node that receives external traffic"),
+        click.Option(
+            ["--from", "origin"],
+            multiple=True,
+            metavar="PATH",
+            help="manifests in the place of the cluster; -: stdin",
+            callback=lambda _context, _option, paths: shlex.join(paths),  # `leaf` passes flags as text
+        ),
     ]
     return leaf(spec, mode, run, options=options, argument="SRC DST:PORT", text=TEXT)
 
@@ -35,6 +43,8 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
 
     if len(names) != 2:
         raise CommandError("explain needs two ends: antctl explain SRC DST:PORT")
+    if "from" in flags:
+        return _run_on_manifests(session, flags, names, form)
     namespace = connection.default_namespace(session, flags)
     members = peerclusters.Members(session, flags)
     source, target, spec = question.read(session, names[0], members.resolve(names[1], namespace), namespace)
@@ -45,7 +55,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
     remote.complete(members, spec, status)
     cluster = status["ingress"].get("cluster")
     receiving = members.session(cluster) if cluster else session
-    destination, port = printing.reached(status, spec)
+    destination, _ = printing.reached(status, spec)
     found = {}
     if review.get("kind") != question.LOCAL_KIND:  # an agent's flows need cluster-wide permissions
         found = {
@@ -53,22 +63,24 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
             "ingress": flows.enforcing(receiving, "In", status["ingress"], destination.get("pod")),
         }
     notes = printing.notes(source, target, status)
-
-    def table(answer: dict[str, Any]) -> str:
-        ends = {"egress": printing.end_text(source.review), "ingress": printing.end_text(destination)}
-        for direction, address in ends.items():
-            if entity := status[direction].get("externalEntity"):
-                ends[direction] = f"{entity} ({address})"
-        if cluster:
-            ends["ingress"] += f" in cluster {cluster}"
-        traffic = spec["protocol"] + (f" port {port}" if port is not None else ", any port")
-        title = f"{ends['egress']} → {ends['ingress']}, {traffic}"
-        if status.get("pathCount", 1) > 1:
-            title = f"{ends['egress']} → {names[1]}, {status['pathCount']} paths"
-        return printing.lines(title, answer, ends, found, notes)
-
-    if form == "table":
-        return table(review)
+    text = printing.explanation({**review, "spec": spec}, names[1], found, notes)
     for direction, each in found.items():
         status[direction] |= each.document()
-    return write({**review, "notes": notes} if notes else review, form, table)
+    return write({**review, "notes": notes} if notes else review, form, lambda _: text)
+
+
+def _run_on_manifests(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
+    from antctl.explain import offline, printing
+    from antctl.whatif import state
+
+    if unusable := [f"--{name}" for name in flags if name not in ("from", "namespace")]:
+        raise CommandError(f"{unusable[0]} needs a cluster: leave out either it or --from")
+    if "@" in names[1]:
+        raise CommandError(f"{names[1]} is in another cluster: give its address, or leave out --from")
+    namespace = flags.get("namespace") or state.default_namespace(session, offline=True)
+    manifests = state.load(session, shlex.split(flags["from"]), namespace)
+    review, notes = offline.review(manifests, names[0], names[1], namespace)
+    notes = [*review["status"].get("paths", [{}])[0].get("steps", ()), *notes]
+    return write(
+        {**review, "notes": notes}, form, lambda _: printing.explanation(review, names[1], {}, notes)
+    )

@@ -3,4 +3,6 @@
 words ─▶ ends (Pods, Services, Deployments, Nodes, addresses, names) ─▶ the controller's answer
                                                                           │ who enforces it, by which rule?
                                              printing ◀── flows of the Nodes' agents, with their packets
+
+With --from: words ─▶ resolving (objects of manifests) ─▶ offline (paths) ─▶ local (verdicts) ─▶ printing
 """

@@ -10,8 +10,10 @@ from __future__ import annotations
 
 import ipaddress
 import re
+from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from antctl.errors import CommandError
@@ -38,7 +40,18 @@ PATHS = {
     "ExternalEntity": "/apis/crd.antrea.io/v1alpha2/namespaces/{}/externalentities/{}",
 }
 EXTERNAL_NODE = "/apis/crd.antrea.io/v1alpha1/namespaces/{}/externalnodes/{}"
+ADDRESS = "address"  # the kind of an argument that is an IP address
 _SERVICE_NAME = re.compile(r"([^.]+)\.([^.]+)\.svc(\..*)?")
+_DOMAIN_NAME = re.compile(r"(?![\d.]+$)([\w*-]+\.)+[\w-]*")
+
+
+class Argument(NamedTuple):
+    """A parsed source or destination. ``kind`` is empty unless the argument states or implies it."""
+
+    kind: str
+    namespace: str
+    name: str
+    may_be_domain: bool = False
 
 
 @dataclass
@@ -75,20 +88,12 @@ class Finder:
 
     def find(self, word: str, port: int | str | None = None, protocol: str = "TCP") -> End:
         """Resolve one argument. ``port`` and ``protocol`` apply to a destination."""
-        if not word:
-            raise CommandError("a name is missing: antctl explain SRC DST:PORT")
-        try:
-            address = str(ipaddress.ip_address(word))
-        except ValueError:
-            pass
-        else:
-            service = self._service_at(address)
+        kind, namespace, name, may_be_domain = parse(word, self._namespace)
+        if kind == ADDRESS:
+            service = self._service_at(name)
             if service is not None:
-                return self._service(service, port, protocol, address)
-            return End({"ip": address}, self._number(word, port))
-        if inside := _SERVICE_NAME.fullmatch(word):
-            word = f"service/{inside[2]}/{inside[1]}"
-        kind, namespace, name = _split(word, self._namespace)
+                return self._service(service, port, protocol, name)
+            return End({"ip": name}, port_number(word, port))
         if kind == "ExternalNode":
             return self._external_node(namespace, name, port)
         for each in [kind] if kind else PATHS:
@@ -104,11 +109,11 @@ class Finder:
                 return self._end(each, found, port, protocol)
         if kind == "Node":
             raise CommandError(f"there is no Node {name}: say node/NAME, or externalnode/NAMESPACE/NAME")
-        if kind or "." not in word or "/" in word:
+        if not may_be_domain:
             what = kind or "Pod, Deployment, Service or Node"
             where = f"{namespace}/{name}"
             raise CommandError(f"there is no {what} {where}: say NAMESPACE/NAME, an address or a domain name")
-        return End({"fqdn": word}, self._number(word, port))
+        return End({"fqdn": word}, port_number(word, port))
 
     def _unverified(self, kind: str, namespace: str, name: str, port: int | str | None) -> End:
         """Return an unchecked reference to an object that the user may not read; the controller
@@ -116,9 +121,9 @@ class Finder:
         """
         reference = {"namespace": namespace, "name": name}
         if kind == "Service":
-            return End({}, service=reference, frontend=_frontend(port))
+            return End({}, service=reference, frontend=frontend_of(port))
         if kind == "Node":
-            return End({"node": name}, self._number("a Node", port))
+            return End({"node": name}, port_number("a Node", port))
         if kind != "Pod" or isinstance(port, str):
             raise Forbidden(
                 f"you may not read the {kind} {namespace}/{name}: "
@@ -136,14 +141,14 @@ class Finder:
             return self._service(found, port, protocol)
         if kind == "ExternalEntity":
             return self._entity(found, port)
-        return End({"node": found["metadata"]["name"]}, self._number("a Node", port))
+        return End({"node": found["metadata"]["name"]}, port_number("a Node", port))
 
     def _entity(self, found: Document, port: int | str | None) -> End:
         where = f"ExternalEntity {found['metadata']['namespace']}/{found['metadata']['name']}"
         ips = [each["ip"] for each in found.get("spec", {}).get("endpoints") or () if each.get("ip")]
         if not ips:
             raise CommandError(f"{where} has no address: write one into spec.endpoints")
-        return End({"ip": ips[0]}, self._number(where, port))
+        return End({"ip": ips[0]}, port_number(where, port))
 
     def _external_node(self, namespace: str, name: str, port: int | str | None) -> End:
         where = f"ExternalNode {namespace}/{name}"
@@ -153,7 +158,7 @@ class Finder:
         ips = found["spec"]["interfaces"][0].get("ips")
         if not ips:
             raise CommandError(f"{where} has no address: write one into spec.interfaces[0].ips")
-        return End({"ip": ips[0]}, self._number(where, port), notes=[f"{where}: asked about {ips[0]}"])
+        return End({"ip": ips[0]}, port_number(where, port), notes=[f"{where}: asked about {ips[0]}"])
 
     def _pod(self, pod: Document, port: int | str | None, protocol: str) -> End:
         meta, spec = pod["metadata"], pod.get("spec", {})
@@ -183,11 +188,11 @@ class Finder:
         meta, spec = found["metadata"], found.get("spec", {})
         where = f"Service {meta['namespace']}/{meta['name']}"
         if spec.get("type") == "ExternalName":
-            end = End({"fqdn": spec.get("externalName", "")}, self._number(where, port))
+            end = End({"fqdn": spec.get("externalName", "")}, port_number(where, port))
             end.notes.append(f"{where} is another name of {spec.get('externalName', '')}")
             return end
         service = {"namespace": meta["namespace"], "name": meta["name"]}
-        frontend = _frontend(port) | ({"ip": address} if address else {})
+        frontend = frontend_of(port) | ({"ip": address} if address else {})
         try:
             end = self._endpoint(found, where, port, protocol)
         except CommandError as error:
@@ -197,7 +202,7 @@ class Finder:
 
     def _endpoint(self, found: Document, where: str, port: int | str | None, protocol: str) -> End:
         meta, spec = found["metadata"], found.get("spec", {})
-        chosen = _port_of(where, spec.get("ports") or [], port, protocol)
+        chosen = service_port(where, spec.get("ports") or [], port, protocol)
         path = f"/apis/discovery.k8s.io/v1/namespaces/{meta['namespace']}/endpointslices"
         slices = self._list(path, {"labelSelector": f"kubernetes.io/service-name={meta['name']}"})
         targets = service_targets(slices, chosen)
@@ -227,12 +232,6 @@ class Finder:
                 return service
         return None
 
-    @staticmethod
-    def _number(who: str, port: int | str | None) -> int | None:
-        if isinstance(port, str):
-            raise CommandError(f"{who} has no names for ports: say the number in place of {port!r}")
-        return port
-
     def _get(self, path: str) -> Document | None:
         """Return the object, or None if it or its kind does not exist."""
         answer = self._session.request(path)
@@ -252,19 +251,35 @@ class Finder:
         return decode(answer.body).get("items") or []
 
 
-def _frontend(port: int | str | None) -> Document:
+def port_number(owner: str, port: int | str | None) -> int | None:
+    """Return the port of a destination that has no named ports. Raises CommandError for a name."""
+    if isinstance(port, str):
+        raise CommandError(f"{owner} has no names for ports: say the number in place of {port!r}")
+    return port
+
+
+def frontend_of(port: int | str | None) -> Document:
+    """Return a review's ``spec.frontend`` for a port of a Service."""
     return {} if port is None else {"portName" if isinstance(port, str) else "port": port}
 
 
-def _split(word: str, namespace: str) -> tuple[str, str, str]:
+def parse(word: str, namespace: str, kinds: Mapping[str, str] = KINDS) -> Argument:
     """Split an argument into its optional kind, Namespace and name. Raises CommandError."""
+    if not word:
+        raise CommandError("a name is missing: antctl explain SRC DST:PORT")
+    with suppress(ValueError):
+        return Argument(ADDRESS, "", str(ipaddress.ip_address(word.partition("%")[0])))
+    if inside := _SERVICE_NAME.fullmatch(word):
+        word = f"service/{inside[2]}/{inside[1]}"
     parts = word.split("/")
-    kind = KINDS.get(parts[0].lower(), "") if len(parts) > 1 else ""
+    kind = kinds.get(parts[0].lower(), "") if len(parts) > 1 else ""
     if kind:
         parts = parts[1:]
     if len(parts) > 2 or not all(parts) or (kind == "Node" and len(parts) > 1):
         raise CommandError(f"{word!r} is not understood: say NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME")
-    return kind, parts[0] if len(parts) == 2 else namespace, parts[-1]
+    return Argument(
+        kind, parts[0] if len(parts) == 2 else namespace, parts[-1], bool(_DOMAIN_NAME.fullmatch(word))
+    )
 
 
 def _named(pod: Document, name: str, protocol: str) -> int:
@@ -278,7 +293,7 @@ def _named(pod: Document, name: str, protocol: str) -> int:
     raise CommandError(f"Pod {meta['namespace']}/{meta['name']} has no {protocol} port named {name}")
 
 
-def _port_of(where: str, ports: list[Document], wanted: int | str | None, protocol: str) -> Document:
+def service_port(where: str, ports: list[Document], wanted: int | str | None, protocol: str) -> Document:
     """Return the entry of a Service's ports that matches the requested port and protocol."""
     fitting = [port for port in ports if (port.get("protocol") or "TCP") == protocol]
     if wanted is not None:

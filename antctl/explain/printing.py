@@ -66,6 +66,23 @@ def differing_paths(status: Document) -> list[str]:
     return found
 
 
+def explanation(review: Document, receiver: str, flows: dict[str, Flows], notes: list[str]) -> str:
+    """Return the explanation of a review under its title. ``receiver`` is the DST:PORT argument."""
+    spec, status = review["spec"], review["status"]
+    destination, port = reached(status, spec)
+    ends = {"egress": end_text(spec["source"]), "ingress": end_text(destination)}
+    for direction, address in ends.items():
+        if entity := status[direction].get("externalEntity"):
+            ends[direction] = f"{entity} ({address})"
+    if cluster := status["ingress"].get("cluster"):
+        ends["ingress"] += f" in cluster {cluster}"
+    traffic = spec["protocol"] + (f" port {port}" if port is not None else ", any port")
+    title = f"{ends['egress']} → {ends['ingress']}, {traffic}"
+    if status.get("pathCount", 1) > 1:
+        title = f"{ends['egress']} → {receiver}, {status['pathCount']} paths"
+    return lines(title, review, ends, flows, notes)
+
+
 def lines(
     title: str, review: Document, ends: dict[str, str], flows: dict[str, Flows], notes: list[str]
 ) -> str:
@@ -110,6 +127,13 @@ def _side(head: str, answer: Document, flows: Flows | None) -> list[str]:
         table = render(HEADER, [_row(rule) for rule in rules], indent=2)
         found += [f"  {line}".rstrip() for line in table.splitlines()]
     found += [wrapped(f"  {line}") for line in mismatches(rules)]
+    if location := answer.get("decisive", {}).get("location"):
+        found.append(f"  decided by the rule at {location}")
+    found += [
+        f"  isolated by the policy at {each['location']}"
+        for each in answer.get("isolating", ())
+        if "location" in each
+    ]
     if "remedy" in answer:
         found.append(wrapped(f"  to allow it: {answer['remedy']}"))
     enforcement = answer.get("enforcement")

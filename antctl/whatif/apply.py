@@ -46,7 +46,7 @@ def apply(state: State, entries: Sequence[Entry], *, replacing: bool, dry_run: b
         first = entry.identity not in state.applied
         previous, stored = _stored(state, entry)
         document = written = merge.with_defaults(entry.document)
-        if stored is not None and not replacing:
+        if stored is not None and not replacing and not entry.derived:
             document = merge.merged(previous, entry.document, stored)
         state.applied[entry.identity] = entry.document, document
         if entry.kind is None:

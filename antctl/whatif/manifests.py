@@ -12,9 +12,11 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from antctl.errors import CommandError
-from antctl.whatif.kinds import BY_NAME, KINDS, NAMESPACES, Kind
+from antctl.whatif import merge
+from antctl.whatif.kinds import BY_NAME, KINDS, NAMESPACES, WORDS, Kind
 from antctl.whatif.repository import Manifest
 from antctl.whatif.sources import Source, place
+from apis.antrea import externalnodes
 from client.resources import Resource
 from computation.whatif import validation
 from runtime.locations import FieldPath
@@ -27,7 +29,12 @@ WORKLOADS: Final = {
     **dict.fromkeys(("Job", "CronJob"), "batch/v1"),
     "ReplicationController": "v1",
 }
-_COMPARED: Final = [*((kind.name, kind.resource.api_version) for kind in KINDS), *WORKLOADS.items()]
+_EXTERNAL_NODE: Final = "ExternalNode", externalnodes.API_VERSION
+_COMPARED: Final = [
+    _EXTERNAL_NODE,
+    *((kind.name, kind.resource.api_version) for kind in KINDS),
+    *WORKLOADS.items(),
+]
 # The other kinds of the API groups that have compared kinds. Any further kind in them is a mistake.
 _SKIPPED: Final = {
     "": "Binding ComponentStatus ConfigMap Endpoints Event LimitRange List PersistentVolume "
@@ -38,7 +45,7 @@ _SKIPPED: Final = {
     "networking.k8s.io": "Ingress IngressClass IPAddress ServiceCIDR",
     "policy.networking.k8s.io": "",
     "crd.antrea.io": "AntreaAgentInfo AntreaControllerInfo AntreaNodeConfig BGPPolicy Egress ExternalIPPool "
-    "ExternalNode FlowExporterDestination IPPool NodeLatencyMonitor PacketCapture SupportBundleCollection "
+    "FlowExporterDestination IPPool NodeLatencyMonitor PacketCapture SupportBundleCollection "
     "Traceflow TrafficControl",
 }
 _OTHER_PLUGINS: Final = {
@@ -55,6 +62,7 @@ class Entry(NamedTuple):
     document: Document
     identity: Identity
     kind: Kind | None
+    derived: bool = False  # whether it is the ExternalEntity of an ExternalNode's manifest
 
     def __str__(self) -> str:
         return self.at()
@@ -65,7 +73,7 @@ class Entry(NamedTuple):
 
 
 def entries(manifests: Iterable[Manifest], namespace: str, notes: list[str]) -> Iterator[Entry]:
-    """Yield each object once. ``namespace`` is for objects that name none. Raises CommandError."""
+    """Yield the relevant objects. ``namespace`` is for objects that name none. Raises CommandError."""
     seen: dict[Identity, Entry] = {}
     skipped: Counter[str] = Counter()
     for source, document in manifests:
@@ -74,6 +82,8 @@ def entries(manifests: Iterable[Manifest], namespace: str, notes: list[str]) -> 
             skipped[str(document["kind"])] += 1
         elif (first := seen.setdefault(entry.identity, entry)) is entry:
             yield entry
+        elif first.derived != entry.derived:  # the controller overwrites the entity of an ExternalNode
+            yield first if first.derived else entry
         else:
             check_same_kustomization(first, entry)
             if first.document != entry.document:
@@ -125,7 +135,21 @@ def _entry(source: str, document: Document, namespace: str) -> Entry | None:
     entry = Entry(source, {**document, "metadata": metadata}, identity, kind)
     if problem := _manifest_problem(entry.document):
         raise CommandError(f"{entry.at(*faulty_field(entry.document, _manifest_problem))} {problem}")
-    return entry
+    return _external_entity(entry) if (written, api_version) == _EXTERNAL_NODE else entry
+
+
+def _external_entity(entry: Entry) -> Entry:
+    """Return the ExternalEntity that the controller creates for an ExternalNode."""
+    try:
+        node = msgspec.convert(merge.with_defaults(entry.document), externalnodes.ExternalNode)
+    except msgspec.ValidationError as error:
+        raise CommandError(f"{entry}: {error}: correct it") from None
+    if not node.interface.addresses:
+        raise CommandError(f"{entry.at('spec')} has no valid address: write one into spec.interfaces[0].ips")
+    kind, namespace = WORDS["externalentity"], node.metadata.namespace
+    document = externalnodes.entity_of(node)
+    document["metadata"]["namespace"] = namespace
+    return Entry(entry.source, document, (kind.resource, namespace, node.entity_name), kind, derived=True)
 
 
 def resource_of(api_version: str, kind: str) -> Resource:

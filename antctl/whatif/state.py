@@ -28,7 +28,7 @@ from computation.whatif.snapshot import NAME_LABEL, Snapshot, declared_ports, ke
 from computation.whatif.snapshot import UNKNOWN_IPV4 as NOT_KNOWN
 from computation.whatif.snapshot import UNKNOWN_NODE as SOMEWHERE
 from computation.whatif.validation import NAMESPACE
-from runtime.locations import FieldPath, Location
+from runtime.locations import FieldPath, Location, field_path
 from runtime.manifestfiles import Document
 
 __all__ = [
@@ -166,8 +166,8 @@ class State:
         for key, value in self.objects.items() if found.malformed else ():
             if error := found.malformed.get(key_of(value)):
                 if key in self.sources:
-                    where = self.location(key) or self.sources[key]
-                    raise CommandError(f"{where}: {error}: correct it, or leave it out")
+                    where = self.location(key, field_path(error.field)) or self.sources[key]
+                    raise CommandError(f"{where}: {error.summary}: correct it, or leave it out")
                 self.notes.append(str(error))
         self.notes = list(dict.fromkeys(self.notes + found.warnings))
         return found

@@ -11,6 +11,7 @@ import msgspec
 from apis.addresses import AddressError, IPAddress, from_bytes, to_bytes
 from apis.kubernetes.meta import Condition, ObjectMeta
 
+API_VERSION: Final = "crd.antrea.io/v1alpha1"
 VALID: Final = "Valid"  # the controller's condition
 INTERFACE_READY: Final = "InterfaceReady"  # the agent's
 
@@ -69,3 +70,23 @@ class ExternalNode(msgspec.Struct):
             "metadata": {"resourceVersion": self.metadata.resource_version},
             "status": {"conditions": msgspec.to_builtins(list(conditions.values()))},
         }
+
+
+def entity_of(node: ExternalNode) -> dict[str, Any]:
+    """Return the ExternalEntity that represents a node in policies."""
+    meta, interface = node.metadata, node.interface
+    owner = {"apiVersion": API_VERSION, "kind": "ExternalNode", "name": meta.name}
+    named = {"name": interface.name} if interface.name else {}
+    return {
+        "apiVersion": "crd.antrea.io/v1alpha2",
+        "kind": "ExternalEntity",
+        "metadata": {
+            "name": node.entity_name,
+            "labels": meta.labels or {},
+            "ownerReferences": [{**owner, "uid": meta.uid}],
+        },
+        "spec": {
+            "endpoints": [{"ip": str(address), **named} for address in interface.addresses],
+            "externalNode": meta.name,
+        },
+    }

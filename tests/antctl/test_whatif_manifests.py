@@ -90,6 +90,13 @@ MISTAKES = {
     "NetwrokPolicy deny": DENY.replace("Network", "Netwrok"),
     "netpol deny": DENY.replace("NetworkPolicy", "netpol"),
     "networking.k8s.io/v2 is not": DENY.replace("v1", "v2"),
+    "NetworkPolicy p of projectcalico.org/v3 is a Calico policy": manifest(
+        "projectcalico.org/v3", "NetworkPolicy", "p", ""
+    ),
+    "is a Calico policy": manifest("crd.projectcalico.org/v1", "GlobalNetworkPolicy", "p", ""),
+    "is a Cilium policy": manifest("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "p", ""),
+    "save it as kustomization.yaml": "{apiVersion: kustomize.config.k8s.io/v1beta1, kind: Kustomization}",
+    "has no valid address": manifest("crd.antrea.io/v1alpha1", "ExternalNode", "vm", ""),
     "write Deployment of apps/v1": deployment("db", "").replace("apps/", "app/"),
     "unknown Namespace shpo (did you mean shop?)": DENY.replace("shop", "shpo"),
     "unknown Namespace default": DENY.replace("namespace: shop", ""),
@@ -192,13 +199,14 @@ def test_every_antrea_kind_is_compared_or_skipped() -> None:
         {
             "apiVersion": f"{spec['group']}/{spec['versions'][-1]['name']}",
             "kind": spec["names"]["kind"],
-            "metadata": {"name": "a"},
+            "metadata": {"name": spec["names"]["plural"]},
+            "spec": {"interfaces": [{"ips": ["192.0.2.1"]}]},
         }
         for _, each in manifestfiles.read([Path(__file__).parents[2] / "openapi" / "crds"])
         if (spec := each.get("spec", {})).get("group") == "crd.antrea.io"
     ]
     compared = list(manifests.entries((("file", each) for each in documents), "default", notes))
-    assert (len(compared), notes[0].count(" 1 ")) == (6, len(documents) - 6)
+    assert (len(compared), notes[0].count(" 1 ")) == (7, len(documents) - 7)
 
 
 def test_a_malformed_stored_policy_does_not_block_a_preview(tmp_path: Path) -> None:

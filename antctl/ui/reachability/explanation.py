@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from antctl.errors import CommandError
-from antctl.explain import question
+from antctl.explain import local, question
 from antctl.explain.printing import ANSWERS, STATES, differing_paths, mismatches, notes, written_rules
 from antctl.ui.cluster.computed import Model
 from antctl.ui.cluster.mirror import Cluster
@@ -18,9 +18,6 @@ from antctl.ui.widgets.display import Content, tag
 from antctl.ui.widgets.parts import action, address, badge, button, link, notice, table
 from computation.reachability import words
 from computation.reachability.ends import Traffic
-from computation.reachability.explaining import explain, side
-from computation.reachability.review import described, verdict
-from computation.steps import run
 
 Document = dict[str, Any]
 
@@ -83,18 +80,14 @@ def _own_namespace(cluster: Cluster, spec: Document) -> str:
 
 def _own_answer(model: Model, spec: Document) -> Document | None:
     """Explain a connection locally. Return None unless it is between two running Pods."""
-    sides, names = [], []
-    for end in (spec["source"], spec["destination"]):
-        endpoint = model.graph.pod(**end["pod"]) if "pod" in end else None
-        if endpoint is None or endpoint.address is None:
-            return None
-        sides.append(run(side(endpoint)))
-        names.append("{namespace}/{name}".format(**end["pod"]))
-    if names[0] == names[1] or "service" in spec:
+    source, destination = (
+        local.pod(model.graph, **spec[end]["pod"]) if "pod" in spec[end] else None
+        for end in ("source", "destination")
+    )
+    if source is None or destination is None or source.text == destination.text or "service" in spec:
         return None
-    found = run(explain(sides[0], sides[1], Traffic(spec["protocol"], spec.get("port"))))
-    egress, ingress = map(described, found, names)
-    return {"verdict": verdict(egress, ingress), "egress": egress, "ingress": ingress}
+    path = local.Path(source, destination, Traffic(spec["protocol"], spec.get("port")))
+    return local.Reviewer(model.graph).status([path])
 
 
 def _remedies(cluster: Cluster, spec: Document, status: Document) -> Iterator[Content]:

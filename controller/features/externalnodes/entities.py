@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from apis.antrea.externalnodes import VALID, ExternalNode
+from apis.antrea.externalnodes import VALID, ExternalNode, entity_of
 from apis.kubernetes.meta import Condition, ObjectMeta
 from client.errors import ApiError, ConnectionFailed
 from client.resources import EXTERNAL_ENTITIES, EXTERNAL_NODES
@@ -136,25 +136,6 @@ class EntityWriter:
     async def _delete(self, key: Key, but: str = "") -> None:
         for name in self._entities.owned.get(key, set()) - {but}:
             await self._client.delete(EXTERNAL_ENTITIES.path(name, key[0]))
-
-
-def entity_of(node: ExternalNode) -> dict[str, Any]:
-    meta, interface = node.metadata, node.interface
-    owner = {"apiVersion": EXTERNAL_NODES.api_version, "kind": "ExternalNode", "name": meta.name}
-    named = {"name": interface.name} if interface.name else {}
-    return {
-        "apiVersion": EXTERNAL_ENTITIES.api_version,
-        "kind": "ExternalEntity",
-        "metadata": {
-            "name": node.entity_name,
-            "labels": meta.labels or {},
-            "ownerReferences": [{**owner, "uid": meta.uid}],
-        },
-        "spec": {
-            "endpoints": [{"ip": str(address), **named} for address in interface.addresses],
-            "externalNode": meta.name,
-        },
-    }
 
 
 def _difference(present: Entity, wanted: dict[str, Any]) -> dict[str, Any] | None:
