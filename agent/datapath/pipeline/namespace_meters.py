@@ -33,10 +33,11 @@ from agent.datapath.pipeline.rule_flows import RuleFlows
 from agent.net.model import Action, Direction, PolicyRule
 from runtime.quota import Usage
 
-NUMBERS = range(1024, 32768)  # at most one for each Pod on the node, and four for its Namespace
+NUMBERS = range(1024, 32768)  # a Namespace needs at most four, and only while it has a Pod on the node
 BACKGROUND_PERCENT = 20  # of the usual rates
 POD_PERCENT = 25  # of its Namespace's rate
 _ALL = "*"  # in place of a Namespace
+_PORT = "port:"  # the same, followed by the OVS port of a Pod
 _GENERAL = {
     Category.POLICY: packet_in_flows.POLICY_METER,
     Category.DNS: packet_in_flows.DNS_METER,
@@ -44,7 +45,7 @@ _GENERAL = {
     Category.DNS_COPY: packet_in_flows.DNS_COPY_METER,
 }
 
-_Key = tuple[Category, str]  # with _ALL, NAMESPACE or NAMESPACE/POD
+_Key = tuple[Category, str]
 
 
 class NamespaceMeters:
@@ -119,8 +120,9 @@ class NamespaceMeters:
         return {number: _GENERAL[category] for (category, _), number in self._numbers.items()}
 
     def usage(self) -> Usage:
-        counts = Counter(name.partition("/")[0] for _, name in self._numbers if name != _ALL)
-        return Usage(len(self._numbers), len(NUMBERS), max(counts.values(), default=0))
+        names = [name for (_, name), number in self._numbers.items() if number in NUMBERS]
+        counts = Counter(name for name in names if name != _ALL)
+        return Usage(len(names), len(NUMBERS), max(counts.values(), default=0))
 
     def _matches(self, rule: PolicyRule, number: int | None) -> Iterator[tuple[bytes, ...]]:
         """Yield the matches that identify the rule's logged or rejected packets in the Output table."""
@@ -159,12 +161,12 @@ class NamespaceMeters:
         self.release(owner)
         self._held[owner] = keys
 
-    def hold_for_pod(self, owner: str, category: Category, namespace: str, pod: str) -> tuple[bytes, ...]:
+    def hold_dns_copies(self, owner: str, namespace: str, ofport: int) -> tuple[bytes, ...]:
         """Allocate the meters of a Pod and its Namespace, and return ``actions`` behind the Pod's meter.
 
         The datapath must have meters.
         """
-        name = f"{namespace}/{pod}"
+        category, name = Category.DNS_COPY, f"{_PORT}{ofport}"
         self.hold(owner, category, [namespace, name])
         return a.meter(self._numbers[category, name]), *self.actions(category, namespace)
 
@@ -172,7 +174,7 @@ class NamespaceMeters:
         rate = self._rate if name == _ALL else self._namespace_rate
         if category in BACKGROUND:
             rate = namespace_rate(rate, BACKGROUND_PERCENT)
-        return namespace_rate(rate, POD_PERCENT) if "/" in name else rate
+        return namespace_rate(rate, POD_PERCENT) if name.startswith(_PORT) else rate
 
     def _drop(self, owner: str) -> None:
         if owner in self._held:
@@ -190,6 +192,8 @@ class NamespaceMeters:
         """Return a free meter ID. The search starts at a hash, so IDs survive restarts unless they
         collide.
         """
+        if key[1].startswith(_PORT):  # Pods are too many for hashes without collisions
+            return NUMBERS.stop + int(key[1].removeprefix(_PORT))
         start, used = zlib.crc32(label(*key)), frozenset(self._numbers.values())
         for offset in range(len(NUMBERS)):
             if (number := NUMBERS[(start + offset) % len(NUMBERS)]) not in used:

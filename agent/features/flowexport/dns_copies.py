@@ -75,7 +75,7 @@ class DNSCopies:
     def _follow(self, change: InterfaceChange) -> None:
         old, new, owner = change.old, change.new, f"dns-copies/{change.interface.name}"
         if new is not None and new.ofport > 0:
-            send = self._meters.hold_for_pod(owner, Category.DNS_COPY, *new.key)
+            send = self._meters.hold_dns_copies(owner, new.namespace, new.ofport)
             self._programmer.set_flows(owner, list(self._flows(new, send)))
         else:
             self._programmer.remove_owner(owner)
