@@ -46,6 +46,7 @@ class _Mark(NamedTuple):
     policy: str = ""
     problem: str = ""
     expires: float = -math.inf
+    allowed: bool = False
 
 
 _PENDING: Final = _Mark(UNCHECKED, problem="there are too many connections; narrow the filter")
@@ -88,6 +89,14 @@ class StagedMarker:
             except CommandError as error:
                 unchecked = [_marked(each, _PENDING) for each in flows]
                 return Marked(unchecked, f"staged policies were not checked: {error}")
+
+    def confirms(self, flow: Flow) -> bool:
+        """Return whether the controller says that the flow is allowed once staged policies are enforced."""
+        with self._lock:
+            spec = self._spec(flow)
+            if self._marks.get(spec, _PENDING).expires < time.monotonic():
+                self._marks[spec] = self._review(spec)
+            return self._marks[spec].allowed
 
     def _mark(self, flows: Sequence[Flow], seconds: float) -> Marked:
         self._list_policies()
@@ -166,7 +175,8 @@ class StagedMarker:
                 staged = status.get("staged", status)[direction]
                 if staged["verdict"] == verdict and status[direction]["verdict"] not in (verdict, "Denied"):
                     return _Mark(mark, _responsible(staged), expires=expires)
-        return _Mark(expires=expires)
+        verdicts = {status.get("staged", status)[direction]["verdict"] for direction in ("egress", "ingress")}
+        return _Mark(expires=expires, allowed=verdicts == {"Allowed"})
 
     def _status(self, connection: Object) -> Object:
         status: Object = question.ask(self._session, connection, self._namespace)["status"]

@@ -10,25 +10,29 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import cache
 
 from msgspec.structs import replace
 
 from antctl.errors import CommandError
 from antctl.flows.cluster import Cluster, Labels, Object, labels_of
+from antctl.flows.excess import excess
 from antctl.flows.labels import NAMING
 from antctl.flows.policies import SUGGESTED, Domain, Peer, Port, WholeNamespace, manifests, replacement_notes
 from antctl.flows.printing import note
 from antctl.flows.query import ask
-from antctl.flows.screening import INCLUDE_FLAG, objections
+from antctl.flows.replay import Replay, decode_policy, read_surroundings
+from antctl.flows.screening import objections
 from antctl.flows.services import Services, Use
+from antctl.flows.staged import StagedMarker
 from antctl.flows.workloads import Workload, Workloads
 from antctl.session import Session
 from apis.flow import words
 from apis.flow.domains import is_domain_name
 from apis.flow.query import HIDDEN, MAX_LIMIT, FlowQuery
 from apis.flow.record import Flow, FlowType
+from computation.reachability.sets import TooComplex
 from runtime.yamlwriting import dump
 
 __all__ = ["SUGGESTED", "Peer", "Port", "Suggestion", "WholeNamespace", "suggest"]
@@ -47,30 +51,65 @@ def suggest(
             f"{query.namespace} has more than {len(found.items)} pairs of ends, and policies for a part of "
             "them would stop the others: take a shorter time (--since)"
         )
-    namespace, flows = query.namespace, found.items
-    suggestion = Suggestion(Cluster(session), namespace, flows, fqdn)
-    disputed = set()
-    for flow, objection in zip(flows, objections(session, namespace, flows), strict=True):
-        if include_would_drop or not objection:
-            suggestion.add(flow)
-        if objection:
-            outcome = "is included, though" if include_would_drop else "is left out:"
-            disputed.add(f"{_title(flow)} {outcome} it {objection}")
+    cluster = Cluster(session)
+    suggestion = Suggestion(cluster, query.namespace, found.items, fqdn)
+    try:
+        if found.items:
+            notes = _build(session, cluster, suggestion, found.items, include_would_drop)
+            for text in dict.fromkeys(notes):
+                note(text)
+    except TooComplex as error:
+        raise CommandError(
+            f"the flows of {query.namespace} cannot be checked: {error}; simplify the policies"
+        ) from None
     policies = suggestion.policies(audit)
-    for text in sorted(disputed):
-        note(text)
-    if disputed and not include_would_drop:
-        note(f"to allow the flows above too, add {INCLUDE_FLAG}")
-    for text in suggestion.notes() if flows else ():
-        note(text)
     if len(policies) == 1:
         raise CommandError(
             f"no flow of {query.namespace} is known that a policy could allow, so it would stop everything: "
             f"see `antctl flows --namespace {query.namespace}`"
         )
-    for text in replacement_notes(Cluster(session), namespace, policies):
+    for text in replacement_notes(Cluster(session), query.namespace, policies):
         note(text)
     return dump(*policies)
+
+
+def _build(
+    session: Session,
+    cluster: Cluster,
+    suggestion: Suggestion,
+    flows: Sequence[Flow],
+    include_would_drop: bool,
+) -> list[str]:
+    """Add the flows to the suggestion, check the result in the model, and return the notes."""
+    namespace = suggestion.namespace
+    existing, others = read_surroundings(session, cluster, namespace, flows)
+    reasons = objections(StagedMarker(session, namespace), Replay(existing, others), flows)
+    disputed = [(flow, reason) for flow, reason in zip(flows, reasons, strict=True) if reason]
+    accepted = [flow for flow, reason in zip(flows, reasons, strict=True) if include_would_drop or not reason]
+    for flow in accepted:
+        suggestion.add(flow)
+    policies = [decode_policy(each) for each in suggestion.policies(audit=False)]
+    alone = Replay(policies, others)
+
+    notes = []
+    for flow, reason in disputed:
+        if include_would_drop:
+            notes.append(f"{_title(flow)} is included as requested, though it {reason}")
+        elif alone.allows(flow):
+            notes.append(f"{_title(flow)} is allowed by the rule for another flow, though it {reason}")
+        else:
+            notes.append(f"{_title(flow)} is left out: it {reason}")
+    notes.sort()
+    if disputed and not include_would_drop:
+        notes.append("to allow all the flows above, add --include-would-drop")
+    notes += suggestion.notes()
+    if existing:  # an earlier Drop rule wins, and a Pass rule skips the fqdn rules
+        together = Replay([*existing, *policies], others)
+        for flow in accepted:
+            if alone.allows(flow) and (denial := together.denial(flow)):
+                notes.append(f"{_title(flow)} has a rule, but another policy takes precedence: {denial}")
+    unseen = excess(alone, namespace, accepted, suggestion.owner_name)
+    return notes + [f"allowed, but not seen: {each}" for each in unseen]
 
 
 class Suggestion:
@@ -87,7 +126,7 @@ class Suggestion:
                 if name not in ("", HIDDEN) and (labels := cluster.labels(flow, end)) is not None:
                     self._recorded[getattr(flow, f"{end}_pod_namespace")][name] = labels
         self._cluster = cluster
-        self._namespace = namespace
+        self.namespace = namespace
         self._rules: dict[tuple[Workload, str], dict[Peer, set[Port]]] = defaultdict(lambda: defaultdict(set))
         self._seen: set[Workload] = set()
         self._notes: set[str] = set()
@@ -124,7 +163,7 @@ class Suggestion:
             targets |= self._behind(use)
             if use.frontend is not None:
                 targets.add((_cidr(use.frontend[0]), use.frontend[1]))
-            if use.external and use.service.metadata.namespace == self._namespace:
+            if use.external and use.service.metadata.namespace == self.namespace:
                 sources |= self._translated_sources(flow, use)
         service = words.service(flow)
         if flow.destination_service_ip and (not service or self._services.is_node_port_local(flow)):
@@ -135,7 +174,7 @@ class Suggestion:
                 f"you may not read the Service {service}: if it has endpoints on other ports, or ones that "
                 "are not Pods, add those that were not seen"
             )
-            if flow.destination_pod_namespace not in ("", self._namespace):
+            if flow.destination_pod_namespace not in ("", self.namespace):
                 targets.add((self._whole(flow.destination_pod_namespace), flow.destination_transport_port))
         for target, number in targets:
             if target is not None:
@@ -145,17 +184,17 @@ class Suggestion:
                     self._allow(target, "ingress", each, port)
 
     def policies(self, audit: bool) -> list[Object]:
-        return manifests(self._namespace, self._rules, audit)
+        return manifests(self.namespace, self._rules, audit)
 
     def notes(self) -> list[str]:
         talking = {own for own, _ in self._rules}
-        pods = self._cluster.named("pods", self._namespace)
+        pods = self._cluster.named("pods", self.namespace)
         by_workload = {self._of(pod): pod for pod in pods.values()}
         said = set(self._notes)
         for workload, pod in by_workload.items():
             if isinstance(workload, Workload) and not any(own.selects(labels_of(pod)) for own in talking):
                 name = pod["metadata"]["name"]
-                said.add(f"no allowed flow of {self._namespace}/{name} was seen: it will be cut off")
+                said.add(f"no allowed flow of {self.namespace}/{name} was seen: it will be cut off")
         for workload in self._seen:
             if dict(workload.labels).keys().isdisjoint(NAMING):
                 said.add(f"{workload} has no label such as {NAMING[0]}: check that it selects one workload")
@@ -175,8 +214,11 @@ class Suggestion:
             said.add(f"you may not list {what}: peers there are as the records have them")
         return sorted(said)
 
+    def owner_name(self, namespace: str, pod: str, labels: Labels) -> str:
+        return self._workloads(namespace).owner_name(pod, labels)
+
     def _allow(self, own: Peer, direction: str, peer: Peer, port: Port) -> None:
-        if isinstance(own, Workload) and own.namespace == self._namespace:
+        if isinstance(own, Workload) and own.namespace == self.namespace:
             self._rules[own, direction][peer].add(port)
             self._seen.update(each for each in (own, peer) if isinstance(each, Workload))
 

@@ -56,20 +56,25 @@ PODS = [
     pod("kube-system/dns-2", **{"k8s-app": "kube-dns"}),
 ]
 CLUSTER = {
+    "namespaces": [],
+    "nodes": [],
     "pods": PODS,
     "services": [
         thing(
             "Service", "shop/web", {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}]}
         )
     ],
-    "networkpolicies": [
-        thing(
-            "NetworkPolicy",
-            "shop/db",
-            {"podSelector": {"matchLabels": {"app": "db"}}, "policyTypes": ["Ingress"]},
-        )
-    ],
+    "networkpolicies": [],
 }
+
+
+@pytest.fixture
+def db_policy(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
+    """A NetworkPolicy that isolates shop/db for ingress."""
+    spec = {"podSelector": {"matchLabels": {"app": "db"}}, "policyTypes": ["Ingress"]}
+    policy = thing("NetworkPolicy", "shop/db", spec)
+    monkeypatch.setitem(CLUSTER, "networkpolicies", [policy])
+    return policy
 
 
 class Antctl:
@@ -85,7 +90,7 @@ class Antctl:
         return re.sub(r"(?m)^\d\d:\d\d:\d\d", "12:00:00", printed)
 
     async def _cluster(self, ctx: Context) -> web.Response | None:
-        if ctx.info.resource not in CLUSTER:
+        if ctx.info.resource not in CLUSTER or "/crd.antrea.io/" in ctx.info.path:
             return None
         if ctx.info.namespace == "secret":
             return web.Response(status=403)
@@ -150,6 +155,7 @@ async def test_what_came_from_the_network_stays_text(antctl: Antctl, monkeypatch
     assert row["egressName"].startswith("'=cmd|\"/c calc\"!A1,'x';\\u000d\\u000a\\u001b")
 
 
+@pytest.mark.usefixtures("db_policy")
 async def test_a_networkpolicy_stops_what_is_dropped_at_the_pods_it_isolates(antctl: Antctl) -> None:
     await put(
         antctl.store,
@@ -169,6 +175,7 @@ async def test_a_networkpolicy_stops_what_is_dropped_at_the_pods_it_isolates(ant
     assert re.findall(r"TCP/(\d)", await antctl("flows --policy db --denied")) == ["1", "5"]
 
 
+@pytest.mark.usefixtures("db_policy")
 async def test_a_networkpolicy_has_stopped_nothing_before_it_was_there_nor_while_staged(
     antctl: Antctl, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -188,6 +195,7 @@ async def test_a_networkpolicy_has_stopped_nothing_before_it_was_there_nor_while
     assert "shop/db is staged" in antctl.told
 
 
+@pytest.mark.usefixtures("db_policy")
 async def test_a_kind_tells_policies_of_one_name_apart(antctl: Antctl) -> None:
     named = {1: "shop/db", 2: "shop/db", 3: "db"}
     await put(antctl.store, *(flow(port=kind, **decided("ingress", 2, named[kind], kind)) for kind in named))
@@ -269,6 +277,7 @@ async def test_refusals_say_what_to_do(antctl: Antctl) -> None:
         f"--since {'9' * 400}h": "invalid duration",
         "--limit 0": "from 1 to 10000",
         "-o yaml": "text, json, csv",
+        "--fqdn": "add --suggest-policy",
         "--suggest-policy": "say --namespace",
         "--suggest-policy -n shop --denied": "all flows of the Namespace",
         "--suggest-policy -n shop": "would stop everything",
@@ -302,7 +311,7 @@ async def test_suggested_policies_allow_what_was_seen_and_nothing_else(
         (*pair, change["protocol"], change["port"])
         for change in json.loads(answer)["changes"]
         for pair in itertools.product(change["sources"], change["destinations"])
-        if change["change"] == "Closes"
+        if change["change"] == "Closes" and not change.get("scope")
     }
     pairs = itertools.permutations(["{namespace}/{name}".format(**each["metadata"]) for each in PODS], 2)
     possible = {(a, b, *port) for a, b in pairs for port in PORTS if "shop/" in a + b}
@@ -443,6 +452,112 @@ async def test_a_suggestion_covers_the_endpoints_that_were_not_chosen(
     assert await suggested(antctl, "b", "ingress") == {f"{peer}:8080" for peer in ingress}
 
 
+def unseen(antctl: Antctl) -> list[str]:
+    return re.findall(r"allowed, but not seen: (.*)\)", antctl.told)
+
+
+@pytest.mark.usefixtures("service")
+async def test_a_suggestion_reports_the_endpoints_and_nodes_that_were_not_seen(antctl: Antctl) -> None:
+    await put(antctl.store, flow(CLIENT, "shop/a", 8080), flow(CLIENT, VISITOR))
+    await antctl("flows -n shop --suggest-policy")
+    assert unseen(antctl) == []
+    await put(antctl.store, via(CLIENT, "10.96.0.5", 80))
+    await antctl("flows -n shop --suggest-policy")
+    assert unseen(antctl) == ["shop/client → 198.51.100.1/32 TCP 8080", "shop/client → shop/b TCP 8080"]
+    await put(antctl.store, via(VISITOR, "172.16.0.1", 30080))
+    await antctl("flows -n shop --suggest-policy")
+    assert any("172.16.0.2" in each and "→ shop/a" in each for each in unseen(antctl))
+
+
+async def test_a_suggestion_reports_a_stranger_that_no_label_tells_apart(
+    antctl: Antctl, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(CLUSTER, "pods", [*PODS, pod("shop/twin", app="web")])
+    await put(antctl.store, flow("shop/web-1"))
+    await antctl("flows -n shop --suggest-policy")
+    assert unseen(antctl) == ["shop/twin → shop/db TCP 80"]
+
+
+async def test_a_pod_that_is_gone_gets_the_selector_of_its_deployment(
+    antctl: Antctl, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    spec = {"selector": {"matchLabels": {"unit": "api"}}}
+    monkeypatch.setitem(CLUSTER, "deployments", [thing("Deployment", "shop/api", spec)])
+    await put(antctl.store, flow("shop/api-7d4b9c8f5-x2x9k", source_pod_labels='{"unit":"api","by":"ann"}'))
+    assert await suggested(antctl, "db", "ingress") == {"api:80"}
+
+
+@pytest.mark.parametrize("enforcement", ["audit", "enforce"])
+async def test_flows_that_a_policy_would_drop_are_left_out_also_if_their_pods_are_gone(
+    antctl: Antctl, db_policy: dict[str, Any], monkeypatch: pytest.MonkeyPatch, enforcement: str
+) -> None:
+    db_policy["metadata"]["annotations"] = {"policy.antrea.io/enforcement": enforcement}
+    db_policy["spec"]["ingress"] = [{"from": [{"podSelector": {"matchLabels": {"app": "job"}}}]}]
+    monkeypatch.setitem(CLUSTER, "stagedpolicies", [db_policy] if enforcement == "audit" else [])
+    for app in ("job", "stranger"):
+        await put(antctl.store, flow(f"shop/{app}", source_pod_labels=json.dumps({"app": app})))
+    assert await suggested(antctl, "db", "ingress") == {"job:80"}
+    assert re.search("stranger → shop/db TCP/80 is left out: .*K8sNetworkPolicy:shop/db", antctl.told)
+    assert "app: stranger" in await antctl("flows -n shop --suggest-policy --include-would-drop")
+    assert "stranger → shop/db TCP/80 is included as requested" in antctl.told
+
+
+async def test_a_dropped_flow_that_the_rule_for_a_service_admits_is_named(
+    antctl: Antctl, db_policy: dict[str, Any]
+) -> None:
+    db_policy["spec"]["podSelector"] = {"matchLabels": {"track": "canary"}}
+    balanced = flow("office/pc", "shop/web-1", 8080, destination_service_port_name="shop/web")
+    await put(antctl.store, balanced, flow("office/pc", "shop/canary", 8081))
+    await antctl("flows -n shop --suggest-policy")
+    assert "shop/canary TCP/8081 is allowed by the rule for another flow" in antctl.told
+
+
+async def test_earlier_suggestions_that_remain_or_get_staged_again_are_named(
+    antctl: Antctl, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await put(antctl.store, flow("shop/web-1"))
+    earlier = list(yaml.safe_load_all(await antctl("flows -n shop --suggest-policy")))
+    earlier[0]["metadata"]["name"] = "suggested-old"
+    monkeypatch.setitem(CLUSTER, "networkpolicies", earlier)
+    await antctl("flows -n shop --suggest-policy --audit")
+    assert "netpol/suggested-old is an earlier suggestion" in antctl.told
+    assert "netpol/suggested-default-deny is enforced now" in antctl.told
+
+
+async def test_domain_names_replace_addresses_in_a_native_policy_that_comes_first(antctl: Antctl) -> None:
+    await put(antctl.store, flow("shop/db", "192.0.2.9", 443, destination_domain_name="api.example.com"))
+    assert await suggested(antctl, "db", "egress") == {"192.0.2.9:443"}
+    assert "add --fqdn" in antctl.told
+    printed = await antctl("flows -n shop --suggest-policy --fqdn --audit")
+    native, *_ = yaml.safe_load_all(printed)
+    assert "192.0.2.9" not in printed
+    assert native["metadata"]["annotations"] == {"policy.antrea.io/enforcement": "audit"}
+    assert native["spec"]["egress"][0]["to"] == [{"fqdn": "api.example.com"}]
+    assert unseen(antctl) == ["shop/db → any address of api.example.com TCP 443"]
+    assert "its DNS queries were not seen" in antctl.told
+
+
+async def test_wildcards_and_other_unusable_names_never_get_into_a_rule(antctl: Antctl) -> None:
+    names = [
+        "*",
+        "*.com",
+        "a*.example.com",
+        "a.com\n",
+        "a_b.example.com",
+        "s.shop.svc.cluster.local",
+        NASTY,
+        "",
+    ]
+    await put(
+        antctl.store,
+        *(flow("shop/db", "192.0.2.9", destination_domain_name=name) for name in names),
+        flow("shop/db", "192.0.2.9", 53, destination_domain_name="dns.example.com"),
+        flow("shop/db", "shop/idle", destination_domain_name="pod.example.com"),
+    )
+    assert "fqdn" not in await antctl("flows -n shop --suggest-policy --fqdn")
+    assert antctl.told.replace("\n", "").isprintable()
+
+
 class ViewInShop:
     async def authorize(self, user: User, info: RequestInfo) -> Decision:
         return Decision(info.namespace == "shop" and not info.subresource)
@@ -478,6 +593,7 @@ async def test_a_team_sees_its_flows_without_other_teams_objects(antctl: Antctl,
         assert "secret" not in printed + antctl.told
     assert not any([await antctl(f"flows {guess}") for guess in guesses])
     assert await suggested(antctl, "db", "ingress") == {"bank:1"}
+    assert unseen(antctl) == ["bank/* → shop/db TCP 1"]
     for words in ("-A", "-n bank"):
         await antctl(f"flows {words}", 1)
 

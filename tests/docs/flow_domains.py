@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from collections.abc import Callable
 from ipaddress import ip_address
 
 from agent.net import dns
@@ -87,3 +88,26 @@ def check_domain_names(lab: Lab, reader: LabReader) -> None:
     reader.run("antctl flows --to '*.example.com' --allowed  # prints: (api.example.com) TCP/80: allowed")
     reader.run("antctl flows -n domains --denied  # prints: (api.example.com) TCP/81: dropped")
     reader.run("antctl flows -n domains --would-drop --sum  # prints: domains/dns (peer.test) TCP/80")
+    _check_suggested_names(reader, resolve)
+
+
+def _check_suggested_names(reader: LabReader, resolve: Callable[[], bool]) -> None:
+    """Suggested fqdn rules work beside isolation, staged and enforced, and a would-drop flow stays out."""
+    suggest = "antctl flows -n domains --suggest-policy --fqdn"
+    reader.run("kubectl label pod client -n domains app=client")
+    reader.run("kubectl patch netpol trial -n domains -p 'spec: {ingress: [{ports: [{protocol: UDP}]}]}'")
+    reader.run(f"{suggest} --audit | tee names.yaml  # prints: port: 5353")
+    reader.run("kubectl apply -f names.yaml; kubectl delete netpol enforced trial -n domains")
+    reader.run(f"{suggest}  # prints: left out: it would be dropped by staged K8sNetworkPolicy:domains/sugg")
+    assert "staged" not in reader.run("antctl flows --to api.example.com --allowed")
+    reader.run("kubectl annotate -f names.yaml --overwrite policy.antrea.io/enforcement=enforce")
+    reader.run("antrea-lab probe domains/client domains/dns:80  # exits with 1 and prints: timeout")
+
+    def connect() -> str:
+        resolve()
+        return reader.run("antrea-lab probe domains/client outside:80")
+
+    wait_until(connect, ignoring=(OSError, AssertionError))
+    again = reader.run(f"{suggest}  # prints: (peer.test) TCP/80 is left out: it would be dropped, because")
+    assert "fqdn: api.example.com" in again
+    assert "ipBlock" not in again
