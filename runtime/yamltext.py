@@ -37,6 +37,8 @@ _ENDLESS = re.compile(r"[-+]?\.(inf|Inf|INF)\Z|\.(nan|NaN|NAN)\Z")
 _TAG = "tag:yaml.org,2002:"
 _PLAIN_TAGS = frozenset(f"{_TAG}{kind}" for kind in ("int", "float", "bool", "null", "timestamp"))
 _COLLECTIONS = frozenset((f"{_TAG}map", f"{_TAG}seq", f"{_TAG}set", "!"))
+_STARTS = (yaml.MappingStartEvent, yaml.SequenceStartEvent)
+_ENDS = (yaml.MappingEndEvent, yaml.SequenceEndEvent)
 _NO_BREAK = "\u00a0"
 
 
@@ -110,6 +112,8 @@ def _explained(error: yaml.YAMLError, text: str | bytes) -> str:
             return f"line {number + 1} has a no-break space: use ordinary ones"
         if line.lstrip().startswith("```"):
             return f"line {number + 1} is Markdown: take the lines with ``` out"
+    if lines[0].startswith(("//", "/*")):
+        return "line 1 is a JavaScript comment: remove it"
     return f"line {mark.line + 1}, column {mark.column + 1}: {getattr(error, 'problem', None) or error}"
 
 
@@ -127,20 +131,26 @@ class _Builder:
         self._result: Any = None
 
     def run(self, text: str | bytes) -> Iterator[Any]:
+        # Most scalars are repeated words. They are strings wherever they stand, and can share one object.
+        words: dict[str, str] = {}
         for event in yaml.parse(text, Loader=_Loader):
             if isinstance(event, yaml.ScalarEvent):
-                value = self._key_text(event) if self._expects_key() else _scalar(event)
+                value: Any = words.get(event.value)
+                if value is None or event.tag is not None or self._strict or len(self._stack) == 1:
+                    value = self._key_text(event) if self._expects_key() else _scalar(event)
+                    if event.value[:1].isalpha() and event.value not in _CONSTANTS:
+                        words[event.value] = event.value
                 if event.anchor is not None:
                     self._anchors[event.anchor] = (value, 1)
                 self._add(value, 1)
-            elif isinstance(event, yaml.MappingStartEvent | yaml.SequenceStartEvent):
+            elif isinstance(event, _STARTS):
                 if len(self._stack) >= MAX_DEPTH:
                     raise YAMLError(f"nested more than {MAX_DEPTH} levels deep")
                 if event.tag is not None and event.tag not in _COLLECTIONS:
                     raise YAMLError(f"{_line(event)}: the tag {event.tag} has no JSON form")
                 mapping = isinstance(event, yaml.MappingStartEvent)
                 self._stack.append(_Open({} if mapping else [], event.anchor))
-            elif isinstance(event, yaml.MappingEndEvent | yaml.SequenceEndEvent):
+            elif isinstance(event, _ENDS):
                 done = self._stack.pop()
                 if done.anchor is not None:
                     self._anchors[done.anchor] = (done.value, done.nodes)
@@ -152,7 +162,6 @@ class _Builder:
                 self._aliased += nodes
                 if self._aliased > MAX_ALIASED:
                     raise YAMLError("document contains excessive aliasing")
-                self._count(nodes)
                 self._add(copy.deepcopy(value), nodes)
             elif isinstance(event, yaml.DocumentStartEvent):
                 self._begin()
@@ -181,13 +190,10 @@ class _Builder:
         seen[meaning] = line
         return meaning
 
-    def _count(self, nodes: int) -> None:
-        self._nodes += nodes
-        if self._nodes > MAX_NODES:
-            raise YAMLError(f"more than {MAX_NODES} values: split it")
-
     def _add(self, value: Any, nodes: int) -> None:
-        self._count(1)
+        self._nodes += 1
+        if self._nodes + self._aliased > MAX_NODES:
+            raise YAMLError(f"more than {MAX_NODES} values: split it")
         if not self._stack:
             self._result = value
             return
@@ -196,7 +202,7 @@ class _Builder:
         if isinstance(top.value, list):
             top.value.append(value)
         elif not top.waiting:
-            top.key = _key(value)
+            top.key = value if isinstance(value, str) else _key(value)
             top.waiting = True
         else:
             top.waiting = False

@@ -35,6 +35,7 @@ def apply(state: State, entries: Sequence[Entry], *, replacing: bool, dry_run: b
 
     ``replacing`` ignores stored fields; ``dry_run`` has the cluster validate policies.
     """
+    running = workloads.PodIndex(pod for pod in state.pods().values() if pod.status.phase not in ENDED)
     for entry in entries:
         if entry.kind is not None and entry.kind.gate in state.off:
             state.notes.append(
@@ -50,7 +51,7 @@ def apply(state: State, entries: Sequence[Entry], *, replacing: bool, dry_run: b
             document = merge.merged(previous, entry.document, stored)
         state.applied[entry.identity] = entry.document, document
         if entry.kind is None:
-            _roll_out(state, entry, document, stored)
+            _roll_out(state, entry, document, stored, running)
             continue
         _store(state, entry, entry.kind, document)
         if entry.kind.strict:
@@ -92,7 +93,9 @@ def _store(state: State, entry: Entry, kind: Kind, document: Document) -> None:
     state.put(kind, value, entry.source)
 
 
-def _roll_out(state: State, entry: Entry, document: Document, stored: Document | None) -> None:
+def _roll_out(
+    state: State, entry: Entry, document: Document, stored: Document | None, running: workloads.PodIndex
+) -> None:
     new = workloads.read(entry, document)
     if new.template.spec.host_network:
         state.notes.append(f"{entry} uses hostNetwork and is not compared")
@@ -104,11 +107,9 @@ def _roll_out(state: State, entry: Entry, document: Document, stored: Document |
     old = workloads.read(entry, merge.with_defaults(stored))
     if entry.identity not in state.replicas:
         state.replicas[entry.identity] = [
-            (PODS, *key)
-            for key, pod in state.pods().items()
-            if pod.status.phase not in ENDED and old.owns(pod)
+            (PODS, pod.metadata.namespace, pod.metadata.name) for pod in running.owned_by(old)
         ]
-    pods = [state.objects[key] for key in state.replicas[entry.identity]]
+    pods = [state.objects[key] for key in state.replicas[entry.identity] if key in state.objects]
     if pods and new.replicas:
         state.set_replicas(entry, [workloads.rolled_out(pod, old.template, new.template) for pod in pods])
     elif old != new:

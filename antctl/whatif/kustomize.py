@@ -152,7 +152,8 @@ class _Origins:
         ):
             overlay = Path(name).resolve()
             base = os.path.relpath(self._kustomization.parent.resolve(), overlay)
-            content = {"resources": [base], "buildMetadata": ["originAnnotations"]}
+            field = "components" if is_component(self._kustomization) else "resources"
+            content = {field: [base], "buildMetadata": ["originAnnotations"]}
             (overlay / KUSTOMIZATIONS[0]).write_text(json.dumps(content))
             for each in _run(self._command, overlay):
                 annotations = each.get("metadata", {}).get("annotations") or {}

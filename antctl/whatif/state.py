@@ -16,7 +16,7 @@ from antctl.whatif.kinds import BY_SOURCE_TYPE, KINDS, PODS, WORDS, Kind
 from antctl.whatif.manifests import Entry, Identity
 from antctl.whatif.repository import read
 from antctl.whatif.sources import Source
-from antctl.whatif.workloads import TEMPLATES, controller_of, template_metadata
+from antctl.whatif.workloads import TEMPLATES, PodIndex, controller_of, template_metadata
 from antctl.whatif.workloads import read as read_workload
 from apis.kubernetes.core import Pod
 from client import kubeconfig, kubeconfigfile
@@ -219,6 +219,7 @@ def of_files(*paths: str, namespace: str = "default") -> State:
     ]
     if not found:
         raise CommandError(f"{' with '.join(paths)} has no policy, Pod or workload: name their manifests")
+    running: PodIndex | None = None
     for entry in sorted(found, key=lambda each: each.kind is None):  # Pods come before their workloads
         state.entries[entry.identity] = entry
         stored = merge.with_defaults(entry.document)
@@ -228,7 +229,8 @@ def of_files(*paths: str, namespace: str = "default") -> State:
             state.put(entry.kind, manifests.decode(entry, entry.kind, stored), entry.source)
             continue
         workload = read_workload(entry, stored)
-        if not exported or not any(map(workload.owns, state.pods().values())):
+        running = running or PodIndex(state.pods().values())
+        if not exported or not running.owned_by(workload):
             state.set_replicas(entry, workload.pods())
     return state
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
+from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -53,6 +55,25 @@ class Workload(NamedTuple):
         )
 
 
+class PodIndex:
+    """Finds a workload's Pods by the prefix of their names, without testing every Pod."""
+
+    def __init__(self, pods: Iterable[Pod]) -> None:
+        self._pods = sorted(pods, key=_full_name)
+
+    def owned_by(self, workload: Workload) -> list[Pod]:
+        namespace, name = _full_name(workload.template)
+        prefix = f"{name}-"[:_GENERATED_PREFIX]
+        first, end = (
+            bisect_left(self._pods, (namespace, each), key=_full_name) for each in (prefix, f"{prefix}~")
+        )
+        return list(filter(workload.owns, self._pods[first:end]))
+
+
+def _full_name(pod: Pod) -> tuple[str, str]:
+    return pod.metadata.namespace, pod.metadata.name
+
+
 def read(entry: Entry, document: Document) -> Workload:
     """Decode a workload. Raises CommandError."""
     kind = document["kind"]
@@ -78,9 +99,11 @@ def read(entry: Entry, document: Document) -> Workload:
         written = {"matchLabels": spec.get("selector") or labels}
     try:
         selector = from_label_selector(msgspec.convert(written, LabelSelector))
-        replicas = msgspec.convert(spec.get("replicas", 2 if kind == "DaemonSet" else 1), int)
     except (msgspec.ValidationError, SelectorError) as error:
-        raise CommandError(f"{entry.at(*path)}: {error}: correct spec.selector or spec.replicas") from None
+        raise CommandError(f"{entry.at(*path, 'selector')}: {error}: correct spec.selector") from None
+    replicas = spec.get("replicas", 2 if kind == "DaemonSet" else 1)
+    if type(replicas) is not int or replicas < 0:
+        raise CommandError(f"{entry.at(*path, 'replicas')} has {replicas!r} replicas: write a number from 0")
     if selector is None or not selector.matches(labels):
         raise CommandError(
             f"{entry.at(*path, 'selector')} has a selector that does not match its Pod template: "

@@ -107,6 +107,8 @@ VERDICTS = [
     ("web example.org:443", drop("egress", "to: [{fqdn: '*.example.com'}]"), "Allowed"),
     ("node-1 db:1", FROM_NODES, "Denied"),
     ("172.16.0.1 db:1", FROM_NODES, "Denied"),
+    ("bare db:1", FROM_NODES + manifest("v1", "Node", "bare", ""), "Denied"),
+    ("bare db:1", BLOCK + manifest("v1", "Node", "bare", ""), "Unknown"),
     ("agent db:1", FROM_NODES, "Unknown"),
     ("agent db:5432", DB, "Denied"),
     ("web node/node-1:22", ON_NODES, "Denied"),

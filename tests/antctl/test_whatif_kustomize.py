@@ -100,3 +100,8 @@ def test_a_built_rule_is_traced_to_its_file() -> None:
     state, key = of_files("live"), (WORDS["netpol"], "live", "x-db")
     found = [state.location(key, ("spec", "ingress", index)) for index in range(3)]
     assert found == [("base/own.yaml", line) for line in (8, 9, 11)]
+
+
+def test_a_named_component_is_built_and_traced() -> None:
+    write({"repo": COMPONENT})
+    assert of_files("repo").location((WORDS["netpol"], "shop", "repo")) == ("repo/own.yaml", 2)

@@ -81,6 +81,7 @@ def test_an_item_of_a_list_has_its_own_location(read: Read) -> None:
         ("81", "'81'", 14),
         ("81", "70000", 14),
         ("82", "[82]", 15),
+        ("82\n", "82\n" + deployment("web", "", replicas=-1), 20),
     ],
 )
 def test_an_error_names_the_line_of_the_mistake(read: Read, right: str, wrong: str, line: int) -> None:

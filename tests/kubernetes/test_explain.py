@@ -164,6 +164,36 @@ async def test_a_team_explains_its_own_connections(explain: Explain) -> None:
     assert "TCP port 443: Allowed" in await explain("client example.com:443")
 
 
+@pytest.mark.parametrize(
+    "words",
+    [
+        "client web-1:8080",
+        "client web-2:22",
+        "client bank/secret-pod:23",
+        "198.51.100.1 web-1:80",
+        "node-1 web-1:22",
+    ],
+)
+async def test_manifests_give_the_answer_of_the_controller(
+    explain: Explain, shared_cluster: Cluster, tmp_path: Path, words: str
+) -> None:
+    def comparable(fields: dict[str, Any]) -> dict[str, Any]:
+        particular = ("enforcement", "flowsUnknown", "location", "notes", "uid", "warnings")
+        return {name: value for name, value in fields.items() if name not in particular}
+
+    (tmp_path / "objects.yaml").write_text("".join(OBJECTS))
+    for name, resource in (("pods.json", PODS), ("nodes.json", NODES)):
+        (tmp_path / name).write_text(json.dumps(await shared_cluster.get(resource.path())))
+    online, offline = [
+        json.loads(
+            await explain(f"{words} -n shop -o json {more}", shared_cluster.kubeconfig),
+            object_hook=comparable,
+        )
+        for more in ("", f"--from {tmp_path}")
+    ]
+    assert offline == online
+
+
 async def test_a_section_without_effect_is_pointed_out(explain: Explain) -> None:
     warning = (
         "the egress section of NetworkPolicy shop/typo has no effect: add Egress to its spec.policyTypes"

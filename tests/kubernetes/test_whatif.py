@@ -181,7 +181,7 @@ async def test_the_api_server_validates_a_policy_and_stores_nothing(
 ) -> None:
     code, _, err = await what_if("admin", antrea_policy("p", "").replace("priority: 1", "priority: 99999"))
     assert code == 1
-    assert "new.yaml: NetworkPolicy p would be rejected" in err
+    assert "new.yaml:2: NetworkPolicy p would be rejected" in err
     assert (await what_if("admin", antrea_policy("p", "ingress: [{action: Drop}]")))[0] == 2
     assert not (await shared_cluster.get("/apis/crd.antrea.io/v1beta1/namespaces/shop/networkpolicies"))[
         "items"

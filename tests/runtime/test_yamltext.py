@@ -133,3 +133,8 @@ def test_keys_are_there_once_where_that_is_asked_for() -> None:
     assert single("a: 1\na: 2") == {"a": 2}
     with pytest.raises(YAMLError, match="'a' twice, on lines 1 and 2"):
         single("a: 1\na: 2", strict=True)
+
+
+def test_a_repeated_scalar_keeps_the_meaning_of_its_own_spelling() -> None:
+    text = "[['on', on, '1', 1, YQ==, !!binary YQ==, YQ==, &a YQ==, *a]]"
+    assert load(text.encode()) == [["on", True, "1", 1, "YQ==", "a", "YQ==", "YQ==", "YQ=="]]
