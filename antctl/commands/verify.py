@@ -1,0 +1,80 @@
+"""``antctl verify``: check that policies allow and deny the expected connections."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from antctl.cli import global_options, session_of
+from antctl.commands import Spec
+from antctl.errors import CommandError
+from antctl.mode import Mode
+from antctl.output import write
+from antctl.session import Session
+
+FORMATS = ("table", "json", "yaml", "junit")
+TEXT = """Check that policies allow and deny the expected connections
+
+The exit status is 0 if all expectations hold, 2 if one fails, and 1 if the answer is not known. An example:
+
+\b
+  expect:
+  - {from: shop/web, to: "shop/db:5432", verdict: allow}
+  - {from: {except: "shop/{app=web}"}, to: shop/db, verdict: deny}"""
+
+
+def build(spec: Spec, mode: Mode) -> click.Command:
+    def invoke(words: tuple[str, ...], **values: Any) -> None:
+        if words or not values["filename"]:
+            raise CommandError("name each file of expectations with -f: antctl verify -f FILE [--from PATH]")
+        if values["output"] not in FORMATS:
+            raise CommandError(f"unknown output format {values['output']!r}: use {', '.join(FORMATS)}")
+        session = session_of(mode, values)
+        raise click.exceptions.Exit(run(session, **values))
+
+    params: list[click.Parameter] = [
+        click.Option(["-f", "--filename"], multiple=True, metavar="FILE", help="expectations; -: stdin"),
+        click.Option(
+            ["--from", "origin"], multiple=True, metavar="PATH", help="manifests to use instead of a cluster"
+        ),
+        click.Option(["-n", "--namespace"], default="", metavar="NAME", help="default: the kubeconfig's"),
+        click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS)),
+        *global_options(),
+        click.Argument(["words"], nargs=-1, metavar=""),
+    ]
+    settings = {"help_option_names": ["-h", "--help"]}
+    return click.Command(
+        spec.name, callback=invoke, params=params, help=TEXT, short_help=spec.help, context_settings=settings
+    )
+
+
+def run(
+    session: Session, filename: tuple[str, ...], origin: tuple[str, ...], namespace: str, output: str
+) -> int:
+    """Print the results, and return the exit status. Raises CommandError."""
+    from antctl.output.text import visible
+    from antctl.verify import checking, expectations, printing
+    from antctl.verify.results import FAILED, UNKNOWN
+    from antctl.whatif import cluster, state
+
+    namespace = namespace or state.default_namespace(session, offline=bool(origin))
+    suites = [expectations.read(each, namespace) for each in filename]
+    try:
+        objects = state.load(session, origin, namespace)
+    except cluster.Forbidden as error:
+        raise CommandError(
+            f"{error}; verify must read the Pods and policies of all Namespaces: "
+            "ask for that access, or check your manifests with --from"
+        ) from None
+    results = [result for each in suites for result in checking.check(objects, each, namespace)]
+    notes = list(dict.fromkeys(objects.notes))
+    for note in notes if output in ("table", "junit") else ():
+        click.echo(f"({visible(note)})", err=True)
+    if output == "junit":
+        text = printing.junit(results)
+    else:
+        text = write(printing.document(results, notes), output, lambda _: printing.table(results))
+    click.echo(text, nl=False)
+    statuses = {each.status for each in results}
+    return 2 if FAILED in statuses else 1 if UNKNOWN in statuses else 0

@@ -1,0 +1,1 @@
+"""``antctl verify``: read expectations, select their connections in the exact model, and check them."""
