@@ -132,6 +132,8 @@ MODULES: dict[str, str] = {
     "apiserver.documents.clock": "runtime.clock",
     "apiserver.pace": "runtime.pace",
     "computation.outsiders": "computation.nonpod_members",
+    "computation.reachability.deciding": "computation.deprecated_sampling",
+    "computation.whatif.ports": "computation.deprecated_sampling",
     "controller.admission": "controller.core.admission",
     "controller.antreaipam": "controller.features.antreaipam",
     "controller.antreapolicy": "controller.features.antreapolicy",
@@ -208,6 +210,11 @@ _CONTROLLER_REGISTRY = (
     "NodeIdentity", "PacketCapture", "Reachability", "StoredOnly", "SupportBundleCollection",
     "Traceflow", "WhatIf",
 )  # fmt: skip
+
+
+def _sampling(names: str) -> dict[str, str]:
+    return {name: f"computation.deprecated_sampling:{name.rpartition('.')[2]}" for name in names.split()}
+
 
 # By current module, "old": "new", "old": "other.module:new", or "Class.old": "new" for a member of a class.
 # "Class.old": "other.module:new" is a method that became a function, with the instance as its first argument.
@@ -371,6 +378,8 @@ NAMES: dict[str, dict[str, str]] = {
         "RETRY": "antctl.ui.flows.filters:RETRY",
         "SINCE": "antctl.ui.flows.filters:SINCE",
     },
+    "antctl.whatif.change": _sampling("NOT_COMPARED"),
+    "antctl.whatif.printing": _sampling("reason"),
     "apis.antrea.egresses": {"EgressMeta": "apis.kubernetes.meta:TimestampedMeta"},
     "apis.antrea.packetcaptures": {"PacketCaptureMeta": "apis.kubernetes.meta:TimestampedMeta"},
     "apis.antrea.supportbundles": {"CollectionMeta": "apis.kubernetes.meta:TimestampedMeta"},
@@ -396,6 +405,7 @@ NAMES: dict[str, dict[str, str]] = {
     "client.leaderelection.leader_tasks": {"Duties": "LeaderTasks"},
     "client.listing": {"ListMeta": "apis.kubernetes.meta:ListMeta"},
     "client.table": {"AT_ONCE": "compat.constants:TABLE_BATCH_SIZE", "Part.tell": "notify"},
+    "computation.deprecated_sampling": {"Asked": "RuleObserver", "Ends.everybody": "all_bits"},
     "computation.groups": {
         "Reach": "PolicySpan",
         "Group.told": "mark_published",
@@ -410,9 +420,20 @@ NAMES: dict[str, dict[str, str]] = {
         "Populations.everybody": "all_endpoints",
     },
     "computation.querying": {"Standing": "Membership", "standing": "membership_of"},
-    "computation.reachability.deciding": {"Asked": "RuleObserver"},
-    "computation.reachability.ends": {"NOBODY": "NO_MATCH", "Ends.everybody": "all_bits"},
+    "computation.reachability.comparing": {
+        **_sampling("Classes Ports T compare outcomes"),
+        "State": "computation.reachability.state:State",
+        "places": "computation.reachability.peermaps:indexes",
+    },
+    "computation.reachability.ends": {
+        **_sampling("Ends Match NO_MATCH"),
+        "NOBODY": "computation.deprecated_sampling:NO_MATCH",
+    },
     "computation.reachability.explaining": {"Look": "EvaluatedRule"},
+    "computation.reachability.state": _sampling("State.end State.explain"),
+    "computation.whatif.findings": _sampling("NOT_COMPARED"),
+    "computation.whatif.outside": _sampling("Peer Span changes foreign_peers"),
+    "computation.whatif.report": _sampling("reason"),
     "controller.core.admission.pools": {"removal_refusal": "range_removal_error"},
     "controller.core.admission.webhooks": {"open_paths": "unauthenticated_paths"},
     "controller.core.api.written": {"now_text": "runtime.clock:now_text"},

@@ -122,7 +122,7 @@ class Graph:
         return place.pods.get(name) if place is not None else None
 
     def node(self, name: str, secondary: bool = False) -> Endpoint | None:
-        """Look up a Node, or the member with its secondary addresses. Pending changes must have been flushed."""
+        """Look up a Node, or its secondary addresses. Pending changes must have been flushed."""
         return self._populations.node(name, secondary)
 
     def entity(self, namespace: str, name: str) -> Endpoint | None:

@@ -1,4 +1,4 @@
-"""``antctl what-if``: which connections among pods a change would open or close."""
+"""``antctl what-if``: which connections a change would open or close."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from antctl.session import Session
 DIFFERENT = 2  # exit status
 TEXT = """Print which connections a change would open or close
 
-Manifests are read as `kubectl apply` reads them, and connections between Pods are compared. The exit status
+Manifests are read as `kubectl apply` reads them, and all allowed connections are compared. The exit status
 is 0 if nothing changes, 2 if something does, and 1 if the answer is not known."""
 
 
@@ -56,7 +56,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         click.Option(["-n", "--namespace"], default="", metavar="NAME", help="default: the kubeconfig's"),
         click.Option(["--replace"], is_flag=True, help="replace stored objects; do not merge"),
         click.Option(["--prune"], is_flag=True, help="delete objects of --from that -f lacks"),
-        click.Option(["--pods-only"], is_flag=True, help="accept changes that are not compared"),
+        click.Option(["--pods-only"], is_flag=True, help="only TCP, UDP and SCTP between known Pods"),
         click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS)),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar=""),

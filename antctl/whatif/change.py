@@ -15,9 +15,6 @@ from antctl.whatif.kinds import PODS, TIERS
 from antctl.whatif.state import Document, Key, State, kind_of, read
 from apis.kubernetes.enforcement import PolicyMeta
 from apis.labels import problem_with_key, problem_with_value
-from computation.whatif.findings import NOT_COMPARED
-
-__all__ = ["NOT_COMPARED", "changed"]
 
 
 def changed(

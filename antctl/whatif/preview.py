@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import NamedTuple
 
 from antctl.errors import CommandError
@@ -12,9 +11,11 @@ from antctl.whatif import cluster, local, manifests, repository, state
 from antctl.whatif.apply import check_namespaces, prune
 from antctl.whatif.change import changed
 from antctl.whatif.manifests import Entry
-from antctl.whatif.state import State
-from client import kubeconfig, kubeconfigfile
-from computation.whatif.findings import OUT_OF_SCOPE, UNCERTAIN, title
+from antctl.whatif.state import State, default_namespace
+from computation.reachability.dimensions import TRANSPORT
+from computation.reachability.sets import TooComplex
+from computation.whatif.changes import UNDECLARED_PORTS
+from computation.whatif.findings import NOTE, OUT_OF_SCOPE, UNCERTAIN, Finding, title
 from computation.whatif.report import Report, report
 from computation.whatif.snapshot import key_of
 from computation.whatif.validation import NAMESPACE
@@ -75,6 +76,8 @@ def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
     if request.pruning:
         prune(then, entries)
     found = local.review(session, scope, now, then) if scope else compare(now, then)
+    if request.pods_only:
+        _keep_pods_only(found)
     if not found.changes:
         _check_conclusive(found, then, request.pods_only)
     notes += now.notes + then.notes + [each.message for each in found.findings]
@@ -84,20 +87,22 @@ def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
 def compare(now: State, then: State) -> Report:
     """Compare two states in this process. Raises CommandError."""
     submitted = {key_of(then.objects[key]) for key in then.sources if key in then.objects}
-    return report(now.snapshot(), then.snapshot(), submitted)
-
-
-def default_namespace(session: Session, offline: bool) -> str:
-    """Return the Namespace that kubectl uses: the context's or, in a Pod without a kubeconfig, the Pod's."""
-    if not offline and not kubeconfigfile.present(session.kubeconfig_path):
-        with suppress(OSError):
-            return (kubeconfig.SERVICE_ACCOUNT / "namespace").read_text().strip()
     try:
-        return session.context_namespace()
-    except CommandError:
-        if offline:  # needs no working kubeconfig
-            return "default"
-        raise
+        return report(now.snapshot(), then.snapshot(), submitted)
+    except TooComplex as error:
+        raise CommandError(f"cannot compare the policies, because {error}: simplify or split them") from None
+
+
+def _keep_pods_only(found: Report) -> None:
+    """Keep the changes to TCP, UDP and SCTP between known Pods, and count the others in a note."""
+    kept = [
+        each for each in found.changes if each.scope in ("", UNDECLARED_PORTS) and each.traffic & TRANSPORT
+    ]
+    if omitted := len(found.changes) - len(kept):
+        found.findings.append(
+            Finding(NOTE, "", "", f"--pods-only leaves out {omitted} of {len(found.changes)} changes")
+        )
+    found.changes = kept
 
 
 def _only_namespace(request: Request, entries: Sequence[Entry], default: str, cause: Exception) -> str:

@@ -10,11 +10,13 @@ import msgspec
 from antctl.output.terminal import wrapped
 from antctl.output.text import visible
 from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPENS, Difference, Key
-from computation.whatif.report import OUTSIDE, Change
-from computation.whatif.report import reason as reason
+from computation.reachability.describing import ANY_TRAFFIC, short_traffic_text
+from computation.reachability.members import OTHER_PODS
+from computation.whatif.changes import OUTSIDE, UNDECLARED_PORTS, Change
 
 SHOWN: Final = 3  # pods that are named in a line
 WORDS: Final = {OPENS: "opens", CLOSES: "closes", MAY_OPEN: "may open", MAY_CLOSE: "may close"}
+_PHRASES: Final = {OUTSIDE: "outside the Namespace", str(OTHER_PODS): "Pods of unknown Namespaces"}
 
 
 def document(differences: Iterable[tuple[Difference, str]], pods: int, notes: list[str]) -> dict[str, Any]:
@@ -32,16 +34,26 @@ def changes_document(changes: list[Change], pods: int, notes: list[str]) -> dict
 def changes_table(changes: list[Change], pods: int) -> str:
     if not changes:
         return f"nothing opens or closes between the {pods} Pods\n"
-    lines, counts = [], dict.fromkeys(WORDS, 0)
+    counts = dict.fromkeys(WORDS, 0)
+    by_reason: dict[str, list[str]] = {}
+    dual_stack = any("IPv6" in each.ip_families for each in changes)
     for each in changes:
-        counts[each.change] += each.connections
-        family = " over IPv6 alone" if each.ip_families == ["IPv6"] else ""
-        lines += [f"{WORDS[each.change]}: {peers(each)}, {_port(each)}{family}", f"    {each.reason}"]
-    found = ", ".join(f"{count} {_verb(change, count)}" for change, count in counts.items() if count)
-    scope = "of" if any(each.port_ranges for each in changes) else "between"
-    return (
-        visible("\n".join([*map(wrapped, lines), "", f"connections {scope} the {pods} Pods: {found}"])) + "\n"
-    )
+        if not each.scope:
+            counts[each.change] += each.connections
+        family = f" over {each.ip_families[0]} alone" if dual_stack and len(each.ip_families) == 1 else ""
+        condition = each.condition and f", if {each.condition}"
+        line = f"{WORDS[each.change]}: {peers(each)}, {ports(each)}{family}{condition}"
+        by_reason.setdefault(each.reason, []).append(line)
+    lines = [wrapped(line) for reason, some in by_reason.items() for line in (*some, f"    {reason}")]
+    lines.append("")
+    if any(len(names) > SHOWN for each in changes for names in (each.sources, each.destinations)):
+        lines.append("-o yaml lists every source and destination")
+    if found := ", ".join(f"{count} {_verb(change, count)}" for change, count in counts.items() if count):
+        scope = "of" if any([OUTSIDE] in (each.sources, each.destinations) for each in changes) else "between"
+        lines.append(f"connections {scope} the {pods} Pods: {found}")
+    else:
+        lines.append(f"connections between the {pods} Pods: none opens or closes on a declared port")
+    return visible("\n".join(lines)) + "\n"
 
 
 def _verb(change: str, count: int) -> str:
@@ -57,11 +69,13 @@ def some_pods(pods: tuple[Key, ...]) -> str:
 
 
 def _some(names: list[str]) -> str:
-    named = "outside the Namespace" if names == [OUTSIDE] else ", ".join(names[:SHOWN])
+    named = ", ".join(_PHRASES.get(name, name) for name in names[:SHOWN])
     return f"{named} and {len(names) - SHOWN} more" if len(names) > SHOWN else named
 
 
-def _port(change: Change) -> str:
-    if change.port is None:
-        return change.port_ranges or "any port (none is declared)"
-    return f"{change.protocol} port {change.port}"
+def ports(change: Change) -> str:
+    single = change.port is not None and not change.port_ranges
+    text = f"{change.protocol} port {change.port}" if single else short_traffic_text(change.traffic)
+    if change.scope != UNDECLARED_PORTS:
+        return text
+    return text.replace("any", "any undeclared") if text.startswith(ANY_TRAFFIC) else f"{text} (undeclared)"

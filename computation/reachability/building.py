@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from computation.pods import pod_labels
 from computation.reachability.ends import Address, End
 from computation.reachability.inventory import Inventory, Zones
+from computation.reachability.labelmatching import LabelMatcher
 from computation.reachability.members import (
     ENTITY,
     NODE,
@@ -17,8 +19,7 @@ from computation.reachability.members import (
 from computation.reachability.model import Model
 from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import Rule
-from computation.reachability.standins import StandInMatcher
-from computation.reachability.state import State
+from computation.reachability.state import Key, State
 from computation.whatif.snapshot import Snapshot, declared_ports
 
 ABSENT: Final = End(addresses=())  # a member that exists only in another snapshot
@@ -28,8 +29,9 @@ _FOREIGN: Final = (OTHER_PODS, Member(ENTITY, OTHER_NAMESPACE), Member(NODE))
 class Options(NamedTuple):
     """How to model what the snapshots do not show.
 
-    ``stand_ins`` are further selectors to create stand-ins for. With ``any_labels``, stand-ins may have labels
-    besides the required ones. With ``ipv6``, Pods of manifests have IPv6 addresses even if no rule names any.
+    ``stand_ins`` are more selectors to create stand-ins for. With ``any_labels``, stand-ins may have labels
+    besides the required ones, and so may Namespaces without a manifest. With ``ipv6``, Pods of manifests have
+    IPv6 addresses even if no rule names any.
 
     With ``namespace``, the snapshots hold only that Namespace. One Pod, one Node and one ExternalEntity, each
     with any labels and no policies, then stand for everything else.
@@ -62,15 +64,18 @@ def build(snapshots: Sequence[Snapshot], options: Options = DEFAULTS) -> list[Mo
         found |= inventory.pods_and_addresses(unknown, services) | inventory.machines(unknown)
         for member in set[Member]().union(*applied):
             found[member] = End(targets.get(member, frozenset()), addresses=unknown)
-        matcher = StandInMatcher(inventory.uses, inventory.namespaces, unknown)
-        found |= {member: _stand_in(matcher, member, options) for member in stand_ins}
-    # What-if lists declared ports separately, so they divide classes too.
-    ports = {
+        backends = inventory.unknown_backends(services, found.values())
+        stand_ins.update(each for each in backends if options.namespace in ("", each.namespace))
+    for inventory, found in zip(inventories, ends, strict=True):
+        found |= _matched_by_labels(inventory, found, stand_ins, services, unknown, options)
+    # What-if lists declared ports and peers outside the Namespace separately, so they divide classes too.
+    tags = {
         member: tuple(declared_ports(pod) for each in snapshots if (pod := each.pods.get(member[1:3])))
-        for member in set[Member]().union(*ends)
         if member.is_known_pod
+        else member.namespace == options.namespace
+        for member in set[Member]().union(*ends)
     }
-    return classify([each.state for each in inventories], ends, ports)
+    return classify([each.state for each in inventories], ends, tags)
 
 
 def classify(
@@ -111,11 +116,29 @@ def _stand_ins(inventories: Sequence[Inventory], options: Options, from_manifest
     return found | needed() if any(changed) else found
 
 
-def _stand_in(matcher: StandInMatcher, member: Member, options: Options) -> End:
-    if options.namespace and member in _FOREIGN:
-        return matcher.with_any_labels(member)._replace(possible_targets=())
-    return (
-        matcher.with_any_labels(member)
-        if options.any_labels and member != OTHER_PODS
-        else matcher.exact(member)
-    )
+def _matched_by_labels(
+    inventory: Inventory,
+    known: Mapping[Member, End],
+    stand_ins: set[Member],
+    services: set[Key],
+    addresses: tuple[Address, ...],
+    options: Options,
+) -> dict[Member, End]:
+    """Return the stand-ins and, with ``any_labels``, the Pods of Namespaces whose labels are not known."""
+    namespaces = {
+        name: each for name, each in inventory.namespaces.items() if options.namespace in ("", name)
+    }
+    undefined = set(inventory.snapshot.undefined_namespaces)
+    matcher = LabelMatcher([*inventory.uses, *inventory.backends(services)], namespaces, undefined)
+    found = {}
+    for member in stand_ins:
+        foreign = bool(options.namespace) and member in _FOREIGN
+        more = foreign or (options.any_labels and member != OTHER_PODS)
+        end = End(addresses=addresses, inside=True, unknown_ports=member.kind != NODE)
+        end = matcher.with_groups(end, member, more, more)
+        found[member] = end._replace(targets=frozenset(), possible_targets=()) if foreign else end
+    for member, end in known.items() if options.any_labels and matcher.uses_namespace_labels else ():
+        if member.is_known_pod and member.namespace in undefined:
+            labels = tuple(pod_labels(inventory.snapshot.pods[member[1:3]]).items())
+            found[member] = matcher.with_groups(end, member._replace(labels=labels), False, True)
+    return found

@@ -76,7 +76,7 @@ def parts(connections: ConnectionSet, outside: str = "") -> list[Part]:
             del box[FAMILY]
             domains = _take_domains(box) if outside == DESTINATION else ()
             names = domains or (_take_addresses(box, ADDRESSES[outside, version]) if outside else ())
-            key = traffic, _condition(box), domains
+            key = traffic, condition_text(box), domains
             known = found.get(key, Part((), traffic, key[1], (), NONE))
             found[key] = known._replace(
                 outside=tuple(dict.fromkeys(known.outside + names)),
@@ -164,6 +164,10 @@ def _numbers(dimension: Dimension, first: int, beyond: int) -> str:
 # --- addresses, names and other conditions ---
 
 
+def is_location(dimension: Dimension) -> bool:
+    return dimension in _VERSIONS or dimension == DOMAIN_NAME
+
+
 def _take_addresses(box: Box, dimension: Dimension) -> tuple[str, ...]:
     return tuple(_addresses(dimension, box.pop(dimension, ((0, dimension.beyond),))))
 
@@ -201,7 +205,7 @@ def _strings(dimension: Dimension, ranges: Sequence[Range]) -> tuple[list[str], 
     return values(firsts), values(ends)
 
 
-def _condition(box: Box) -> str:
+def condition_text(box: Box) -> str:
     return " and ".join(_clause(*each) for each in box.items())
 
 

@@ -111,7 +111,7 @@ def to_domain(pattern: str) -> ConnectionSet:
 
 
 def with_label(owner: str, requirement: Requirement) -> ConnectionSet:
-    """Return the connections for which an unknown label of ``owner``, such as "source", meets a requirement."""
+    """Return the connections where an unknown label of ``owner``, such as "source", meets a requirement."""
     dimension = LABEL._replace(title=f"{owner}'s label", key=requirement.key)
     if requirement.operator in (EXISTS, DOES_NOT_EXIST):
         return ALL - unset(dimension) if requirement.operator == EXISTS else unset(dimension)
@@ -126,3 +126,8 @@ def with_request(conditions: Iterable[str]) -> ConnectionSet:
 
 def is_request(dimension: Dimension) -> bool:
     return dimension.rank == REQUEST.rank
+
+
+@lru_cache(1024)
+def without_requests(connections: ConnectionSet) -> ConnectionSet:
+    return connections.for_some(is_request)

@@ -27,8 +27,13 @@ class Decision(NamedTuple):
     admits: ConnectionSet | None
 
 
-def decisions(rules: Rules, subject: End, match: Matcher, undecided: PeerMap) -> Iterator[Decision]:
-    """Yield a decision, which may be empty, for each rule that any of the connections gets to."""
+def decisions(
+    rules: Rules, subject: End, match: Matcher, undecided: PeerMap, requests: bool = True
+) -> Iterator[Decision]:
+    """Yield a decision, which may be empty, for each rule that any of the connections gets to.
+
+    Without ``requests``, a layer 7 rule admits every connection that it lets open.
+    """
     passed = EMPTY
 
     def stage(ordered: Iterable[Rule], on_pass: ConnectionSet | None) -> Iterator[Decision]:
@@ -40,7 +45,7 @@ def decisions(rules: Rules, subject: End, match: Matcher, undecided: PeerMap) ->
             undecided -= taken
             if rule.action == "Pass":
                 passed |= taken
-            yield Decision(rule, taken, on_pass if rule.action == "Pass" else _admits(rule))
+            yield Decision(rule, taken, on_pass if rule.action == "Pass" else _admits(rule, requests))
 
     yield from stage(rules.first, None)
     undecided |= passed
@@ -55,10 +60,12 @@ def decisions(rules: Rules, subject: End, match: Matcher, undecided: PeerMap) ->
     yield Decision(None, undecided, ALL)
 
 
-def _admits(rule: Rule) -> ConnectionSet:
+def _admits(rule: Rule, requests: bool) -> ConnectionSet:
     if rule.tier is not None and rule.action != "Allow":
         return NONE
-    return dimensions.with_request(rule.requests or [rule.name]) if rule.layer7 else ALL
+    if not rule.layer7:
+        return ALL
+    return dimensions.with_request(rule.requests or [rule.name]) if requests else dimensions.traffic("TCP")
 
 
 def allowed(decided: Iterable[Decision]) -> PeerMap:
@@ -67,3 +74,8 @@ def allowed(decided: Iterable[Decision]) -> PeerMap:
         if admits and connections:
             found |= connections.where(admits)
     return found
+
+
+def opening(admitted: PeerMap) -> PeerMap:
+    """Return the connections that open, whichever requests a layer 7 rule then refuses."""
+    return PeerMap((dimensions.without_requests(each), peers) for each, peers in admitted)

@@ -9,15 +9,20 @@ from apis.controlplane.v1beta2_pb2 import AddressGroup as AddressGroupMessage
 from apis.controlplane.v1beta2_pb2 import GroupMember
 from computation.pods import Endpoint
 from computation.querying import DECODING, Membership, Policies, membership_of
-from computation.reachability.deciding import decide
-from computation.reachability.ends import Address, End, Ends, Match, NamedPort, Traffic
+from computation.reachability.ends import Address, End, NamedPort, Traffic, numbered
+from computation.reachability.evaluating import decisions
+from computation.reachability.matching import Peers
+from computation.reachability.peermaps import PeerMap
 from computation.reachability.rules import EGRESS, INGRESS, Rule, Rules, read
-from computation.steps import Work
+from computation.reachability.sets import Budget, TooComplex
+from computation.steps import Work, run
 
 FITS: Final = "Fits"
 MAY_FIT: Final = "MayFit"
 OTHER_PEER: Final = "OtherPeer"  # the rule's peers do not match
 OTHER_TRAFFIC: Final = "OtherTraffic"  # the rule's ports or protocols do not match
+MAX_STEPS: Final = 30_000  # of set operations for one direction, besides a few for each rule
+_TOO_OPEN: Final = "too many things that the question leaves open: name a port, and an address or domain name"
 
 
 class EvaluatedRule(NamedTuple):
@@ -90,30 +95,50 @@ def explain(
     outward = yield from rules_of(source, EGRESS, staged)
     inward = yield from rules_of(destination, INGRESS, staged)
     return (
-        direction(outward, traffic, source.end, destination.end),
-        direction(inward, traffic, destination.end, source.end),
+        (yield from evaluate(outward, traffic, source.end, destination.end)),
+        (yield from evaluate(inward, traffic, destination.end, source.end)),
     )
 
 
 def direction(rules: Rules, traffic: Traffic, subject: End, other: End) -> Direction:
     """Explain the verdict of the subject's rules on its connection with one peer."""
+    return run(evaluate(rules, traffic, subject, other))
+
+
+def evaluate(rules: Rules, traffic: Traffic, subject: End, other: End) -> Generator[None, None, Direction]:
+    """Do the work of `direction`, yielding periodically."""
+    peers = Peers((other,), next((stage[0].direction for stage in rules if stage), INGRESS))
+    question = (peers.everything or PeerMap.of(1)).where(traffic.connections)
     looks: list[EvaluatedRule] = []
 
-    def asked(rule: Rule, peers: Match, whole: Match) -> None:
-        if rule.identities and not peers.possible:  # the rule for local peers reports the mismatch
-            return
-        answer = FITS if whole.sure else MAY_FIT if whole.possible else OTHER_TRAFFIC
-        looks.append(EvaluatedRule(rule, answer if peers.possible else OTHER_PEER))
+    def match(rule: Rule, subject: End) -> PeerMap:
+        found, answer = question & peers.match(rule._replace(ports=()), subject), OTHER_PEER
+        if found:
+            # Leaving out the other ports keeps the sets small.
+            ports = tuple(
+                p for p in rule.ports if isinstance(p.port, str) or numbered(p, traffic) is not False
+            )
+            found &= peers.match(rule._replace(ports=ports or rule.ports[:1]), subject)
+            answer = FITS if found == question else MAY_FIT if found else OTHER_TRAFFIC
+        if answer != OTHER_PEER or not rule.identities:  # the rule for local peers reports the mismatch
+            looks.append(EvaluatedRule(rule, answer))
+        return found
 
-    outcome = decide(rules, traffic, subject, Ends((other,)), 1, asked)
-    allowed = None if outcome.passes and outcome.stops else bool(outcome.passes)
-    # Evaluation stops at the deciding rule, so that rule is the last.
-    last = looks[-1] if looks else None
-    # A Pass rule in the last stage allows the connection, because no stage follows.
-    decides = last is not None and (last.rule.action != "Pass" or last.rule in rules.baseline)
-    if last is not None and last.answer == FITS and decides:
-        return Direction(allowed, tuple(looks), last.rule, ())
-    return Direction(allowed, tuple(looks), None, () if allowed else isolating_rules(rules))
+    pending = decisions(rules, subject, match, question, requests=False)
+    budget, work = Budget(MAX_STEPS + 50 * sum(map(len, rules))), Work()
+    verdicts: set[bool] = set()
+    decisive = None
+    try:
+        while decision := budget.run(lambda: next(pending, None)):
+            if decision.connections and decision.admits is not None:
+                decisive, taken = decision.rule, decision.connections[0]
+                verdicts |= {bool(taken & decision.admits), taken <= decision.admits}
+            if work.done(DECODING):
+                yield
+    except TooComplex:
+        return Direction(None, tuple(looks), None, (), _TOO_OPEN)
+    allowed = verdicts.pop() if len(verdicts) == 1 else None
+    return Direction(allowed, tuple(looks), decisive, () if allowed or decisive else isolating_rules(rules))
 
 
 def isolating_rules(rules: Rules) -> tuple[Rule, ...]:

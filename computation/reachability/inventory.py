@@ -9,12 +9,12 @@ from typing import Final
 from apis.antrea.externals import ExternalEntity
 from apis.controlplane.v1beta2_pb2 import NetworkPolicy
 from apis.kubernetes.core import Node, Service
-from apis.labels import EVERYTHING, parse
+from apis.labels import EVERYTHING, LabelSelector, literal_selector, parse
 from apis.multicluster.identities import UNKNOWN_ID, normalized_label
 from apis.multicluster.stretched import IdentitySpec
 from computation.reachability.ends import Address, End
+from computation.reachability.matching import backend_group
 from computation.reachability.members import (
-    ANY_VALUE,
     ENTITY,
     NODE,
     OTHER_ADDRESSES,
@@ -25,7 +25,7 @@ from computation.reachability.members import (
 )
 from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import Rule
-from computation.reachability.selectors import SelectorUse, enforced_policies, uses_of
+from computation.reachability.selectors import Backends, SelectorUse, enforced_policies, uses_of
 from computation.reachability.standins import Namespaces, StandInFactory, check_count
 from computation.reachability.state import Key, State
 from computation.whatif.snapshot import Snapshot
@@ -56,7 +56,7 @@ class Inventory:
     """The selectors and members of a snapshot. ``namespaces`` may add to the snapshot's own."""
 
     def __init__(self, snapshot: Snapshot, namespaces: Namespaces) -> None:
-        self._snapshot = snapshot
+        self.snapshot = snapshot
         self._graph = snapshot.graph
         self.namespaces = {**namespaces, **snapshot.namespaces}
         self.uses = self._uses()
@@ -74,7 +74,7 @@ class Inventory:
 
     def stand_ins(self, more: Iterable[PeerSelector], namespace: str = "") -> set[Member]:
         """Return the stand-ins for ``more``, and for the selectors of all policies or of one Namespace's."""
-        factory = StandInFactory(self.namespaces, self._snapshot.assumed_namespaces)
+        factory = StandInFactory(self.namespaces, self.snapshot.assumed_namespaces)
         found = {member for selector in more for member in factory.create(selector)}
         for selector, selection in {
             (use.selector, use.selection) for use in (self._uses(namespace) if namespace else self.uses)
@@ -87,14 +87,16 @@ class Inventory:
                 check_count(len(found))
         # A rule with a `namespaces` peer has no group at all while it applies in no Namespace.
         for subject in set() if namespace else set(self._graph.subjects(None)):
-            selector = PeerSelector(POD, parse(subject[2]), subject[0], parse(subject[1]))
+            selector = PeerSelector(
+                POD, parse(subject.pod_selector), subject.namespace, parse(subject.namespace_selector)
+            )
             found.update(each for each in factory.create(selector) if each.namespace not in self.namespaces)
         return found
 
     def assume_namespaces(self, members: Iterable[Member]) -> bool:
         """Compute the policies for the members' Namespaces too. Return whether any policy has changed."""
         labels = {each.namespace: dict(each.namespace_labels) for each in members if each.namespace}
-        changed = self._snapshot.assume_namespaces(labels | self.namespaces)
+        changed = self.snapshot.assume_namespaces(labels | self.namespaces)
         if changed:
             self.uses = self._uses()
         return changed
@@ -116,11 +118,9 @@ class Inventory:
         for number, member in enumerate(remote_pods, 1):
             if not member.name:
                 label = normalized_label(dict(member.namespace_labels), dict(member.labels))
-                self._graph.cluster_set.set_identity(
-                    str(number), IdentitySpec(label.replace(ANY_VALUE, "x"), number)
-                )
+                self._graph.cluster_set.set_identity(str(number), IdentitySpec(label, number))
             found[member] = End(addresses=(Address(4, 0),), identity=UNKNOWN_ID if member.name else number)
-        self._snapshot.flush()
+        self.snapshot.flush()
         return found
 
     # --- known members ---
@@ -137,29 +137,42 @@ class Inventory:
             if selector.kind == SERVICE
         }
 
-    def pods_and_addresses(self, unknown: tuple[Address, ...], services: Iterable[Key]) -> dict[Member, End]:
-        """Return the Pods and all other addresses, each with those of ``services`` that may lead to it."""
-        selectors: dict[str, dict[Key, dict[str, str]]] = {}
-        for key in (without_pods := set(services)):
-            if (service := self._snapshot.objects.get((Service, *key))) and service.spec.selector:
-                selectors.setdefault(key[0], {})[key] = service.spec.selector
-        found = {}
-        for key, pod in self._snapshot.pods.items():
+    def backends(self, services: Iterable[Key]) -> Iterator[Backends]:
+        """Yield the selectors of those Services that are known and have one."""
+        for key in services:
+            if (service := self.snapshot.objects.get((Service, *key))) and service.spec.selector:
+                labels = literal_selector(LabelSelector(service.spec.selector))
+                yield Backends(PeerSelector(POD, labels, key[0], EVERYTHING), backend_group(key))
+
+    def pods_and_addresses(self, unknown: tuple[Address, ...], services: set[Key]) -> dict[Member, End]:
+        """Return the Pods and all other addresses, as backends of those of ``services`` that lead to them."""
+        backends: dict[str, list[Backends]] = {}
+        for each in self.backends(services):
+            backends.setdefault(each.selector.namespace, []).append(each)
+        selected = {each.group for some in backends.values() for each in some}
+        found = {OTHER_ADDRESSES: End(groups=frozenset(map(backend_group, services)) - selected)}
+        for key, pod in self.snapshot.pods.items():
             if end := self.state.of(self._graph.pod(*key)):
-                labels = (pod.metadata.labels or {}).items()
-                if own := [
-                    name for name, each in selectors.get(key[0], {}).items() if each.items() <= labels
-                ]:
-                    without_pods.difference_update(own)
-                    end = end._replace(possible_services=frozenset(own))
-                found[Member(POD, *key)] = end if pod.status.pod_ips else end._replace(addresses=unknown)
-        found[OTHER_ADDRESSES] = End(possible_services=frozenset(without_pods))
+                own = (
+                    each.group
+                    for each in backends.get(key[0], ())
+                    if each.selector.labels.matches(pod.metadata.labels)
+                )
+                addresses = end.addresses if pod.status.pod_ips else unknown
+                found[Member(POD, *key)] = end._replace(groups=end.groups.union(own), addresses=addresses)
         return found
+
+    def unknown_backends(self, services: set[Key], known: Iterable[End]) -> Iterator[Member]:
+        """Yield a stand-in for each of the Services whose selector matches no known Pod."""
+        groups = {name for end in known for name in end.groups}
+        for each in self.backends(services):
+            if each.group not in groups:
+                yield from StandInFactory(self.namespaces, {}).create(each.selector)
 
     def machines(self, unknown: tuple[Address, ...]) -> dict[Member, End]:
         """Return each address of each Node and ExternalEntity."""
         found: dict[Member, End] = {}
-        for (kind, namespace, name), value in self._snapshot.objects.items():
+        for (kind, namespace, name), value in self.snapshot.objects.items():
             if kind is Node and (node := self.state.of(self._graph.node(name))):
                 secondary = self.state.of(self._graph.node(name, secondary=True))
                 for end in (secondary._replace(targets=node.targets), node) if secondary else (node,):

@@ -23,6 +23,11 @@ _CLUSTER_NAMES: Final = (".local", ".svc", "*")  # a Pod can have only a Service
 _IDENTITY: Final = dimensions.LABEL._replace(title="source's label identity")
 
 
+def backend_group(service: tuple[str, str]) -> str:
+    """Return the name of the group of endpoints that clients may reach through a Service."""
+    return "Service {}/{}".format(*service)
+
+
 def possible(end: End, role: str) -> ConnectionSet:
     """Return the connections that an endpoint can have, given its addresses."""
     versions = [each.version for each in end.addresses]
@@ -84,7 +89,7 @@ class Peers:
         self._special = [
             (1 << index, end)
             for index, end in enumerate(ends)
-            if end.name or end.service or end.possible_services or end.identity != 0
+            if end.name or end.service or end.identity != 0
         ]
         self.everything = PeerMap((possible(end, self._role), 1 << index) for index, end in enumerate(ends))
 
@@ -106,18 +111,18 @@ class Peers:
 
     def selected(self, rule: Rule) -> PeerMap:
         """Return the connections with the members of the rule's address groups."""
-        found = PeerMap.of(reduce(or_, map(self._members, rule.groups), 0))
-        for name in rule.groups if self._possible_groups else ():
-            found |= PeerMap(self._possible_groups.get(name, ()))
-        return found
+        return self._in_groups(rule.groups)
 
     def located(self, rule: Rule) -> PeerMap:
-        """Return the connections that the rule matches by IP block, domain name, Service or label identity."""
+        """Return the connections that a rule matches by IP block, domain name, Service or label identity."""
         found = self._in_blocks(rule.blocks) if rule.blocks else EMPTY
         if rule.names and self._outside:
             found |= PeerMap.of(self._outside, union(map(dimensions.to_domain, rule.names)))
         if names := [name for name in rule.names if name.endswith(_CLUSTER_NAMES)]:
             found |= PeerMap.of(self._inside, union(map(dimensions.to_domain, names)))
+        for service in rule.services:
+            if backends := self._in_groups([backend_group(service)]):
+                found |= backends.where(dimensions.one_of(SERVICE, ["/".join(service)]))
         if rule.names or rule.services or rule.identities:
             found |= PeerMap((_by_name(rule, end), bit) for bit, end in self._special)
         return found
@@ -131,6 +136,12 @@ class Peers:
                 if end.unknown_ports or any(each.name == port.port for each in end.ports)
             )
         return self._named_ports[port]
+
+    def _in_groups(self, names: Sequence[str]) -> PeerMap:
+        found = PeerMap.of(reduce(or_, map(self._members, names), 0))
+        for name in names if self._possible_groups else ():
+            found |= PeerMap(self._possible_groups.get(name, ()))
+        return found
 
     def _members(self, group: str) -> int:
         members = self._groups.get(group, ())
@@ -167,5 +178,4 @@ def _by_name(rule: Rule, end: End) -> ConnectionSet:
         return ALL
     if end.identity is None and rule.identities:
         return dimensions.one_of(_IDENTITY, map(str, rule.identities))
-    services = end.possible_services.intersection(rule.services)
-    return dimensions.one_of(SERVICE, map("/".join, services)) if services else NONE
+    return NONE

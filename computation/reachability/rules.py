@@ -74,7 +74,7 @@ class Rule(NamedTuple):
 
     @property
     def works_on_nodes(self) -> bool:
-        """Whether a Node enforces the rule on itself. Keep this consistent with agent.core.policies.capabilities."""
+        """Whether the rule can apply to a Node. Keep this in step with agent.core.policies.capabilities."""
         unsupported_port = any(isinstance(each.port, str) or each.protocol == "IGMP" for each in self.ports)
         return not (self.action == "Pass" or self.names or self.services or self.layer7 or unsupported_port)
 

@@ -21,6 +21,14 @@ class SelectorUse(NamedTuple):
     selection: Selection
 
 
+class Backends(NamedTuple):
+    """The selector of a Service that a rule names in ``toServices``."""
+
+    selector: PeerSelector
+    group: str
+    is_target: bool = False
+
+
 def enforced_policies(graph: Graph) -> list[Policy]:
     return [each for each in graph.policies() if not (each.staged or each.barred_by)]
 

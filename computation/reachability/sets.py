@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import lru_cache
 from threading import Lock
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 MAX_STEPS: Final = 300_000  # of one set operation
 
+T = TypeVar("T")
 Range = tuple[Any, Any]  # the first value, and the first value beyond the range
 
 
@@ -132,17 +132,27 @@ NONE: Final = ConnectionSet(_LAST, (), ())
 
 _sets: Final[WeakValueDictionary[tuple[Any, ...], ConnectionSet]] = WeakValueDictionary()
 _sets_lock: Final = Lock()
-_max_steps: Final = ContextVar("max_steps", default=MAX_STEPS)
+_shared_budget: Final[ContextVar[Budget | None]] = ContextVar("budget", default=None)
 
 
-@contextmanager
-def step_limit(steps: int) -> Iterator[None]:
-    """Lower the work that one set operation may do, for callers on an event loop."""
-    token = _max_steps.set(steps)
-    try:
-        yield
-    finally:
-        _max_steps.reset(token)
+class Budget:
+    """A limit on the work of set operations. By default, each operation has its own."""
+
+    def __init__(self, steps: int = MAX_STEPS) -> None:
+        self._steps = steps
+
+    def run(self, function: Callable[[], T]) -> T:
+        """Call a function, and charge all its set operations to this budget."""
+        token = _shared_budget.set(self)
+        try:
+            return function()
+        finally:
+            _shared_budget.reset(token)
+
+    def spend(self, steps: int) -> None:
+        self._steps -= steps
+        if self._steps < 0:
+            raise TooComplex("the policies of one Pod combine too many ports, addresses and labels")
 
 
 def union(sets: Iterable[ConnectionSet]) -> ConnectionSet:
@@ -201,7 +211,7 @@ def _apply(operator: _Operator, left: ConnectionSet, right: ConnectionSet) -> Co
 class _Operation:
     def __init__(self, operator: _Operator) -> None:
         self._operator = operator
-        self._steps_left = _max_steps.get()
+        self._budget = _shared_budget.get() or Budget()
         self._done: dict[tuple[ConnectionSet, ConnectionSet], ConnectionSet] = {}
 
     def combine(self, a: ConnectionSet, b: ConnectionSet) -> ConnectionSet:
@@ -212,9 +222,7 @@ class _Operation:
         a_cuts, a_parts = (a.cuts, a.parts) if a.dimension == dimension else ((), (a,))
         b_cuts, b_parts = (b.cuts, b.parts) if b.dimension == dimension else ((), (b,))
         cuts = sorted(dict.fromkeys(a_cuts + b_cuts))
-        self._steps_left -= len(cuts)
-        if self._steps_left < 0:
-            raise TooComplex("the policies of one Pod combine too many ports, addresses and labels")
+        self._budget.spend(len(cuts))
         parts = [
             self.combine(a_parts[bisect_right(a_cuts, first)], b_parts[bisect_right(b_cuts, first)])
             for first in (dimension.first, *cuts)

@@ -1,25 +1,20 @@
-"""Create stand-ins for selectors that match no known object, and find the groups that they are in.
+"""Create stand-ins for selectors that match no known object.
 
 Operators create Pods that no manifest shows, so a policy for such Pods must not count as having no effect.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 from math import prod
 from typing import Final
 
-from apis.labels import EXISTS, Requirement, Selector
-from computation.index import SelectorIndex
+from apis.labels import EXISTS, Selector
 from computation.namespaces import LabelSet
-from computation.reachability import dimensions
-from computation.reachability.dimensions import DESTINATION, SOURCE
-from computation.reachability.ends import Address, End, PossibleGroup
 from computation.reachability.members import ANY_VALUE, NODE, Labels, Member, braced
 from computation.reachability.peers import PeerSelector
-from computation.reachability.selectors import SelectorUse
-from computation.reachability.sets import ALL, NONE, ConnectionSet, TooComplex
+from computation.reachability.sets import TooComplex
 from computation.whatif.snapshot import NAME_LABEL
 
 MAX_STAND_INS: Final = 50_000
@@ -88,91 +83,3 @@ class StandInFactory:
             self._selected[wanted] = [name for name, each in self._namespaces.items() if wanted.matches(each)]
         known = [name for name in self._selected[wanted] if _has(self._namespaces[name], required)]
         return [(name, ()) for name in known] or [(namespace_name(required), required)]
-
-
-class StandInMatcher:
-    """Matches stand-ins against the selectors of one state. ``namespaces`` are the known ones."""
-
-    def __init__(
-        self, uses: Iterable[SelectorUse], namespaces: Namespaces, addresses: tuple[Address, ...]
-    ) -> None:
-        self._namespaces = namespaces
-        self._addresses = addresses
-        self._uses: dict[tuple[str, Selector], list[SelectorUse]] = {}  # by kind and Namespace selector
-        for use in uses:
-            kind, _, name, wanted = use.selector
-            if name:
-                wanted = Selector([*wanted.requirements, Requirement(NAME_LABEL, "=", [name])])
-            self._uses.setdefault((kind, wanted), []).append(use)
-        self._scopes = SelectorIndex[tuple[str, Selector]](lambda scope: scope[1], self._uses)
-        self._indexes: dict[tuple[str, Selector], SelectorIndex[SelectorUse]] = {}
-
-    def _namespace_labels(self, member: Member) -> Mapping[str, str]:
-        unknown = {NAME_LABEL: member.namespace, **dict(member.namespace_labels)}
-        return self._namespaces.get(member.namespace, unknown)
-
-    def exact(self, member: Member) -> End:
-        """Return a stand-in that has no labels besides the required ones."""
-        labels, home = dict(member.labels), self._namespace_labels(member)
-        found: list[SelectorUse] = []
-        for scope in self._scopes.candidates(home):
-            if scope[0] == member.kind and scope[1].matches(home):
-                if scope not in self._indexes:
-                    self._indexes[scope] = SelectorIndex(lambda use: use.selector.labels, self._uses[scope])
-                candidates = self._indexes[scope].candidates(labels)
-                found += [use for use in candidates if use.selector.labels.matches(labels)]
-        targets = frozenset(use.group for use in found if use.is_target)
-        groups = frozenset(use.group for use in found if not use.is_target)
-        return End(targets, groups, self._addresses, inside=True, unknown_ports=member.kind != NODE)
-
-    def with_any_labels(self, member: Member) -> End:
-        """Return a stand-in whose other labels, and those of an unknown Namespace, may have any value."""
-        found: dict[tuple[bool, str], dict[str, ConnectionSet]] = {}
-        labels, known = dict(member.labels), self._namespaces.get(member.namespace)
-        for scope in self._uses if known is None else self._scopes.candidates(known):
-            for role in (SOURCE, DESTINATION) if scope[0] == member.kind else ():
-                at_home = self._in_namespace(member, scope[1], role)
-                for use in self._uses[scope] if at_home else ():
-                    if condition := at_home & _condition(use.selector.labels, labels, role):
-                        conditions = found.setdefault((use.is_target, use.group), {})
-                        conditions[role] = conditions.get(role, NONE) | condition
-        groups: dict[bool, list[PossibleGroup]] = {True: [], False: []}
-        for (is_target, name), conditions in sorted(found.items()):
-            groups[is_target].append(PossibleGroup(name, conditions[SOURCE], conditions[DESTINATION]))
-        return End(
-            addresses=self._addresses,
-            inside=True,
-            unknown_ports=member.kind != NODE,
-            possible_targets=tuple(groups[True]),
-            possible_groups=tuple(groups[False]),
-        )
-
-    def _in_namespace(self, member: Member, selector: Selector, role: str) -> ConnectionSet:
-        if member.namespace in self._namespaces:
-            return ALL if selector.matches(self._namespaces[member.namespace]) else NONE
-        labels = {NAME_LABEL: ANY_VALUE, **dict(member.namespace_labels)}
-        if labels[NAME_LABEL] == ANY_VALUE:  # it can have any name except those of the known Namespaces
-            selector = Selector(
-                Requirement(each.key, "in" if each.positive_values else "notin", self._unknown(each.values))
-                if each.key == NAME_LABEL and each.values
-                else each
-                for each in selector.requirements
-            )
-        return _condition(selector, labels, f"{role} Namespace")
-
-    def _unknown(self, names: Iterable[str]) -> list[str]:
-        return [name for name in names if name not in self._namespaces]
-
-
-def _condition(selector: Selector, labels: Mapping[str, str], owner: str) -> ConnectionSet:
-    """Return the condition under which the selector matches an object that has at least these labels."""
-    undetermined = []
-    for each in selector.requirements:
-        if each.key not in labels or (each.values and labels[each.key] == ANY_VALUE):
-            undetermined.append(each)
-        elif not each.matches(labels):
-            return NONE
-    found = ALL
-    for each in undetermined:
-        found &= dimensions.with_label(owner, each)
-    return found

@@ -17,7 +17,7 @@ Key = tuple[str, str]  # namespace, name
 
 
 class State:
-    """A cached view of the endpoints and rules in one state of the cluster. The graph must be fully flushed."""
+    """A cached view of the endpoints and rules in one state of the cluster. The graph must be flushed."""
 
     def __init__(self, graph: Graph) -> None:
         self._graph = graph

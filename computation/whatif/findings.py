@@ -14,17 +14,6 @@ from apis.kubernetes.clusterpolicies import ClusterPolicy
 from apis.kubernetes.networking import NetworkPolicy
 from computation.whatif.snapshot import NAME_LABEL, ObjectKey, Snapshot
 
-# Fields of policies and groups that decide about more than direct connections between Pods.
-NOT_COMPARED: Final = {
-    "l7Protocols": "HTTP and TLS",
-    "externalEntitySelector": "external nodes",
-    **dict.fromkeys(("nodeSelector", "nodes"), "Nodes"),
-    **dict.fromkeys(("fqdn", "domainNames"), "domain names"),
-    **dict.fromkeys(("ipBlock", "ipBlocks", "networks"), "addresses outside"),
-    **dict.fromkeys(("toServices", "service"), "Service addresses"),
-    **dict.fromkeys(("icmp", "igmp"), "ICMP or IGMP"),
-}
-
 NOTE: Final = "Note"
 OUT_OF_SCOPE: Final = "NotCompared"  # the change affects traffic that is not compared
 UNCERTAIN: Final = "Uncertain"  # the compared connections depend on missing information
@@ -83,8 +72,6 @@ def _limits(specs: list[Any], namespace: str, after: Snapshot) -> Iterator[tuple
     unknown = ", ".join(after.undefined_namespaces[:3])
     if unknown and any(_uses_namespace_labels(*each) for each in found):
         yield UNCERTAIN, f"selects Namespaces by label: add the Namespace manifests of {unknown}"
-    if topics := ", ".join(sorted({NOT_COMPARED[name] for name, _ in found if name in NOT_COMPARED})):
-        yield OUT_OF_SCOPE, f"is about {topics}: only connections between Pods are compared"
 
 
 def _uses_namespace_labels(name: str, value: Any) -> bool:

@@ -20,11 +20,11 @@ from apis.kubernetes.core import Namespace, NamespaceMeta, Service, ServiceSpec
 from apis.kubernetes.meta import ObjectMeta
 from computation.reachability import words
 from computation.reachability.explaining import Direction
+from computation.reachability.peers import PeerSelector, selector_of
 from computation.unions import Union
-from computation.whatif import outside
 from computation.whatif.findings import UNCERTAIN, Finding
 from computation.whatif.report import Report, report
-from computation.whatif.snapshot import ObjectKey, Snapshot, key_of
+from computation.whatif.snapshot import NAME_LABEL, ObjectKey, Snapshot, key_of
 
 
 def review(
@@ -50,8 +50,7 @@ def review(
         if isinstance(each, AntreaPolicy | ClusterPolicy) and not each.metadata.namespace
     }
     describe = partial(_redacted_reason, tiers)
-    found = report(before, after, submitted, describe)
-    found.changes += outside.changes(before, after, namespace, describe)
+    found = report(before, after, submitted, describe, namespace)
     found.findings = [each for each in found.findings if each.namespace == namespace]
     found.findings += dict.fromkeys(
         each for state in (before, after) for each in _wide_groups(state, namespace)
@@ -74,10 +73,19 @@ def _with_foreign_services(objects: Iterable[Any], namespace: str) -> Iterator[A
 def _wide_groups(snapshot: Snapshot, namespace: str) -> Iterator[Finding]:
     """Report appliedTo Groups that would disable their policy by selecting a Pod of another Namespace."""
     for group in (target.selection for policy in snapshot.applied for target in policy.targets):
-        if isinstance(group, Union) and group.home and any(outside.foreign_peers(group, namespace)):
+        if (
+            isinstance(group, Union)
+            and group.home
+            and not all(_is_confined(selector_of(snapshot.graph, part), namespace) for part in group.parts)
+        ):
             subject = f"Group {group.name.partition('/')[2]}"
             message = f"{subject} is used in appliedTo and may select Pods of other Namespaces: narrow it"
             yield Finding(UNCERTAIN, subject, namespace, message)
+
+
+def _is_confined(selector: PeerSelector, namespace: str) -> bool:
+    names = (each.positive_values for each in selector.namespaces.requirements if each.key == NAME_LABEL)
+    return selector.namespace == namespace or (namespace,) in names
 
 
 def _tier(policy: AntreaPolicy | ClusterPolicy) -> str:

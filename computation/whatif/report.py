@@ -1,70 +1,31 @@
-"""The result of a comparison. Its JSON form is also the status of a LocalChangeReview."""
+"""Compare two snapshots. The JSON form of the result is also the status of a LocalChangeReview."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
 
 from computation.reachability import words
-from computation.reachability.comparing import (
-    CLOSES,
-    MAY_CLOSE,
-    MAY_OPEN,
-    OPENS,
-    Difference,
-    Ports,
-    State,
-    compare,
-)
-from computation.reachability.ends import Traffic
-from computation.reachability.explaining import Direction
-from computation.whatif import ports
-from computation.whatif.findings import Finding, findings
+from computation.reachability.building import Options, build
+from computation.reachability.members import ENTITY, POD
+from computation.reachability.model import Model
+from computation.whatif.changes import OUTSIDE, Change, Describe
+from computation.whatif.findings import NOTE, OUT_OF_SCOPE, Finding, findings
+from computation.whatif.listing import Listing
+from computation.whatif.outside import with_outside
 from computation.whatif.snapshot import ObjectKey, Snapshot
 
-Describe = Callable[[Direction, str], str]
-"""Return why the policies of the named Pod decide as they do."""
+__all__ = ["OUTSIDE", "Change", "Describe", "Report", "report"]
 
-OUTSIDE: Final = "*/*"  # stands for peers outside the Namespace of a LocalChangeReview
-
-
-class Change(msgspec.Struct, kw_only=True, omit_defaults=True, rename="camel"):
-    """A set of connections that a change opens or closes, from each source to each destination.
-
-    If one side is outside the Namespace, ``port_ranges`` replaces ``protocol`` and ``port``.
-    """
-
-    change: str
-    sources: list[str]
-    destinations: list[str]
-    protocol: str | None = None
-    port: int | None = None
-    port_ranges: str = ""
-    ip_families: list[str]
-    connections: int
-    reason: str
-
-    @classmethod
-    def of(cls, difference: Difference, reason: str) -> Change:
-        return cls(
-            change=difference.change,
-            sources=["/".join(key) for key in difference.sources],
-            destinations=["/".join(key) for key in difference.destinations],
-            protocol=difference.traffic.protocol,
-            port=difference.traffic.port,
-            ip_families=[f"IPv{version}" for version in difference.versions],
-            connections=difference.connections,
-            reason=reason,
-        )
-
-    def difference(self) -> Difference:
-        sources, destinations = (
-            tuple(name.partition("/")[::2] for name in names) for names in (self.sources, self.destinations)
-        )
-        versions = tuple(int(family[-1]) for family in self.ip_families)
-        return Difference(self.change, sources, destinations, Traffic(self.protocol, self.port), versions)
+_HIDDEN_CONDITION: Final = "a further condition of a rule holds"
+_LATER_PODS: Final = (
+    "the rules change, which can matter to future Pods that have other labels than the known ones"
+)
+_REMOTE_PODS: Final = (
+    "rules for Pods of other clusters change, and Pods that match several of their selectors are not compared"
+)
 
 
 class Report(msgspec.Struct):
@@ -74,43 +35,51 @@ class Report(msgspec.Struct):
 
 
 def report(
-    before: Snapshot, after: Snapshot, submitted: set[ObjectKey], describe: Describe = words.reason
+    before: Snapshot,
+    after: Snapshot,
+    submitted: set[ObjectKey],
+    describe: Describe = words.reason,
+    namespace: str = "",
 ) -> Report:
-    """Report the connections that open or close on declared container ports or, if none do, on
-    other ports.
+    """Report every connection that opens or closes. Raises TooComplex.
+
+    With ``namespace``, the snapshots hold only that Namespace, and the reader may not see cluster policies.
     """
-    old, new = ports.declared(before, after)
-    changes = [
-        Change.of(
-            each, _missing(each, before, after, old, new) or reason(each, before.state, after.state, describe)
-        )
-        for each in compare(before.state, after.state, old, new)
-    ]
-    if not changes and any((more := ports.undeclared(before, after)).values()):
-        for each in compare(before.state, after.state, more):
-            why = reason(each, before.state, after.state, describe)
-            change = {OPENS: MAY_OPEN, CLOSES: MAY_CLOSE}.get(each.change, each.change)
-            changes.append(Change.of(each._replace(change=change), f"{why} (the port is not declared)"))
-    return Report(changes, len(old.keys() | new.keys()), list(findings(before, after, submitted)))
+    snapshots = before, after
+    remarks = list(findings(before, after, submitted))
+    old, new = models = build(snapshots, Options(namespace=namespace))
+    changes = _changes(snapshots, models, describe, namespace)
+    if not changes and before.objects != after.objects:
+        # Listing every combination of unknown labels would bury the other changes, but "no change" must
+        # hold for all of them.
+        models = build(snapshots, Options(any_labels=True, ipv6=True, namespace=namespace))
+        changes = _changes(snapshots, models, describe, namespace)
+        remarks += () if changes else _caveats(old, new, namespace)
+    return Report(changes, len(before.pods.keys() | after.pods.keys()), remarks)
 
 
-def reason(difference: Difference, before: State, after: State, describe: Describe = words.reason) -> str:
-    """Return why the connections are denied: after the change if they close, before it if they open."""
-    closes = difference.change in (CLOSES, MAY_CLOSE)
-    outward, inward = (after if closes else before).explain(difference)
-    source, destination = ("/".join(key) for key in difference.example)
-    text = describe(inward, destination) if outward.allowed else describe(outward, source)
-    return text if closes else f"until now {text}"
+def _changes(
+    snapshots: Sequence[Snapshot], models: Sequence[Model], describe: Describe, namespace: str
+) -> list[Change]:
+    listing, classes = Listing(snapshots, models, describe), models[0].classes
+    if not namespace:
+        return listing.changes((1 << len(classes)) - 1)
+    inside = sum(
+        1 << index
+        for index, (member, *_) in enumerate(classes)
+        if member.namespace == namespace and member.kind in (POD, ENTITY)
+    )
+    unique = {}
+    for change in listing.changes(inside):
+        change.condition = change.condition and _HIDDEN_CONDITION
+        unique[repr(change)] = change
+    return [*unique.values(), *with_outside(snapshots, models, inside, describe)]
 
 
-def _missing(difference: Difference, before: Snapshot, after: Snapshot, old: Ports, new: Ports) -> str:
-    """Return a message if the difference is due to an added or removed Pod or port; otherwise return ""."""
-    closes = difference.change in (CLOSES, MAY_CLOSE)
-    snapshot, declared = (after, new) if closes else (before, old)
-    example = difference.example
-    for pod in example:
-        if snapshot.state.end(pod, difference.versions[0]) is None:
-            return f"{'/'.join(pod)} {'leaves the Pod network' if closes else 'is new'}"
-    if difference.traffic not in declared[example[1]]:
-        return f"{'/'.join(example[1])} {'no longer' if closes else 'now'} declares this port"
-    return ""
+def _caveats(before: Model, after: Model, namespace: str) -> Iterator[Finding]:
+    """Yield what an empty difference does not cover."""
+    old, new = set(before.state.all_rules()), set(after.state.all_rules())
+    if old != new:
+        yield Finding(NOTE, "", namespace, _LATER_PODS)
+    if any(rule.identities for rule in old ^ new):
+        yield Finding(OUT_OF_SCOPE, "", namespace, _REMOTE_PODS)

@@ -24,8 +24,8 @@ from computation.errors import MalformedObject
 from computation.graph import Graph
 from computation.pods import ENDED
 from computation.policies import Policy
-from computation.reachability.comparing import Key, State
 from computation.reachability.ends import End, Traffic
+from computation.reachability.state import Key, State
 
 ObjectKey = tuple[type, str, str]  # struct, namespace, name
 
@@ -120,7 +120,7 @@ class Snapshot:
 
     def end(self, pod: Key) -> End | None:
         """Return the Pod as policies see it, or None if it is not in the Pod network."""
-        return self.state.end(pod, 4) or self.state.end(pod, 6)
+        return self.state.pod(pod)
 
     @cached_property
     def applied(self) -> dict[Policy, set[Key]]:

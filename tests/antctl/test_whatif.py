@@ -71,18 +71,20 @@ def manifest(folder: Path, document: dict[str, Any]) -> str:
 def test_a_new_policy(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = asked(folder, capsys, "-f", manifest(folder, CLOSED), "-o", "json")
     assert code == 2
+    closes = {
+        "change": "Closes",
+        "sources": ["shop/report", "shop/web-0", "shop/web-1"],
+        "destinations": ["office/client"],
+        "ipFamilies": ["IPv4"],
+        "connections": 3,
+        "reason": f"office/client is isolated by {TEXT}, and no rule allows it",
+    }
+    others = {"scope": "OtherPeers", "sources": ["0.0.0.0/0", "{}/{}"], "connections": 2}
     assert json.loads(out) == {
         "changes": [
-            {
-                "change": "Closes",
-                "sources": ["shop/report", "shop/web-0", "shop/web-1"],
-                "destinations": ["office/client"],
-                "protocol": "UDP",
-                "port": 9000,
-                "ipFamilies": ["IPv4"],
-                "connections": 3,
-                "reason": f"office/client is isolated by {TEXT}, and no rule allows it",
-            }
+            {**closes, "protocol": "UDP", "port": 9000},
+            {**closes, **others, "portRanges": "any port"},
+            {**closes, "scope": "UndeclaredPorts", "portRanges": "any port"},
         ],
         "pods": 4,
     }
@@ -95,6 +97,8 @@ def test_a_policy_that_goes(folder: Path, capsys: pytest.CaptureFixture[str]) ->
         out
         == """\
 opens: shop/report, shop/web-0, shop/web-1 → shop/web-0, shop/web-1, TCP port 8080
+opens: 0.0.0.0/0, Pods of unknown Namespaces → shop/web-0, shop/web-1, any port
+opens: shop/report, shop/web-0, shop/web-1 → shop/web-0, shop/web-1, any undeclared port
     until now shop/web-0 is isolated by K8sNetworkPolicy:shop/web, and no rule allows it
 
 connections between the 4 Pods: 4 open
@@ -129,7 +133,7 @@ def test_a_tier_of_antrea_is_known_without_a_cluster(
     }
     code, out, _ = asked(folder, capsys, "-f", manifest(folder, {**policy, "spec": spec}))
     assert code == 2
-    assert out.startswith("closes: office/client → shop/report, any port (none is declared)\n")
+    assert out.startswith("closes: office/client → shop/report, any port\n")
     assert out.endswith("1 closes\n")
 
 
@@ -215,17 +219,21 @@ def test_manifests_from_several_places_and_from_stdin(
     assert (code, out.splitlines()[-1]) == (2, "connections between the 4 Pods: 3 open")
 
 
-def test_what_is_not_compared_is_said(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_pods_only_accepts_other_changes_and_counts_them(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     spec = {
         "priority": 1,
         "appliedTo": [{"podSelector": {"matchLabels": {"fqdn": "label"}}}, {"podSelector": {}}],
         "ingress": [{"action": "Allow", "from": [{"nodeSelector": {}}], "l7Protocols": [{"http": {}}]}],
     }
     path = manifest(folder, {**CLOSED, "apiVersion": "crd.antrea.io/v1beta1", "spec": spec})
-    note = "(NetworkPolicy closed is about HTTP and TLS, Nodes: only connections between Pods are compared)\n"
     for words in (("-f", path), ("--from", path, "--delete", "annp/office/closed")):
-        assert asked(folder, capsys, *words, "--pods-only")[::2] == (0, note)
-        code, out, err = asked(folder, capsys, *words)
-        assert (code, out) == (1, "")
-        assert f"{note[1:-2]}; check the rest with `antctl explain`, then add --pods-only" in err
+        assert asked(folder, capsys, *words, "--pods-only")[::2] == (
+            0,
+            "(--pods-only leaves out 2 of 2 changes)\n",
+        )
+        code, out, _ = asked(folder, capsys, *words)
+        assert code == 2
+        assert "node/{} → office/client, office/{fqdn=label}, TCP, if the request does not match HTTP" in out
     assert asked(folder, capsys, "--from", path, "-f", path)[2] == ""

@@ -52,7 +52,6 @@ CHANGES = {
     "the same manifests": (TODAY, set()),
     "null selector": (policy("deny", "podSelector: null"), DENIED),
     "null labels": (policy("deny", "podSelector: {matchLabels: null}"), DENIED),
-    "null rule": (policy("all", "ingress: [null]"), set()),
     "merge keys": (policy("deny", "<<: [{podSelector: {}}, {policyTypes: [Ingress]}]"), DENIED),
     "new workload": (
         deployment("new", "role: reader", 81),
@@ -65,7 +64,6 @@ CHANGES = {
     "new port": (deployment("db", "", 5432, 91) + db_policy("{port: 5432}, {port: 91}"), {"Opens web db 91"}),
     "new port that stays closed": (deployment("db", "", 5432, 91), set()),
     "moved port": (deployment("db", "", 5433), {"Closes web db 5432"}),
-    "undeclared port": (db_policy("{port: 5432}, {port: 22}"), {"MayOpen web db 22"}),
     "removed label": (deployment("web", "", 80), {"Closes web db 5432"}),
     "scaled up": (deployment("db", "", 5432, replicas=5), set()),
     "scaled to zero": (deployment("db", "", 5432, replicas=0), {"Closes web db 5432", *DENIED}),
@@ -83,6 +81,29 @@ def test_changes(what_if: WhatIf, change: str, expected: set[str]) -> None:
     code, out, err = what_if(change)
     assert code == (2 if expected else 0), err
     assert connections(out) == expected
+
+
+@pytest.mark.parametrize(
+    ("change", "scope", "expected"),
+    [
+        (
+            policy("all", "ingress: [null]"),
+            "OtherPeers",
+            {"Opens 0.0.0.0/0 db any port", "Opens {}/{} db any port"},
+        ),
+        (db_policy("{port: 5432}, {port: 22}"), "UndeclaredPorts", {"Opens web db 22"}),
+        (
+            antrea_policy("p", "egress: [{action: Drop, to: [{fqdn: example.com}]}]"),
+            "OtherPeers",
+            {"Closes web example.com any port", "Closes db example.com any port"},
+        ),
+    ],
+)
+def test_changes_beyond_the_declared_ports_of_pods(
+    what_if: WhatIf, change: str, scope: str, expected: set[str]
+) -> None:
+    code, out, _ = what_if(change)
+    assert (code, connections(out), connections(out, scope)) == (2, set(), expected)
 
 
 MISTAKES = {
@@ -123,9 +144,8 @@ MISTAKES = {
     "field to in an ingress rule": antrea_policy("p", "ingress: [{action: Allow, to: [{podSelector: {}}]}]"),
     "unknown Tier nowhere": antrea_policy("p", "tier: nowhere"),
     "unknown group g": antrea_policy("p", "ingress: [{action: Drop, from: [{group: g}]}]"),
-    "add --pods-only": antrea_policy("p", "egress: [{action: Drop, to: [{fqdn: example.com}]}]"),
-    "add the Namespace manifests of shop": policy(
-        "p", DB + ", ingress: [{from: [{namespaceSelector: {matchLabels: {team: a}}}]}]"
+    "add the Namespace manifests of shop": antrea_policy(
+        "p", "egress: [{action: Allow, to: [{namespaceSelector: {matchLabels: {team: a}}}]}]"
     ),
 }
 
@@ -165,7 +185,7 @@ def test_stored_policy_types_hide_a_new_section(what_if: WhatIf) -> None:
 def test_another_port_of_a_pod_that_declares_none(what_if: WhatIf) -> None:
     today = deployment("web", "role: reader") + deployment("db", "") + db_policy()
     out = what_if(db_policy("{port: 22}"), today=today)[1]
-    assert connections(out) == {"MayOpen web db 22", "MayClose web db 5432"}
+    assert connections(out) == {"Opens web db 22", "Closes web db 5432"}
 
 
 def test_skipped_input_and_policies_without_pods_are_reported(what_if: WhatIf) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from itertools import pairwise, product
 from typing import Any
 
@@ -9,11 +10,14 @@ import msgspec
 import pytest
 
 from antctl.whatif.state import understood
-from apis.kubernetes.core import Namespace
+from apis.kubernetes.core import Namespace, Pod
+from computation.reachability.dimensions import traffic
+from computation.reachability.sets import NONE, ConnectionSet, union
 from computation.whatif import local
+from computation.whatif.changes import UNDECLARED_PORTS
 from computation.whatif.findings import UNCERTAIN
 from computation.whatif.report import OUTSIDE, Change, report
-from computation.whatif.snapshot import Snapshot, key_of
+from computation.whatif.snapshot import Snapshot, declared_ports, key_of
 from runtime.manifestfiles import Document, parse
 from tests.computation.reachability.states import states
 from tests.e2e.policysets import NAMESPACES
@@ -24,21 +28,14 @@ def decoded(documents: list[Document]) -> list[Any]:
     return [value for each in documents for _, value in understood("test", each, [], workloads=True)]
 
 
-def pairs(changes: list[Change]) -> set[tuple[Any, ...]]:
-    return {
-        (each.change, source, destination, each.protocol, each.port, family)
-        for each in changes
-        for source, destination, family in product(each.sources, each.destinations, each.ip_families)
-        if source != destination and each.change in ("Opens", "Closes")
-    }
-
-
-def covers(ranges: str, protocol: str, port: int) -> bool:
-    for name, _, numbers in (each.partition(" ") for each in ranges.split(", ")):
-        limits = (numbers or "1-65535").split("-")
-        if name == "any" or (name == protocol and int(limits[0]) <= port <= int(limits[-1])):
-            return True
-    return False
+def pairs(changes: list[Change]) -> dict[tuple[str, ...], ConnectionSet]:
+    """The traffic that changes, by kind of change, scope, source, destination and IP family."""
+    found = defaultdict(lambda: NONE)
+    for each in changes:
+        for source, destination, family in product(each.sources, each.destinations, each.ip_families):
+            if source != destination and "{" not in source + destination:
+                found[each.change, each.scope, source, destination, family] |= each.traffic
+    return found
 
 
 @pytest.mark.parametrize("native", [False, True])
@@ -47,6 +44,9 @@ def test_a_local_review_is_exact_inside_and_misses_nothing_outside(native: bool)
     steps = [
         step for seed in range(6) for step in pairwise(decoded(each.objects) for each in states(seed, native))
     ]
+    declared = union(
+        traffic(*port) for each in steps[0][0] if isinstance(each, Pod) for port in declared_ports(each)
+    )
     for (old, later), namespace in product(steps, NAMESPACES):
         own, drafts = (
             [each for each in some if each.metadata.namespace == namespace] for some in (old, later)
@@ -61,20 +61,19 @@ def test_a_local_review_is_exact_inside_and_misses_nothing_outside(native: bool)
             and (not isinstance(each, Namespace) or each.metadata.name == namespace)
         ]
         deleted = set(map(key_of, own)) - set(map(key_of, drafts))
-        found = local.review(namespace, own + shared, drafts, deleted).changes
+        found = pairs(local.review(namespace, own + shared, drafts, deleted).changes)
         whole = pairs(report(Snapshot(old), Snapshot(rest + drafts), set()).changes)
-        inside = {each for each in whole if all(name.startswith(f"{namespace}/") for name in each[1:3])}
-        assert pairs(found) == inside
-        for change, *ends, protocol, port, _ in whole - inside:
+        inside = {key for key in whole if all(name.startswith(f"{namespace}/") for name in key[2:4])}
+        assert {key: found[key] for key in found if OUTSIDE not in key} == {key: whole[key] for key in inside}
+        for key in whole.keys() - inside:
+            change, scope, *ends, family = key
             source, destination = (name if name.startswith(f"{namespace}/") else OUTSIDE for name in ends)
+            missed = (
+                whole[key]
+                - found["MayOpen" if "Open" in change else "MayClose", "", source, destination, family]
+            )
+            assert missed <= (declared if scope == UNDECLARED_PORTS else NONE), key
             checked += 1
-            assert any(
-                each.change == f"May{change[:-1]}"
-                and source in each.sources
-                and destination in each.destinations
-                and covers(each.port_ranges, protocol, port)
-                for each in found
-            ), (change, ends, protocol, port)
     assert checked > 100
 
 

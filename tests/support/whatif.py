@@ -33,13 +33,13 @@ def deployment(name: str, labels: str, *ports: int, replicas: int = 1) -> str:
     return manifest("apps/v1", "Deployment", name, spec)
 
 
-def connections(output: str) -> set[str]:
-    """Return "CHANGE SOURCE DESTINATION PORT" for each pair in what-if's JSON output."""
+def connections(output: str, scope: str = "") -> set[str]:
+    """Return "CHANGE SOURCE DESTINATION PORT" for each pair of one scope in what-if's JSON output."""
     return {
         f"{each['change']} {source} {destination} {each.get('port', each.get('portRanges'))}".replace(
             "shop/", ""
         )
         for each in json.loads(output)["changes"]
         for source, destination in product(each["sources"], each["destinations"])
-        if source != destination
+        if source != destination and each.get("scope", "") == scope
     }

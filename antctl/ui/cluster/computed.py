@@ -18,7 +18,7 @@ from apis.kubernetes.meta import ObjectMeta
 from apis.record import Media
 from computation.errors import MalformedObject
 from computation.graph import Graph
-from computation.reachability.comparing import State
+from computation.reachability.state import State
 
 T = TypeVar("T")
 Objects = dict[Kind, dict[Key, Any]]

@@ -19,7 +19,7 @@ from antctl.ui.widgets.parts import address, badge, card, counted, empty, link, 
 from antctl.whatif import preview, printing
 from client.errors import ApiError, ConnectionFailed
 from computation.reachability.comparing import CLOSES, OPENS
-from computation.whatif.report import Change
+from computation.whatif.changes import OUTSIDE, Change
 
 FAILURES = (CommandError, ApiError, ConnectionFailed)
 IN_ADDRESS = 6000  # characters of a draft that a link carries
@@ -185,23 +185,22 @@ def _effects(found: Plan) -> Iterator[Content]:
         "div.body",
         [tag("p", badge("info", write.verb), f" {write}") for write in found.writes],
         tag("b", f"It {', '.join(sums)}." if sums else nothing),
-        [tag("small", note) for note in ("Between Pods, on the ports that they declare.", *found.notes)],
+        [tag("small", note) for note in found.notes],
     )
     yield table(("Change", "Connections", "Port"), [_row(each) for each in found.changes])
 
 
 def _row(change: Change) -> list[Content]:
-    each, peers = change.difference(), printing.peers(change)
-    source, destination = map("/".join, each.example)
-    href = address(
-        "/reachability", level="pods", source=source, destination=destination, on=port_word(each.traffic)
-    )
+    each = change.difference()
+    peers: Content = printing.peers(change)
+    if not change.scope and [OUTSIDE] not in (change.sources, change.destinations):
+        source, destination = map("/".join, each.example)
+        port = port_word(each.traffic)
+        href = address("/reachability", level="pods", source=source, destination=destination, on=port)
+        peers = link(printing.peers(change), href)
     return [
         badge(TONES.get(each.change, "warn"), printing.WORDS[each.change]),
-        [
-            peers if change.port_ranges else link(peers, href),
-            tag("small", change.reason),
-        ],
-        (change.port_ranges or port_word(each.traffic) or "any")
+        [peers, change.condition and tag("small", f"if {change.condition}"), tag("small", change.reason)],
+        (printing.ports(change) if change.port_ranges else port_word(each.traffic) or "any")
         + (", IPv6 only" if each.versions == (6,) else ""),
     ]

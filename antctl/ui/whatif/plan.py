@@ -109,7 +109,7 @@ def compare_for_team(session: Session, blind_spots: str, now: State, then: State
 def _plan(writes: list[Write], now: State, then: State, compare: Compare) -> Plan:
     found = compare(now, then)
     connections: dict[str, int] = {}
-    for each in found.changes:
+    for each in [each for each in found.changes if not each.scope] or found.changes:
         connections[each.change] = connections.get(each.change, 0) + each.connections
     notes = [note.removesuffix(": see --enforce") for note in then.notes if note not in now.notes]
     notes += [each.message for each in found.findings]

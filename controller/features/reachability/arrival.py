@@ -24,7 +24,7 @@ from computation.reachability.explaining import (
     Direction,
     EvaluatedRule,
     Side,
-    direction,
+    evaluate,
     rules_of,
     side,
 )
@@ -112,7 +112,7 @@ def compare(
     """
     answers: dict[str, Direction] = {}
     for name, end in arrivals.items():
-        answers[name] = direction(rules, traffic, subject, end)
+        answers[name] = yield from evaluate(rules, traffic, subject, end)
         yield
     if len({each.allowed for each in answers.values()}) == 1:
         name, first = next(iter(answers.items()))

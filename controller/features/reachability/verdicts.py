@@ -97,7 +97,7 @@ class Evaluator:
             rules, work = [], Work()
             for body in subject.side.policies:
                 for rule in read(body, self._staged, remote=subject.pod is not None):
-                    if subject.is_node and not _node_can_enforce(rule):
+                    if subject.is_node and not rule.works_on_nodes:
                         if rule.direction == direction and rule.targets & targets:
                             self.unsupported[rule] = None
                     elif not rule.staged or self._namespace in ("", rule.policy.namespace):
@@ -106,15 +106,6 @@ class Evaluator:
                         yield
             self._rules[targets, direction] = Rules.of(rules, direction, targets)
         return self._rules[targets, direction]
-
-
-def _node_can_enforce(rule: Rule) -> bool:
-    """Return whether a rule can be enforced when it is applied to a Node.
-
-    Keep this consistent with agent/core/policies/capabilities.py.
-    """
-    unsupported_port = any(isinstance(each.port, str) or each.protocol == "IGMP" for each in rule.ports)
-    return not (rule.action == "Pass" or rule.names or rule.services or rule.layer7 or unsupported_port)
 
 
 def worst(outcomes: list[Outcome]) -> Outcome:

@@ -1,4 +1,4 @@
-"""A comparison of two states says of each connection what the oracles say of it before and after."""
+"""The released comparison of single ports, now an adapter to the exact model, agrees with the oracles."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from itertools import pairwise
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from computation.reachability import comparing
-from computation.reachability.comparing import Difference, State, compare
+from computation.deprecated_sampling import Classes, compare
+from computation.reachability.comparing import Difference
 from computation.reachability.ends import Traffic
+from computation.reachability.state import State
 from tests.computation.manifests import Manifest, namespace, namespaces, pod, pods, policy
 from tests.computation.oracle import Oracle
 from tests.computation.reachability.states import ADDRESSES, enforced, pairs, states
@@ -106,7 +107,7 @@ def test_ten_thousand_pods_take_seconds() -> None:
     before = State(computed(*spaces, *members, *rules))
     after = State(computed(*spaces, *members, *rules[1:]))
     started = time.process_time()
-    assert len(comparing.Classes(before, after, ports, 4).members) == 100
+    assert len(Classes(before, after, ports, 4).members) == 100
     (found,) = compare(before, after, ports)
     assert time.process_time() - started < 10
     assert (found.change, len(found.sources), len(found.destinations)) == ("Opens", 9000, 100)

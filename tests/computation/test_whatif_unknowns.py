@@ -1,0 +1,127 @@
+"""What-if gives no all-clear for a change that affects only things that the manifests do not show."""
+
+from __future__ import annotations
+
+import pytest
+
+from antctl.whatif import printing
+from computation.whatif.report import report
+from computation.whatif.snapshot import Snapshot
+from runtime.manifestfiles import parse
+from tests.computation.test_whatif import decoded
+from tests.support.whatif import antrea_policy, manifest, pod, policy
+
+PODS = pod("web", "app: web", 80) + pod("db", "app: db", 5432)
+DB, WEB, LEDGER = (f"podSelector: {{matchLabels: {{app: {app}}}}}" for app in ("db", "web", "ledger"))
+TEAM = "namespaceSelector: {matchLabels: {team: a}}"
+
+
+def admitting(*peers, ports=""):
+    return policy(
+        "db", f"{DB}, ingress: [{{from: [{', '.join(f'{{{p}}}' for p in peers)}], ports: [{ports}]}}]"
+    )
+
+
+def cluster_policy(applied_to, rules):
+    spec = f"priority: 1, appliedTo: [{{{applied_to}}}], {rules}"
+    return manifest("crd.antrea.io/v1beta1", "ClusterNetworkPolicy", "c", spec, "")
+
+
+def among(values):
+    return f"podSelector: {{matchExpressions: [{{key: app, operator: In, values: [{values}]}}]}}"
+
+
+def blocking(*names):
+    return antrea_policy("p", f"egress: [{{action: Drop, to: {[{'fqdn': each} for each in names]}}}]")
+
+
+def only_from(peer):
+    return antrea_policy("p", f"ingress: [{{action: Allow, from: [{{{peer}}}]}}, {{action: Drop}}]")
+
+
+def table(before, after):
+    found = report(*(Snapshot(decoded(parse(PODS + each, ""))) for each in (before, after)), set())
+    return " ".join(printing.changes_table(found.changes, found.pods).split())
+
+
+DIFFERENT = {
+    "Pods of an operator": (policy("p", LEDGER), "", "→ shop/{app=ledger}, any port"),
+    "one of several values": (
+        admitting(among("web, job")),
+        admitting(WEB),
+        "closes: shop/{app=job} → shop/db",
+    ),
+    "Namespaces of other repositories": (
+        admitting("podSelector: {}"),
+        admitting("namespaceSelector: {}"),
+        "opens: Pods of unknown Namespaces → shop/db",
+    ),
+    "a Pod that two selectors match": (
+        policy("p", LEDGER) + policy("q", "podSelector: {matchLabels: {tier: open}}, ingress: [{}]"),
+        policy("p", LEDGER),
+        "if the destination's label tier is open",
+    ),
+    "labels of a Namespace without a manifest": (
+        admitting(f"{TEAM}, {WEB}") + policy("w", f"{WEB}, policyTypes: [Egress]"),
+        admitting(f"{TEAM}, {WEB}")
+        + policy("w", f"{WEB}, policyTypes: [Egress], egress: [{{to: [{{{DB}}}]}}]"),
+        "may open: shop/web → shop/db, TCP port 5432, if the source Namespace's label team is a",
+    ),
+    "a rule for each Namespace, where none is known": (
+        "",
+        cluster_policy(TEAM, "ingress: [{action: Drop, from: [{namespaces: {match: Self}}]}]"),
+        "closes: {team=a}/{} → {team=a}/{}",
+    ),
+    "the address of a Pod": (
+        admitting("ipBlock: {cidr: 10.0.0.0/9}"),
+        admitting("ipBlock: {cidr: 10.0.0.0/8}"),
+        "may open: shop/web → shop/db, TCP port 5432, if the source's address is in 10.128.0.0/9",
+    ),
+    "IPv6": (admitting(), admitting("ipBlock: {cidr: 0.0.0.0/0}"), "closes: ::/0"),
+    "a named port": (
+        policy("p", LEDGER),
+        policy("p", LEDGER + ", ingress: [{ports: [{port: sql}]}]"),
+        "TCP, if the port's name is sql",
+    ),
+    "other names of a domain": (
+        blocking("*.example.com"),
+        blocking("a.example.com"),
+        "*.example.com but not a.example.com",
+    ),
+    "other clusters": (
+        only_from(WEB),
+        only_from(WEB + ", scope: ClusterSet"),
+        "opens: clusterset/shop/{app=web} →",
+    ),
+    "clients of a Service": (
+        "",
+        cluster_policy(
+            "service: {name: web, namespace: shop}",
+            "ingress: [{action: Drop, from: [{ipBlock: {cidr: 192.0.2.0/24}}]}]",
+        ),
+        "closes: 192.0.2.0/24 → service/shop/web, any port",
+    ),
+}
+EQUAL = {
+    "halves of a block": (
+        admitting("ipBlock: {cidr: 10.0.0.0/8}"),
+        admitting("ipBlock: {cidr: 10.0.0.0/9}", "ipBlock: {cidr: 10.128.0.0/9}"),
+    ),
+    "a range of ports": (
+        admitting(ports="{port: 80}, {port: 81}"),
+        admitting(ports="{port: 80, endPort: 81}"),
+    ),
+    "all ports": (admitting(ports="{protocol: TCP}"), admitting(ports="{port: 1, endPort: 65535}")),
+    "a list of values": (admitting(WEB, LEDGER), admitting(among("web, ledger"))),
+    "a name within a wildcard": (blocking("*.example.com"), blocking("*.example.com", "a.example.com")),
+}
+
+
+@pytest.mark.parametrize(("before", "after", "expected"), DIFFERENT.values(), ids=list(DIFFERENT))
+def test_a_change_is_found(before, after, expected):
+    assert expected in table(before, after)
+
+
+@pytest.mark.parametrize(("before", "after"), EQUAL.values(), ids=list(EQUAL))
+def test_another_way_to_write_the_same_set_is_no_change(before, after):
+    assert table(before, after) == "nothing opens or closes between the 2 Pods"
