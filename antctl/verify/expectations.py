@@ -128,7 +128,7 @@ class _Reader(NamedTuple):
         for key in required:
             if key not in value:
                 raise self._error(path, f"the key {key!r} is missing: add it, as in {_EXAMPLE}")
-        verdict = str(value["verdict"]).lower()
+        verdict = str(value["verdict"] or "").lower()
         if verdict not in ("allow", "deny"):
             raise self._error((*path, "verdict"), f"{verdict!r} is not a verdict: write allow or deny")
         sources, destinations = (self._side(value[key], (*path, key)) for key in ("from", "to"))

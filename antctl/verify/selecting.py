@@ -12,8 +12,8 @@ from antctl.verify.expectations import ASSUMED, EVERYTHING, Side, Suite, Term, e
 from antctl.whatif.kinds import PODS, WORDS
 from antctl.whatif.state import State
 from apis.addresses import to_bytes
-from apis.naming import SERVICE_ACCOUNT_LABEL
 from apis.wildcards import Wildcard
+from computation.pods import pod_labels
 from computation.reachability import dimensions
 from computation.reachability.building import Options, build
 from computation.reachability.dimensions import SOURCE, in_networks, one_of, to_domain, traffic
@@ -127,11 +127,9 @@ class Catalog:
     def _labels(self, member: Member) -> Mapping[str, str]:
         if not member.name or member.kind == REMOTE_POD:
             return dict(member.labels)
-        value = self.state.objects[WORDS[member.kind.lower()], member.namespace, member.name]
-        found = dict(value.metadata.labels or {})
         if member.kind == POD:
-            found[SERVICE_ACCOUNT_LABEL] = value.spec.service_account_name or "default"
-        return found
+            return pod_labels(self._snapshot.pods[member[1:3]])
+        return self.state.objects[WORDS[member.kind.lower()], *member[1:3]].metadata.labels or {}
 
     def _in_network(self, network: Net, term: Term, role: str) -> _Parts:
         def overlaps(others: list[Net]) -> bool:

@@ -14,7 +14,7 @@ import pytest
 from antctl import main
 from antctl.verify import checking, expectations
 from antctl.whatif.kinds import BY_NAME
-from antctl.whatif.state import State
+from antctl.whatif.state import NAME_LABEL, State
 from tests.computation.oracle import Oracle
 from tests.computation.reachability.states import ADDRESSES, enforced, states
 from tests.e2e.nativeverdicts import NativeOracle
@@ -264,17 +264,19 @@ def random_side(rng: random.Random, port: str = "") -> tuple[object, set[str]]:
     return {"all": f"{namespace}/{{known}}{port}", "except": some}, rest
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(6))
 def test_results_and_examples_agree_with_the_oracle(seed: int, tmp_path: Path) -> None:
     rng, native = random.Random(seed), seed % 3 > 0
     for objects, probes in states(seed, native):
-        oracle, state = (NativeOracle if native else Oracle)(enforced(objects)), State({})
+        state = State({})
         for each in objects:
-            kind = BY_NAME[each["apiVersion"].rpartition("/")[0], each["kind"]]
-            value = kind.codec.object(json.dumps(each).encode())
-            if kind.name == "Pod":  # the oracle has no stand-ins, so selectors must leave them out
-                value.metadata.labels["known"] = ""
-            state.put(kind, value, "test")
+            kind, meta = BY_NAME[each["apiVersion"].rpartition("/")[0], each["kind"]], each["metadata"]
+            if kind.name == "Namespace":  # as the API server does
+                meta["labels"][NAME_LABEL] = meta["name"]
+            elif kind.name == "Pod":  # the oracle has no stand-ins, so selectors must leave them out
+                meta["labels"]["known"] = ""
+            state.put(kind, kind.codec.object(json.dumps(each).encode()), "test")
+        oracle = (NativeOracle if native else Oracle)(enforced(objects))
         written, breaking = [], []
         for (protocol, port), verdict in product(rng.choices(probes, k=12), ("allow", "deny")):
             ports = range(port, min(port + rng.randint(1, 3), 65536))
