@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from antctl.errors import CommandError
 from antctl.session import Session
-from antctl.whatif import cluster, local, manifests, repository, state
+from antctl.whatif import cluster, local, manifests, repository, state, usage
 from antctl.whatif.apply import check_namespaces, prune
 from antctl.whatif.change import changed
 from antctl.whatif.manifests import Entry
@@ -80,6 +80,8 @@ def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
         _keep_pods_only(found)
     if not found.changes:
         _check_conclusive(found, then, request.pods_only)
+    if not request.origin:
+        usage.mark(session, found, now, then)
     notes += now.notes + then.notes + [each.message for each in found.findings]
     return found, list(dict.fromkeys(notes))
 

@@ -12,7 +12,7 @@ from antctl.output.text import visible
 from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPENS, Difference, Key
 from computation.reachability.describing import ANY_TRAFFIC, short_traffic_text
 from computation.reachability.members import OTHER_PODS
-from computation.whatif.changes import OUTSIDE, UNDECLARED_PORTS, Change
+from computation.whatif.changes import OUTSIDE, UNDECLARED_PORTS, Change, Usage
 
 SHOWN: Final = 3  # pods that are named in a line
 WORDS: Final = {OPENS: "opens", CLOSES: "closes", MAY_OPEN: "may open", MAY_CLOSE: "may close"}
@@ -44,6 +44,8 @@ def changes_table(changes: list[Change], pods: int) -> str:
         condition = each.condition and f", if {each.condition}"
         line = f"{WORDS[each.change]}: {peers(each)}, {ports(each)}{family}{condition}"
         by_reason.setdefault(each.reason, []).append(line)
+        if each.in_use:
+            by_reason[each.reason].append(f"  ! {usage(each.in_use)}")
     lines = [wrapped(line) for reason, some in by_reason.items() for line in (*some, f"    {reason}")]
     lines.append("")
     if any(len(names) > SHOWN for each in changes for names in (each.sources, each.destinations)):
@@ -62,6 +64,12 @@ def _verb(change: str, count: int) -> str:
 
 def peers(change: Change) -> str:
     return f"{_some(change.sources)} → {_some(change.destinations)}"
+
+
+def usage(found: Usage) -> str:
+    count = f"{found.connections:,} connection{'s' * (found.connections != 1)}"
+    verdict = "in use" if found.certain else "may be in use"
+    return f"{verdict}: {count}, such as {found.example}; last seen {found.last_seen}"
 
 
 def some_pods(pods: tuple[Key, ...]) -> str:

@@ -27,6 +27,15 @@ UNDECLARED_PORTS: Final = "UndeclaredPorts"  # the port ranges exclude each dest
 SCOPES: Final = ("", OTHER_PEERS, LAYER_7, UNDECLARED_PORTS)
 
 
+class Usage(msgspec.Struct, rename="camel"):
+    """The recorded flows that a closing change includes or, unless ``certain``, may include."""
+
+    certain: bool
+    connections: int
+    last_seen: str  # RFC 3339
+    example: str
+
+
 class Change(msgspec.Struct, kw_only=True, omit_defaults=True, rename="camel"):
     """A set of connections that a change opens or closes, from each source to each destination.
 
@@ -44,6 +53,7 @@ class Change(msgspec.Struct, kw_only=True, omit_defaults=True, rename="camel"):
     ip_families: list[str]
     connections: int
     reason: str
+    in_use: Usage | None = None  # set by antctl, never by the controller
 
     @property
     def traffic(self) -> ConnectionSet:

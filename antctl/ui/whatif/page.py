@@ -120,6 +120,7 @@ class WhatIfPage(Page):
         compare: plan.Compare = preview.compare
         if cluster.blind_spots:
             compare = partial(plan.compare_for_team, cluster.session, cluster.blind_spots)
+        compare = partial(plan.compare_with_usage, cluster.session, compare)
         if self["delete"]:
             policy = self._named()
             found = await asyncio.to_thread(
@@ -198,6 +199,8 @@ def _row(change: Change) -> list[Content]:
         port = port_word(each.traffic)
         href = address("/reachability", level="pods", source=source, destination=destination, on=port)
         peers = link(printing.peers(change), href)
+    if change.in_use:
+        peers = [peers, tag("small", tag("b", printing.usage(change.in_use)))]
     return [
         badge(TONES.get(each.change, "warn"), printing.WORDS[each.change]),
         [peers, change.condition and tag("small", f"if {change.condition}"), tag("small", change.reason)],

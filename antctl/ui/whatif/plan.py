@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from antctl.errors import CommandError
 from antctl.session import Session
-from antctl.whatif import local, preview
+from antctl.whatif import local, preview, usage
 from antctl.whatif.change import changed
 from antctl.whatif.kinds import BY_NAME, TIERS, Kind
 from antctl.whatif.state import Document, Key, State
@@ -106,6 +106,13 @@ def compare_for_team(session: Session, blind_spots: str, now: State, then: State
     return found
 
 
+def compare_with_usage(session: Session, compare: Compare, now: State, then: State) -> Report:
+    """Compare two states, and mark the closing connections that are in use."""
+    found = compare(now, then)
+    usage.mark(session, found, now, then)
+    return found
+
+
 def _plan(writes: list[Write], now: State, then: State, compare: Compare) -> Plan:
     found = compare(now, then)
     connections: dict[str, int] = {}
@@ -115,7 +122,7 @@ def _plan(writes: list[Write], now: State, then: State, compare: Compare) -> Pla
     notes += [each.message for each in found.findings]
     if len(found.changes) > SHOWN:
         notes.append(f"These are {SHOWN} of {len(found.changes):,} differences: `antctl what-if` prints all.")
-    shown = found.changes[:SHOWN]
+    shown = sorted(found.changes, key=lambda each: each.in_use is None)[:SHOWN]
     conclusive = all(each.type == NOTE for each in found.findings)
     return Plan(
         writes, [(each.difference(), each.reason) for each in shown], connections, notes, shown, conclusive
