@@ -115,6 +115,7 @@ COMMANDS = (
     Spec("", "explain", (), "R", "explain", "Print whether policies let a connection pass, and why"),
     Spec("", "flows", (), "R", "flows", "Print who talked to whom, and what policies did about it"),
     Spec("", "what-if", (), "R", "whatif", "Print which connections a change would open or close"),
+    Spec("", "lint", (), "R", "lint", "Find mistakes in network policies"),
     Spec("", "verify", (), "R", "verify", "Check that policies allow and deny the expected connections"),
     Spec("", "ui", (), "R", "ui", "Show health, policies, reachability and flows in a browser"),
     Spec("", "supportbundle", (), "ACR", "supportbundle", "Collect support bundles of controller and agents"),

@@ -1,0 +1,79 @@
+"""``antctl lint``: find mistakes in the policies of a cluster or of manifests."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Any
+
+import click
+
+from antctl.cli import global_options, session_of
+from antctl.commands import Spec
+from antctl.errors import CommandError
+from antctl.mode import Mode
+from antctl.output import write
+from antctl.session import Session
+
+FINDINGS = 2  # exit status
+FORMATS = ("table", "json", "yaml", "sarif")
+TEXT = """Find mistakes in network policies
+
+Reports dead rules, redundant policies, selectors that match nothing, conflicts of equal priority, and blocked
+DNS. The exit status is 0 without findings, 2 with findings, and 1 if the answer is not known."""
+
+
+def build(spec: Spec, mode: Mode) -> click.Command:
+    def invoke(words: tuple[str, ...], **values: Any) -> None:
+        if words:
+            flags = " ".join(f"--from {shlex.quote(word)}" for word in (*values["origin"], *words))
+            raise CommandError(f"name each manifest with --from: antctl lint {flags}")
+        session = session_of(mode, values)
+        if run(session, **values):
+            raise click.exceptions.Exit(FINDINGS)
+
+    params: list[click.Parameter] = [
+        click.Option(
+            ["--from", "origin"],
+            multiple=True,
+            metavar="PATH",
+            help="manifests instead of the cluster; -: stdin",
+        ),
+        click.Option(
+            ["-n", "--namespace"],
+            default="",
+            metavar="NAME",
+            help="report only on this Namespace; with --from: that of manifests without one",
+        ),
+        click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS)),
+        *global_options(),
+        click.Argument(["words"], nargs=-1, metavar=""),
+    ]
+    settings = {"help_option_names": ["-h", "--help"]}
+    return click.Command(
+        spec.name, callback=invoke, params=params, help=TEXT, short_help=spec.help, context_settings=settings
+    )
+
+
+def run(session: Session, origin: tuple[str, ...], namespace: str, output: str) -> int:
+    """Print the report, and return the number of findings."""
+    from antctl.lint import printing
+    from antctl.lint.report import report
+    from antctl.output.text import to_json, visible
+    from antctl.whatif import cluster, state
+
+    if output not in FORMATS:
+        raise CommandError(f"unsupported format type: {output}; use one of {', '.join(FORMATS)}")
+    try:
+        found = report(state.load(session, origin, namespace), "" if origin else namespace)
+    except cluster.Forbidden as error:
+        raise CommandError(
+            f"{error}; nothing was checked, because lint needs to read the whole cluster: "
+            "ask for that right, or lint your manifests with --from PATH"
+        ) from None
+    for warning in found.warnings if output == "table" else ():
+        click.echo(f"({visible(warning)})", err=True)
+    if output == "sarif":
+        click.echo(to_json(printing.sarif(found)), nl=False)
+    else:
+        click.echo(write(printing.document(found), output, lambda _: printing.text(found)), nl=False)
+    return found.findings

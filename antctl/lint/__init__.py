@@ -1,0 +1,1 @@
+"""``antctl lint``: locate, silence and print the findings of `computation.lint`."""

@@ -1,0 +1,126 @@
+"""Lint a State, apply the annotations that silence checks, and name each finding's object and location."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from difflib import get_close_matches
+from typing import Final, NamedTuple
+
+from antctl.errors import CommandError
+from antctl.whatif.kinds import BY_SOURCE_TYPE, NAMESPACES, PODS
+from antctl.whatif.state import Key, State
+from apis.antrea.groups import Group
+from apis.antrea.policies import AntreaPolicy
+from apis.antrea.tiers import Tier, tier_name
+from apis.kubernetes.core import Pod
+from computation.lint.checks import lint
+from computation.lint.findings import POLICY_TYPES, Check, Finding
+from computation.reachability.sets import TooComplex
+from computation.whatif.snapshot import ObjectKey, Snapshot, key_of
+from runtime.locations import Location
+
+ANNOTATION: Final = "policy.antrea.io/lint-ignore"
+_POLICY_NAMES: Final = {kind: name for name, kind in BY_SOURCE_TYPE.items()}
+
+
+class Result(NamedTuple):
+    """A finding about the policy, group or workload ``subject``, with the ``workloads`` that it affects."""
+
+    check: Check
+    is_note: bool
+    subject: str
+    field: str
+    location: Location | None
+    message: str
+    workloads: list[str]
+
+
+class Report(NamedTuple):
+    """``warnings`` say what was not read or not checked."""
+
+    results: list[Result]
+    silenced: int
+    policies: int
+    warnings: list[str]
+
+    @property
+    def findings(self) -> int:
+        return sum(not each.is_note for each in self.results)
+
+
+def report(state: State, namespace: str = "") -> Report:
+    """Lint all objects, and report on those of one Namespace or of all. Raises CommandError."""
+    if namespace and (NAMESPACES, "", namespace) not in state.objects:
+        raise CommandError(f"Namespace {namespace} does not exist: correct -n")
+    snapshot = state.snapshot()
+    keys = {key_of(value): key for key, value in state.objects.items()}
+    _check_tiers(state, snapshot, keys)
+    try:
+        found = lint(snapshot)
+    except TooComplex as error:
+        raise CommandError(
+            f"cannot lint, because {error}: simplify them, or lint fewer with --from"
+        ) from None
+    own = [
+        key for key in keys if key[0] in (Pod, Group, *POLICY_TYPES.values()) and namespace in ("", key[1])
+    ]
+    found += (each for key in own for each in _unknown_checks(key, _ignored(state, keys[key])))
+    results: dict[object, Result] = {}
+    silenced = set()
+    for each in found:
+        involved = [keys[key] for key in (each.key, *each.related)]
+        if namespace and all(key[1] != namespace for key in involved):
+            continue
+        subject = _title(state, involved[0])
+        identity = subject, each.path, each.message  # the same for all Pods of a workload
+        if any(each.check in _ignored(state, key) for key in involved):
+            silenced.add(identity)
+            continue
+        if identity not in results:
+            field = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in each.path)[1:]
+            location = state.location(involved[0], each.path)
+            results[identity] = Result(each.check, each.is_note, subject, field, location, each.message, [])
+        results[identity].workloads.extend(_title(state, key) for key in involved[1:] if key[0] is PODS)
+    ordered = sorted(
+        (each._replace(workloads=sorted(set(each.workloads))) for each in results.values()),
+        key=lambda each: (each.is_note, each.location or ("", 0), each.subject, each.field, each.message),
+    )
+    policies = [snapshot.objects[key] for key in own if key[0] not in (Pod, Group)]
+    warnings = list(state.notes)
+    inactive = {each.uid for each in snapshot.graph.policies() if each.staged or each.barred_by}
+    if count := sum(each.metadata.uid in inactive for each in policies):
+        warnings.append(
+            f"policies that are staged or not enforced were not compared with the others: {count}"
+        )
+    if namespace:
+        warnings.append(f"only findings that involve Namespace {namespace} are shown")
+    return Report(ordered, len(silenced), len(policies), warnings)
+
+
+def _check_tiers(state: State, snapshot: Snapshot, keys: dict[ObjectKey, Key]) -> None:
+    for key, value in snapshot.objects.items():
+        if key[0] is AntreaPolicy and (Tier, "", tier_name(value.spec.tier)) not in snapshot.objects:
+            where = state.location(keys[key], ("spec", "tier"))
+            raise CommandError(
+                f"{f'{where}: ' if where else ''}{_title(state, keys[key])} is in the unknown Tier "
+                f"{value.spec.tier}, so the order of rules is not known: correct spec.tier, or add the Tier"
+            )
+
+
+def _ignored(state: State, key: Key) -> list[str]:
+    return state.annotations(key).get(ANNOTATION, "").replace(",", " ").split()
+
+
+def _unknown_checks(key: ObjectKey, names: list[str]) -> Iterator[Finding]:
+    for name in names:
+        if name not in list(Check):
+            near = get_close_matches(name, list(Check), 1)
+            remedy = f"did you mean {near[0]}?" if near else f"use {', '.join(Check)}"
+            text = f"{ANNOTATION} names the unknown check {name!r}: {remedy}"
+            yield Finding(Check.UNKNOWN_CHECK, key, ("metadata", "annotations", ANNOTATION), text)
+
+
+def _title(state: State, key: Key) -> str:
+    """Name an object as explain names policies. A Pod is named by its workload."""
+    kind, name = state.workload(key) or (_POLICY_NAMES.get(key[0], key[0].name), key[2])
+    return f"{kind}:{key[1]}/{name}" if key[1] else f"{kind}:{name}"

@@ -1,0 +1,27 @@
+"""Run all checks on one set of objects."""
+
+from __future__ import annotations
+
+from computation.lint import dns
+from computation.lint.conflicts import conflicts
+from computation.lint.coverage import Coverage, without_effect
+from computation.lint.exposure import exposure
+from computation.lint.findings import Finding
+from computation.lint.generic import assume_future_namespaces
+from computation.lint.selectors import unmatched
+from computation.reachability.building import Options, build
+from computation.whatif.snapshot import Snapshot
+
+
+def lint(snapshot: Snapshot) -> list[Finding]:
+    """Return all findings and notes. Raises TooComplex."""
+    assume_future_namespaces(snapshot)
+    (model,) = build([snapshot], Options(stand_ins=[dns.SERVERS]))
+    found = list(conflicts(model))
+    conflicting = {key for each in found for key in (each.key, *each.related)}
+    found += Coverage(snapshot, model, conflicting).findings()
+    found += without_effect(snapshot)
+    found += unmatched(snapshot)
+    found += dns.DNSCheck(snapshot, model).findings()
+    found += exposure(snapshot, model)
+    return found
