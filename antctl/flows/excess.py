@@ -7,14 +7,14 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import product
 
 from antctl.flows.cluster import Labels
-from antctl.flows.replay import Replay, address_of, traffic_of
+from antctl.flows.replay import Replay, address_of, traffic_of, with_address
 from apis.flow.query import HIDDEN
 from apis.flow.record import Flow
 from computation.reachability import describing
 from computation.reachability.dimensions import ADDRESSES, DESTINATION, DOMAIN_NAME, SOURCE
 from computation.reachability.members import OTHER_ADDRESSES, POD, Member
 from computation.reachability.peermaps import indexes
-from computation.reachability.sets import ConnectionSet, union
+from computation.reachability.sets import NONE, ConnectionSet, union
 
 OwnerName = Callable[[str, str, Labels], str]  # of a Pod, given its Namespace, name and labels
 
@@ -31,9 +31,15 @@ def excess(replay: Replay, namespace: str, flows: Iterable[Flow], owner_name: Ow
     for flow in flows:
         if (ends := replay.ends(flow)) and all(each.name != HIDDEN for each in ends):
             seen[owners[ends[0]], owners[ends[1]]].append(_observed(flow, _outside(*ends)))
+    # Nodes are listed by name, so their addresses are not repeated among the other addresses.
+    machines = {
+        role: union(with_address(role, each.address) for each in owners if each.address)
+        for role in (SOURCE, DESTINATION)
+    }
     sources = defaultdict(set)
     for pair, allowed in _allowed(replay, namespace, owners):
-        for source, destination, traffic in _describe(*pair, allowed - union(seen.get(pair, ()))):
+        unseen = allowed - union(seen.get(pair, ())) - machines.get(_outside(*pair), NONE)
+        for source, destination, traffic in _describe(*pair, unseen):
             sources[destination, traffic].add(source)
     return sorted(f"{', '.join(sorted(some))} → {to} {traffic}" for (to, traffic), some in sources.items())
 

@@ -42,7 +42,7 @@ def manifests(namespace: str, rules: Rules, audit: bool) -> list[Object]:
         spec: Object = _peer(own, namespace)
         for direction in ("egress", "ingress"):
             peers = rules.get((own, direction), {})
-            domains = {peer: peers[peer] for peer in peers if type(peer) is Domain}
+            domains: dict[Peer, set[Port]] = {peer: peers[peer] for peer in peers if isinstance(peer, Domain)}
             if others := {peer: peers[peer] for peer in peers if peer not in domains}:
                 spec[direction] = _rules(namespace, direction, others)
             if domains:

@@ -122,8 +122,12 @@ def traffic_of(flow: Flow) -> ConnectionSet:
 
 
 def address_of(flow: Flow, end: str) -> ConnectionSet:
+    return with_address(end, getattr(flow, f"{end}_ip"))
+
+
+def with_address(end: str, text: str) -> ConnectionSet:
     try:
-        address = ip_address(getattr(flow, f"{end}_ip"))
+        address = ip_address(text)
     except ValueError:
         return NONE
     return dimensions.in_networks(end, [Net(address.version, int(address), int(address))])

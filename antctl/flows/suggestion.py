@@ -107,7 +107,9 @@ def _build(
         together = Replay([*existing, *policies], others)
         for flow in accepted:
             if alone.allows(flow) and (denial := together.denial(flow)):
-                notes.append(f"{_title(flow)} has a rule, but another policy takes precedence: {denial}")
+                notes.append(
+                    f"{_title(flow)} has a rule, but a Drop, Reject or Pass rule comes first: {denial}"
+                )
     unseen = excess(alone, namespace, accepted, suggestion.owner_name)
     return notes + [f"allowed, but not seen: {each}" for each in unseen]
 
@@ -129,6 +131,7 @@ class Suggestion:
         self.namespace = namespace
         self._rules: dict[tuple[Workload, str], dict[Peer, set[Port]]] = defaultdict(lambda: defaultdict(set))
         self._seen: set[Workload] = set()
+        self._resolving: set[Workload] = set()  # those that were seen to query DNS
         self._notes: set[str] = set()
         self._services = Services(cluster, namespace)
         self._behind = cache(self._endpoints)
@@ -154,6 +157,9 @@ class Suggestion:
                 f"{_title(flow)} is allowed, though "
                 "no server seems to listen there: remove it if that was a scan or a mistake"
             )
+        is_dns = _DNS_PORT in (flow.destination_transport_port, flow.destination_service_port)
+        if is_dns and isinstance(source, Workload) and source.namespace == self.namespace:
+            self._resolving.add(source)
         protocol = words.PROTOCOLS[flow.protocol_identifier]
         sources = {source, *filter(None, [_cidr(flow.proxy_snat_ip)])}  # behind another node's NodePort
         uses = list(self._services.uses(flow))
@@ -199,14 +205,9 @@ class Suggestion:
             if dict(workload.labels).keys().isdisjoint(NAMING):
                 said.add(f"{workload} has no label such as {NAMING[0]}: check that it selects one workload")
         outward = {own: peers for (own, direction), peers in self._rules.items() if direction == "egress"}
-        resolving = {
-            own
-            for own, peers in outward.items()
-            if any(number == _DNS_PORT for ports in peers.values() for _, number in ports)
-        }
-        if not resolving:
+        if not self._resolving:
             said.add("nothing was seen on port 53, so DNS there is not allowed")
-        for own in outward.keys() - resolving:
+        for own in outward.keys() - self._resolving:
             if any(isinstance(peer, Domain) for peer in outward[own]):
                 said.add(f"{own} has fqdn rules, but its DNS queries were not seen: allow its DNS server")
         if self._cluster.forbidden:

@@ -74,7 +74,7 @@ class Workloads:
         self, namespace: str, pods: Iterable[tuple[str, Labels]], owners: Iterable[Object] = ()
     ) -> None:
         self._namespace = namespace
-        self._owners = {each["metadata"]["name"]: each["spec"] for each in owners}
+        self._owners: dict[str, Object] = {each["metadata"]["name"]: each["spec"] for each in owners}
         self._members: dict[tuple[str, Workload], list[Labels]] = defaultdict(list)
         self._narrowed = cache(self._exclude_others)
         for name, spec in self._owners.items():  # also those that are scaled to zero

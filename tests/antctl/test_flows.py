@@ -90,7 +90,8 @@ class Antctl:
         return re.sub(r"(?m)^\d\d:\d\d:\d\d", "12:00:00", printed)
 
     async def _cluster(self, ctx: Context) -> web.Response | None:
-        if ctx.info.resource not in CLUSTER or "/crd.antrea.io/" in ctx.info.path:
+        native = ctx.info.resource == "networkpolicies" and "/crd.antrea.io/" in ctx.info.path
+        if ctx.info.resource not in CLUSTER or native:
             return None
         if ctx.info.namespace == "secret":
             return web.Response(status=403)
@@ -466,7 +467,8 @@ async def test_a_suggestion_reports_the_endpoints_and_nodes_that_were_not_seen(a
     assert unseen(antctl) == ["shop/client → 198.51.100.1/32 TCP 8080", "shop/client → shop/b TCP 8080"]
     await put(antctl.store, via(VISITOR, "172.16.0.1", 30080))
     await antctl("flows -n shop --suggest-policy")
-    assert any("172.16.0.2" in each and "→ shop/a" in each for each in unseen(antctl))
+    nodes = ", ".join(f"node/node-{n}@{ip}" for n in (1, 2) for ip in (f"10.0.{n}.1", f"172.16.0.{n}"))
+    assert f"{nodes} → shop/a TCP 8080" in unseen(antctl)
 
 
 async def test_a_suggestion_reports_a_stranger_that_no_label_tells_apart(
@@ -535,6 +537,16 @@ async def test_domain_names_replace_addresses_in_a_native_policy_that_comes_firs
     assert native["spec"]["egress"][0]["to"] == [{"fqdn": "api.example.com"}]
     assert unseen(antctl) == ["shop/db → any address of api.example.com TCP 443"]
     assert "its DNS queries were not seen" in antctl.told
+
+
+async def test_a_pass_rule_that_would_skip_the_fqdn_rules_is_reported(
+    antctl: Antctl, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    spec = {"priority": 1, "appliedTo": [{"podSelector": {}}], "egress": [{"action": "Pass"}]}
+    monkeypatch.setitem(CLUSTER, "clusternetworkpolicies", [thing("ClusterNetworkPolicy", "/pass", spec)])
+    await put(antctl.store, flow("shop/db", "192.0.2.9", destination_domain_name="api.example.com"))
+    await antctl("flows -n shop --suggest-policy --fqdn")
+    assert "TCP/80 has a rule, but a Drop, Reject or Pass rule comes first" in antctl.told
 
 
 async def test_wildcards_and_other_unusable_names_never_get_into_a_rule(antctl: Antctl) -> None:

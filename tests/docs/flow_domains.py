@@ -108,6 +108,7 @@ def _check_suggested_names(reader: LabReader, resolve: Callable[[], bool]) -> No
         return reader.run("antrea-lab probe domains/client outside:80")
 
     wait_until(connect, ignoring=(OSError, AssertionError))
-    again = reader.run(f"{suggest}  # prints: (peer.test) TCP/80 is left out: it would be dropped, because")
+    again = reader.run(f"{suggest}  # prints: TCP/80 is left out: it would be dropped, because")
     assert "fqdn: api.example.com" in again
     assert "ipBlock" not in again
+    assert "DNS" not in again, "queries to the Service's port 53 count, whatever its target port"
