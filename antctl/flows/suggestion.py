@@ -309,7 +309,7 @@ class Suggestion:
 
 
 def _title(flow: Flow) -> str:
-    return f"{words.source(flow)} → {words.destination(flow)} {words.port(flow)}"
+    return f"{words.source(flow)} → {words.destination_with_domain(flow)} {words.port(flow)}"
 
 
 def _unconfirmed(flow: Flow) -> bool:

@@ -546,7 +546,7 @@ async def test_a_pass_rule_that_would_skip_the_fqdn_rules_is_reported(
     monkeypatch.setitem(CLUSTER, "clusternetworkpolicies", [thing("ClusterNetworkPolicy", "/pass", spec)])
     await put(antctl.store, flow("shop/db", "192.0.2.9", destination_domain_name="api.example.com"))
     await antctl("flows -n shop --suggest-policy --fqdn")
-    assert "TCP/80 has a rule, but a Drop, Reject or Pass rule comes first" in antctl.told
+    assert "(api.example.com) TCP/80 has a rule, but a Drop, Reject or Pass rule comes first" in antctl.told
 
 
 async def test_wildcards_and_other_unusable_names_never_get_into_a_rule(antctl: Antctl) -> None:
