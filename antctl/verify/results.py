@@ -68,12 +68,14 @@ def describe(catalog: Catalog, source: Member, destination: Member, broken: Conn
     outside = SOURCE if source == OTHER_ADDRESSES else DESTINATION if destination == OTHER_ADDRESSES else ""
     for usual, dimension in _USUAL:
         narrowed = _without_condition(narrowed, usual, {dimension}.__contains__)
+    located = outside if narrowed & UNNAMED else ""
     for role, member in ((SOURCE, source), (DESTINATION, destination)):
-        if role == outside and narrowed & UNNAMED:
+        if role == located:
             narrowed = narrowed & dimensions.in_networks(role, _DOCUMENTATION) or narrowed
         else:
             narrowed = _without_condition(narrowed, catalog.address_range(member, role), address_of(role))
-    example = describing.example(narrowed)
+    # An unknown address keeps its whole range, which is the condition.
+    example = describing.example(narrowed).for_some(address_of(*{SOURCE, DESTINATION} - {located})) & narrowed
     from_any_port = example.for_some(lambda each: each == dimensions.SOURCE_PORT)
     part = describing.parts(from_any_port if from_any_port <= narrowed else example, outside)[0]
     names = [

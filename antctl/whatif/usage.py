@@ -88,7 +88,7 @@ def _notes(found: FlowList, matcher: _Matcher) -> Iterator[str]:
     last = _timestamp(max(each.flow_end_seconds for each in found.items))
     yield f"connections in use are marked from the flows that the store retains, which span {first} to {last}"
     if found.more:
-        yield f"only the {len(found.items):,} most frequent flows were checked: more connections may be in use"
+        yield f"only the {len(found.items):,} most frequent flows were checked: others may be in use"
     if gone := sorted(matcher.unknown):
         names = ", ".join(gone[:3]) + (f" and {len(gone) - 3} more" if gone[3:] else "")
         yield f"the flows of {names} were not checked: these workloads have no Pod now"

@@ -179,6 +179,7 @@ def test_each_format_locates_the_expectation_and_the_rule(verify: Verify) -> Non
     text = EXAMPLE + '- {name: "<a\\e>", from: 10.0.0.1, to: "shop/db:5432", verdict: allow}\n'
     code, out, _ = verify(text, BLOCK)
     assert code == FAILS
+    assert "is denied if the source's address is not in 10.0.0.0/8" in out
     assert "and no rule allows it (policies.yaml:2)" in out
     assert out.endswith(
         "expect.yaml:3: failed: deny 0.0.0.0/0 → shop/db\n"

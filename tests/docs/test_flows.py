@@ -15,6 +15,7 @@ from lab.handle import Lab
 from lab.probing import Prober
 from lab.supervisor.flows import configuration_file
 from tests.docs.flow_domains import check_domain_names
+from tests.docs.flow_usage import check_usage_and_expectations
 from tests.docs.pages import blocks
 from tests.docs.reader import SKIP, LabReader
 from tests.e2e.servicelab import ServiceLab
@@ -55,6 +56,7 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
         assert {"office/client" in line for line in own.splitlines()} == {True}
         asyncio.run(suggest_for_node_port(lab, reader))
         check_domain_names(lab, reader)
+        check_usage_and_expectations(lab, reader)
 
 
 async def suggest_for_node_port(lab: Lab, reader: LabReader) -> None:

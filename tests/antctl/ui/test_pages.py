@@ -25,6 +25,7 @@ from tests.antctl.ui.traffic import application, ui_with
 from tests.docs.pages import blocks
 from tests.e2e.latencylab import ignoring_pings
 from tests.support.lab import command
+from tests.support.whatif import antrea_policy
 
 if (reason := why_not()) and not os.environ.get("CI"):
     pytest.skip(reason, allow_module_level=True)
@@ -260,6 +261,15 @@ def test_a_trace_is_drawn_up_to_the_rule_that_ends_it(page: Page, scene: Scene) 
     card(page, "node-2").get_by_role("link").click()
     expect(page.locator("aside h2")).to_have_text("protect-payments")
     assert scene.get(resources.TRACEFLOWS.path())["items"] == []
+
+
+def test_preview_marks_connections_in_use(page: Page) -> None:
+    go(page, "Flows")
+    expect(card(page, "Flows")).to_contain_text("TCP/5432")
+    go(page, "What if")
+    says(page, "same-namespace-only")
+    paste(page, antrea_policy("closed", "tier: emergency, ingress: [{action: Drop}]"))
+    says(page, "such as shop/web → shop/db TCP/5432")
 
 
 def test_flows_are_past_and_live_and_filtered_by_a_click(page: Page, scene: Scene) -> None:
