@@ -209,7 +209,10 @@ async def test_a_kustomization_is_built(
         (tmp_path / name).write_text(text.replace(", namespace: shop", ""))
     _, out, _ = await what_if("admin", "", "-f", str(tmp_path))
     assert connections(out) == {f"Closes {WEB} db 5432"}
-    assert json.loads(out)["notes"] == [f"skipped {tmp_path}/live/unused.yaml: no kustomization lists it"]
+    assert json.loads(out)["notes"] == [
+        f"skipped {tmp_path}/live/unused.yaml: no kustomization lists it",
+        "connections in use are not marked: no flow aggregator is installed",
+    ]
 
 
 @pytest.mark.parametrize("user", ["view", "edit"])
