@@ -105,7 +105,7 @@ def _address(endpoint: Endpoint) -> bytes | None:
     if endpoint.address is None:
         return None
     member: GroupMember = AddressGroupMessage.FromString(endpoint.address).groupMembers[0]
-    return member.ips[0]
+    return member.ips[0] if member.ips else None
 
 
 def _selections(endpoint: Endpoint) -> Iterable[Selection]:

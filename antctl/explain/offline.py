@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from msgspec.structs import replace
-
 from antctl.errors import CommandError
 from antctl.explain import destination, ends, local
 from antctl.explain.ends import Document
@@ -16,10 +14,8 @@ from antctl.explain.resolving import NODES, Member, Resolved, Resolver
 from antctl.whatif.kinds import NAMESPACES, PODS, WORDS
 from antctl.whatif.state import State
 from apis.addresses import to_bytes
-from apis.kubernetes.core import NodeAddress, NodeStatus
 from apis.kubernetes.services import Service
 from apis.labels import from_label_selector
-from computation.nonpod_members import node_addresses
 from computation.reachability.ends import Address, End, Traffic
 from computation.reachability.explaining import OUTSIDE, Direction, Side, side
 from computation.reachability.review import ALLOWED, UNKNOWN
@@ -29,7 +25,6 @@ from computation.steps import run
 LIMITS: Final = (
     "computed from manifests: the addresses that a cluster assigns and its source NAT are not known"
 )
-_UNKNOWN_ADDRESS: Final = NodeStatus((NodeAddress("InternalIP", "0.0.0.0"),))
 
 
 def review(state: State, sender: str, receiver: str, namespace: str) -> tuple[Document, list[str]]:
@@ -63,9 +58,6 @@ class _Explainer:
     def __init__(self, state: State) -> None:
         self.notes = [LIMITS]
         self._state = state
-        for key, value in state.objects.items():
-            if key[0] is NODES and not node_addresses(value):  # `side` needs an address
-                state.objects[key] = replace(value, status=_UNKNOWN_ADDRESS)
         self._graph = state.snapshot().graph
 
     def answer(self, source: Resolved, target: Resolved, protocol: str) -> tuple[Document, Document]:

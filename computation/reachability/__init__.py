@@ -1,8 +1,9 @@
-"""Decide whether policies allow a connection, and why, for one connection or a whole cluster.
+"""An exact model of the connections that policies allow, and of the rules that decide them.
 
-    encoded policies ─▶ rules ─┐
-    endpoints ─▶ ends ─────────┴▶ deciding ─┬▶ explaining: one connection, with every rule evaluated
-                                            └▶ comparing: what a change opens and closes
-
-The engine matches each rule against a set of peers at once (`ends.Match`). One connection is a set of one.
+sets, dimensions, peermaps    sets of connections
+rules, matching, evaluating   the connections that one endpoint's rules match and allow
+explaining, advice, review    one connection, with every rule that it gets to
+snapshot, inventory, standins the sources and destinations of a set of objects, known or not
+building, model               classes of them, and the allowed connections between all classes
+describing, words             text
 """

@@ -19,6 +19,7 @@ from computation.reachability.members import (
 from computation.reachability.model import Model
 from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import Rule
+from computation.reachability.standins import merge_namespace_labels
 from computation.reachability.state import Key, State
 from computation.whatif.snapshot import Snapshot, declared_ports
 
@@ -49,7 +50,8 @@ DEFAULTS: Final = Options()
 def build(snapshots: Sequence[Snapshot], options: Options = DEFAULTS) -> list[Model]:
     """Return a model of each snapshot. Raises TooComplex."""
     namespaces = {name: labels for each in snapshots for name, labels in each.namespaces.items()}
-    inventories = [Inventory(each, namespaces) for each in snapshots]
+    decoded: dict[bytes, list[Rule]] = {}
+    inventories = [Inventory(each, namespaces, State(each.graph, decoded)) for each in snapshots]
     versions = frozenset[int]().union(*(each.ip_versions for each in snapshots))
     stand_ins = _stand_ins(inventories, options, from_manifests=not versions)
     remote_pods = sorted({member for each in inventories for member in each.remote_pods()})
@@ -102,9 +104,8 @@ def _names_ipv6(rule: Rule) -> bool:
 
 def _stand_ins(inventories: Sequence[Inventory], options: Options, from_manifests: bool) -> set[Member]:
     def needed() -> set[Member]:
-        return set[Member]().union(
-            *(each.stand_ins(options.stand_ins, options.namespace) for each in inventories)
-        )
+        found = (each.stand_ins(options.stand_ins, options.namespace) for each in inventories)
+        return merge_namespace_labels(set[Member]().union(*found))
 
     found = needed()
     if options.namespace:
@@ -113,7 +114,7 @@ def _stand_ins(inventories: Sequence[Inventory], options: Options, from_manifest
         found.add(OTHER_PODS)
     # A `namespaces` peer becomes one rule for each Namespace, so new Namespaces can bring new selectors.
     changed = [each.assume_namespaces(found) for each in inventories]
-    return found | needed() if any(changed) else found
+    return merge_namespace_labels(found | needed()) if any(changed) else found
 
 
 def _matched_by_labels(

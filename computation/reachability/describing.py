@@ -20,11 +20,11 @@ from computation.reachability.dimensions import (
     FAMILY,
     GROUP,
     PATTERN,
-    PORT,
     PREFIX_START,
     PROTOCOL,
     PROTOCOLS,
     REQUEST,
+    SOURCE_PORT,
     TRAFFIC,
 )
 from computation.reachability.ends import Address
@@ -97,14 +97,10 @@ def text(connections: ConnectionSet, outside: str = "") -> str:
 
 def example(connections: ConnectionSet) -> ConnectionSet:
     """Narrow a nonempty set to one IP family, protocol and port, and to one value of each number in it."""
-    for wish in (
-        dimensions.traffic("TCP"),
-        dimensions.TRANSPORT,
-        PORT.equal(80),
-        dimensions.FROM_CLIENT_PORTS,
-    ):
-        if connections <= dimensions.TRANSPORT or wish is not PORT.equal(80):
-            connections = connections & wish or connections
+    for usual in (dimensions.traffic("TCP", 80), dimensions.traffic("TCP"), dimensions.TRANSPORT):
+        connections = connections & usual or connections
+    if SOURCE_PORT in next(connections.boxes()):
+        connections = connections & dimensions.FROM_CLIENT_PORTS or connections
     box = next(connections.boxes())
     for dimension in (FAMILY, PROTOCOL):
         box.setdefault(dimension, ((0, 1),))

@@ -55,12 +55,12 @@ class Zones:
 class Inventory:
     """The selectors and members of a snapshot. ``namespaces`` may add to the snapshot's own."""
 
-    def __init__(self, snapshot: Snapshot, namespaces: Namespaces) -> None:
+    def __init__(self, snapshot: Snapshot, namespaces: Namespaces, state: State) -> None:
         self.snapshot = snapshot
         self._graph = snapshot.graph
         self.namespaces = {**namespaces, **snapshot.namespaces}
         self.uses = self._uses()
-        self.state = State(self._graph)
+        self.state = state
 
     def _uses(self, namespace: str = "") -> set[SelectorUse]:
         return {

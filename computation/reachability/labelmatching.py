@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping
+from itertools import chain
 
 from apis.labels import IN, NOT_IN, Requirement, Selector
 from computation.index import SelectorIndex
@@ -29,14 +30,18 @@ class LabelMatcher:
     def __init__(self, uses: Iterable[_Use], namespaces: Namespaces, undefined: Container[str]) -> None:
         self._namespaces = namespaces
         self._undefined = undefined
-        self._uses: dict[_Scope, list[_Use]] = {}
+        self._uses: dict[_Scope, dict[str, dict[str | None, list[_Use]]]] = {}  # by one required label
         for use in uses:
-            kind, _, name, wanted = use.selector
+            kind, selector, name, wanted = use.selector
             if name:
                 wanted = Selector([*wanted.requirements, Requirement(NAME_LABEL, IN, [name])])
-            self._uses.setdefault((kind, wanted), []).append(use)
+            required = next((each for each in reversed(selector.requirements) if each.positive_values), None)
+            by_value = self._uses.setdefault((kind, wanted), {}).setdefault(
+                required.key if required else "", {}
+            )
+            for value in required.values if required else (None,):
+                by_value.setdefault(value, []).append(use)
         self._scopes = SelectorIndex[_Scope](lambda scope: scope[1], self._uses)
-        self._indexes: dict[_Scope, SelectorIndex[_Use]] = {}
         self._matches: dict[tuple[str, bool], list[_ScopeMatch]] = {}
         self.uses_namespace_labels = any(
             each.key != NAME_LABEL for _, wanted in self._uses for each in wanted.requirements
@@ -52,7 +57,7 @@ class LabelMatcher:
         for scope, role, at_home in self._scopes_of(member, more_namespace_labels):
             if scope[0] != member.kind:
                 continue
-            for use in self._uses[scope] if more_labels else self._matching(scope, labels):
+            for use in self._candidates(scope, labels, more_labels):
                 own = _condition(use.selector.labels, labels, role) if more_labels else ALL
                 if own and (condition := at_home & own):
                     conditions = found.setdefault((use.is_target, use.group), {})
@@ -71,10 +76,15 @@ class LabelMatcher:
             possible_groups=tuple(possible[False]),
         )
 
-    def _matching(self, scope: _Scope, labels: Mapping[str, str]) -> list[_Use]:
-        if scope not in self._indexes:
-            self._indexes[scope] = SelectorIndex(lambda use: use.selector.labels, self._uses[scope])
-        return [use for use in self._indexes[scope].candidates(labels) if use.selector.labels.matches(labels)]
+    def _candidates(self, scope: _Scope, labels: Mapping[str, str], more_labels: bool) -> list[_Use]:
+        """Return the selectors that match the labels or, with ``more_labels``, that may match."""
+        found: list[_Use] = []
+        for key, by_value in self._uses[scope].items():
+            if more_labels and labels.get(key, ANY_VALUE) == ANY_VALUE:
+                found += chain(*by_value.values())
+            else:
+                found += by_value.get(labels.get(key), ())
+        return found if more_labels else [use for use in found if use.selector.labels.matches(labels)]
 
     def _scopes_of(self, member: Member, more_labels: bool) -> list[_ScopeMatch]:
         name, roles = member.namespace, (SOURCE, DESTINATION)
@@ -96,6 +106,8 @@ class LabelMatcher:
         if labels[NAME_LABEL].startswith("{"):  # it can have any name except those of the known Namespaces
             labels = {**labels, NAME_LABEL: ANY_VALUE}
             selector = Selector(map(self._without_known_names, selector.requirements))
+        elif labels[NAME_LABEL] != ANY_VALUE:  # one Namespace, which need not have what selectors ask for
+            labels = {NAME_LABEL: labels[NAME_LABEL]}
         return _condition(selector, labels, f"{role} Namespace")
 
     def _without_known_names(self, requirement: Requirement) -> Requirement:

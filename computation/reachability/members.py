@@ -42,7 +42,8 @@ class Member(NamedTuple):
         if self.kind == ADDRESSES:
             return "other addresses"
         kind = "" if self.kind == POD else self.kind.lower()
-        text = "/".join(filter(None, (kind, self.namespace, self.name or braced(self.labels))))
+        namespace = braced(self.namespace_labels) if len(self.namespace_labels) > 1 else self.namespace
+        text = "/".join(filter(None, (kind, namespace, self.name or braced(self.labels))))
         return f"{text}@{self.address}" if self.address else text
 
 

@@ -105,12 +105,12 @@ class Model:
 
     # --- both directions ---
 
-    def allowed(self, destination: int) -> PeerMap:
+    def allowed(self, destination: int, sources: int = -1) -> PeerMap:
         """Return the connections to a class that both the source's and the destination's rules allow."""
         usual, exceptions = self._egress
-        special = PeerMap(exceptions[destination])
-        excepted = sum(sources for _, sources in exceptions[destination])
-        return self.admitted(destination, INGRESS) & (usual.among(~excepted) | special if excepted else usual)
+        received = self.admitted(destination, INGRESS).among(sources)
+        excepted = sum(bits for _, bits in exceptions[destination])
+        return usual & received.among(~excepted) | PeerMap(exceptions[destination]) & received
 
     @cached_property
     def _egress(self) -> tuple[PeerMap, list[list[tuple[ConnectionSet, int]]]]:

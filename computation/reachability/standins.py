@@ -49,7 +49,15 @@ def _has(labels: Mapping[str, str], required: Labels) -> bool:
 def namespace_name(labels: Labels) -> str:
     """Return a name for an unknown Namespace with these labels."""
     name = dict(labels).get(NAME_LABEL, ANY_VALUE)
-    return braced(labels) if name == ANY_VALUE or len(labels) > 1 else name
+    return braced(labels) if name == ANY_VALUE else name
+
+
+def merge_namespace_labels(members: set[Member]) -> set[Member]:
+    """Give each unknown Namespace all the labels that selectors require together with its name."""
+    labels: dict[str, dict[str, str]] = {}
+    for each in sorted(members):
+        labels.setdefault(each.namespace, {}).update(each.namespace_labels)
+    return {each._replace(namespace_labels=tuple(sorted(labels[each.namespace].items()))) for each in members}
 
 
 class StandInFactory:
@@ -82,4 +90,7 @@ class StandInFactory:
         if wanted not in self._selected:
             self._selected[wanted] = [name for name, each in self._namespaces.items() if wanted.matches(each)]
         known = [name for name in self._selected[wanted] if _has(self._namespaces[name], required)]
-        return [(name, ()) for name in known] or [(namespace_name(required), required)]
+        return [
+            (name, () if name in self._namespaces else required)
+            for name in known or [namespace_name(required)]
+        ]

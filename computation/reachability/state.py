@@ -19,7 +19,9 @@ Key = tuple[str, str]  # namespace, name
 class State:
     """A cached view of the endpoints and rules in one state of the cluster. The graph must be flushed."""
 
-    def __init__(self, graph: Graph) -> None:
+    def __init__(self, graph: Graph, decoded: dict[bytes, list[Rule]] | None = None) -> None:
+        """Similar states can share ``decoded``, a cache of each encoded policy's rules."""
+        self._decoded = {} if decoded is None else decoded
         self._graph = graph
         self._pods: dict[Key, End | None] = {}
         self._memberships: dict[LabelSet, Membership] = {}
@@ -47,7 +49,9 @@ class State:
         for body in policies:
             if body not in self._policies:
                 self._policies.add(body)
-                for rule in read(body, remote=True):
+                if body not in self._decoded:
+                    self._decoded[body] = list(read(body, remote=True))
+                for rule in self._decoded[body]:
                     for target in rule.targets:
                         self._by_target.setdefault((rule.direction, target), []).append(rule)
 

@@ -1,5 +1,5 @@
 """Compare two sets of cluster objects, for ``antctl what-if`` and for LocalChangeReviews.
 
-objects ─▶ snapshot ─┬▶ report: connections between known Pods, and findings about the changed policies
-objects ─▶ snapshot ─┴▶ outside: connections with unknown peers outside one Namespace
+two models ─┬▶ grouping ─▶ listing: the whole difference ────────────┬▶ report, with findings about policies
+            └▶ outside: the difference for peers outside a Namespace ─┘
 """

@@ -8,6 +8,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from computation.reachability import dimensions, evaluating
+from computation.reachability.affected import affected_sources
 from computation.reachability.dimensions import DESTINATION, DOMAIN_NAME, FAMILY, SERVICE, SOURCE, TRAFFIC
 from computation.reachability.ends import Traffic
 from computation.reachability.members import ADDRESSES, NODE
@@ -43,14 +44,13 @@ class Group(NamedTuple):
 def groups(before: Model, after: Model, classes: int, declared: DeclaredPorts) -> list[Group]:
     """Return the whole difference between two models, for the connections among some classes."""
     found: dict[tuple[Effect, int], int] = defaultdict(int)
+    affected = affected_sources(before, after)
     for destination in indexes(classes):
-        old, new = before.allowed(destination), after.allowed(destination)
         ports = declared(destination)
-        if old != new or ports[0] != ports[1]:
+        if peers := classes if ports[0] != ports[1] else classes & affected[destination]:
+            old, new = before.allowed(destination, peers), after.allowed(destination, peers)
             effects: dict[Effect, int] = defaultdict(int)
-            for effect, sources in _effects(
-                after, destination, old.among(classes), new.among(classes), *ports
-            ):
+            for effect, sources in _effects(after, destination, old, new, *ports):
                 effects[effect] |= sources
             for key in effects.items():
                 found[key] |= 1 << destination
@@ -129,9 +129,8 @@ def _own_pods(before: Model, after: Model, classes: int) -> list[Group]:
     found: dict[tuple[Effect, int], int] = defaultdict(int)
     for node in indexes(after.of_kind(NODE) & classes):
         old, new = (each.admitted(node, EGRESS).among(after.known_pods) for each in (before, after))
-        lasting = before.possible(node, EGRESS) & after.possible(node, EGRESS)
         for opens, changed in ((True, new - old), (False, old - new)):
-            for connections, pods in changed & lasting:
+            for connections, pods in changed:
                 for effect in _by_certainty(opens, connections, ""):
                     found[effect._replace(own_pods=True), pods] |= 1 << node
     return [Group(effect, nodes, pods) for (effect, pods), nodes in found.items()]
