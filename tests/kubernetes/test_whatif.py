@@ -238,7 +238,8 @@ async def test_draft_selectors_reveal_nothing_about_other_namespaces(what_if: Wh
         )
 
     drafts = draft("bank", "vault"), draft("bank", "none"), draft("none", "vault")
-    assert [(await what_if("admin", each))[0] for each in drafts] == [2, 0, 0]
+    known_pods = [connections((await what_if("admin", each))[1]) for each in drafts]
+    assert known_pods == [{"Opens bank/vault db 5432"}, set(), set()]
     (answer,) = {await what_if("view", each) for each in drafts}
     assert connections(answer[1]) == {"MayOpen */* db any port"}
 
