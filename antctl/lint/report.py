@@ -15,6 +15,8 @@ from apis.antrea.tiers import Tier, tier_name
 from apis.kubernetes.core import Pod
 from computation.lint.checks import lint
 from computation.lint.findings import POLICY_TYPES, Check, Finding
+from computation.lint.selectors import uses_namespace_labels
+from computation.reachability.peers import listed
 from computation.reachability.sets import TooComplex
 from computation.whatif.snapshot import ObjectKey, Snapshot, key_of
 from runtime.locations import Location
@@ -92,6 +94,9 @@ def report(state: State, namespace: str = "") -> Report:
         warnings.append(
             f"policies that are staged or not enforced were not compared with the others: {count}"
         )
+    if snapshot.undefined_namespaces and uses_namespace_labels(snapshot):
+        names = listed(snapshot.undefined_namespaces, ", ")
+        warnings.append(f"assumed that Namespaces without a manifest have no labels: {names}")
     if namespace:
         warnings.append(f"only findings that involve Namespace {namespace} are shown")
     return Report(ordered, len(silenced), len(policies), warnings)

@@ -17,7 +17,7 @@ def lint(snapshot: Snapshot) -> list[Finding]:
     """Return all findings and notes. Raises TooComplex."""
     assume_future_namespaces(snapshot)
     (model,) = build([snapshot], Options(stand_ins=[dns.SERVERS]))
-    found = list(conflicts(model))
+    found = conflicts(model)
     conflicting = {key for each in found for key in (each.key, *each.related)}
     found += Coverage(snapshot, model, conflicting).findings()
     found += without_effect(snapshot)

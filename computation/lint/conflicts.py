@@ -9,6 +9,8 @@ from itertools import groupby
 from computation.lint.findings import SECTIONS, Check, Finding, effect, policy_key, rule_path, rule_text
 from computation.querying import Source
 from computation.reachability import describing
+from computation.reachability.dimensions import ADDRESSES
+from computation.reachability.members import OTHER_ADDRESSES
 from computation.reachability.model import Model
 from computation.reachability.peermaps import EMPTY, PeerMap, indexes
 from computation.reachability.rules import INGRESS, Rule, Rules
@@ -16,28 +18,33 @@ from computation.reachability.rules import INGRESS, Rule, Rules
 _Conflict = tuple[Rule, Rule, PeerMap]
 
 
-def conflicts(model: Model) -> Iterator[Finding]:
-    """Yield one finding for each pair of policies."""
-    reported = set()
+def conflicts(model: Model) -> list[Finding]:
+    """Return one finding for each pair of policies."""
+    found: dict[tuple[Source, Source], Finding] = {}
     for subject in range(len(model.classes)):
         for direction in SECTIONS:
             for rule, other, both in _conflicts(model, subject, direction):
-                if (rule.policy, other.policy) in reported:
-                    continue
-                reported.add((rule.policy, other.policy))
-                peer = next(indexes(both.peers))
-                ends = (peer, subject) if direction == INGRESS else (subject, peer)
-                pair = " → ".join(str(model.classes[each][0]) for each in ends)
-                traffic = describing.text(describing.example(both[peer]))
-                text = (
-                    f"{rule_text(rule, rule.policy)} and {rule_text(other, rule.policy)} have the same "
-                    f"tier and priority, and both match {pair} on {traffic}: "
-                    "give the policies different priorities"
-                )
-                related = (policy_key(other.policy),)
-                yield Finding(
-                    Check.PRIORITY_CONFLICT, policy_key(rule.policy), rule_path(rule), text, related=related
-                )
+                pair = rule.policy, other.policy
+                if pair not in found or found[pair].is_note:
+                    found[pair] = _finding(model, subject, rule, other, both)
+    return list(found.values())
+
+
+def _finding(model: Model, subject: int, rule: Rule, other: Rule, both: PeerMap) -> Finding:
+    """Describe a conflict. It is a note if it depends on an address that manifests do not show."""
+    certain = both.among(1 << model.class_of[OTHER_ADDRESSES]) or PeerMap(
+        (each.for_all(lambda dimension: dimension in ADDRESSES.values()), peers) for each, peers in both
+    )
+    shown = certain or both
+    peer = next(indexes(shown.peers & ~(1 << subject)), subject)
+    ends = (peer, subject) if rule.direction == INGRESS else (subject, peer)
+    text = (
+        f"{rule_text(rule, rule.policy)} and {rule_text(other, rule.policy)} have the same tier and "
+        f"priority, and both match {' → '.join(str(model.classes[each][0]) for each in ends)} "
+        f"on {describing.text(describing.example(shown[peer]))}: give the policies different priorities"
+    )
+    key, related = policy_key(rule.policy), (policy_key(other.policy),)
+    return Finding(Check.PRIORITY_CONFLICT, key, rule_path(rule), text, not certain, related)
 
 
 def _conflicts(model: Model, subject: int, direction: str) -> Iterator[_Conflict]:

@@ -23,6 +23,7 @@ from computation.lint.spelling import Vocabulary
 from computation.pods import pod_labels
 from computation.reachability.members import ENTITY, NODE, POD
 from computation.reachability.peers import PeerSelector, label_text
+from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.standins import required_labels
 from computation.whatif.snapshot import NAME_LABEL, Snapshot
 
@@ -46,6 +47,15 @@ def unmatched(snapshot: Snapshot) -> Iterator[Finding]:
                     name = f"{missing[0].__name__} {missing[1]}/" if missing[1] else "ClusterGroup "
                     text = f"{name}{missing[2]} is not known: correct the name, or add the object"
                     yield Finding(Check.UNMATCHED_SELECTOR, key, path, text, is_note=missing[0] is Service)
+
+
+def uses_namespace_labels(snapshot: Snapshot) -> bool:
+    return any(
+        each.key != NAME_LABEL
+        for policy in enforced_policies(snapshot.graph)
+        for use in uses_of(snapshot.graph, policy)
+        for each in use.selector.namespaces.requirements
+    )
 
 
 @dataclass(eq=False, slots=True)

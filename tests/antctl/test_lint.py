@@ -220,6 +220,12 @@ def test_sound_policies_get_no_finding_or_note(lint: Lint, policies: str) -> Non
         (client("app: lb"), "the nearest label is app=db"),
         (client("k8s-app: kube-dns"), "there are some in Namespace kube-system"),
         (client("k8s-app: node-local-dns") + NODE_CACHE.replace("kube-system", "shop"), "use the host"),
+        (
+            tiered("a", 1, DB, f"Allow, {FROM_WEB}")
+            + tiered("b", 1, DB, "Drop, from: [{ipBlock: {cidr: 192.0.2.0/24}}]"),
+            "[priority-conflict]",
+        ),
+        (tiered("a", 1, "namespaceSelector: {matchLabels: {env: prod}}", "Drop"), "have no labels: shop"),
         (egress(), "all other egress, which may be intended"),
         (tiered("a", 1, WEB, f"Drop, {DNS}", section="egress"), "which looks intended"),
         (egress(f"{to('192.0.2.53/32')}, {DNS}") + COREDNS, "unless the Pods use the resolver"),

@@ -13,7 +13,7 @@ import pytest
 from antctl.whatif.state import understood
 from computation.lint.checks import lint
 from computation.lint.findings import Check
-from computation.whatif.snapshot import Snapshot, key_of
+from computation.whatif.snapshot import NAME_LABEL, Snapshot, key_of
 from tests.computation.manifests import Manifest
 from tests.computation.reachability.states import enforced, pairs, states
 from tests.e2e.nativeverdicts import NativeOracle
@@ -23,7 +23,10 @@ def overlapping_policies(seed: int) -> tuple[list[Manifest], set[tuple[str, int]
     """Return a generated cluster in which some policies have a copy with reordered rules, and its probes."""
     random = Random(seed)
     *_, state = states(seed, native=seed % 4 > 0)
-    objects = list(state.objects)
+    objects = deepcopy(state.objects)
+    for each in objects:
+        if each["kind"] == "Namespace":  # as the API server does
+            each["metadata"]["labels"][NAME_LABEL] = each["metadata"]["name"]
     for each in deepcopy(objects):
         if each["kind"] in ("NetworkPolicy", "ClusterNetworkPolicy") and random.random() < 0.5:
             each["metadata"]["name"] += "-copy"
