@@ -76,7 +76,7 @@ BENCHMARKS = [
     case(f"scale.node --nodes=2 --seconds=0.1 {only('gossip')}", 1, LAB),
     case("services", 3, LAB),
     case("ui --repeat=1", 7, KUBERNETES, BROWSER),
-    case(f"whatif {only('1,000')}", 1),
+    case(f"whatif {only('1,000', 'analyzer')}", 3),
 ]
 # Other commands, and a pattern for their output.
 COMMANDS = [

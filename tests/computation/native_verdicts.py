@@ -68,8 +68,8 @@ def _fits(
     )
     address = oracle.address(other, family)
     by_address = any(
-        in_cidr(address, _text(block["cidr"]))
-        and not any(in_cidr(address, _text(each)) for each in block.get("except", ()))
+        in_cidr(address, cidr_text(block["cidr"]))
+        and not any(in_cidr(address, cidr_text(each)) for each in block.get("except", ()))
         for block in peer.get("ipBlocks", ())
     )
     if not selected and not by_address:
@@ -101,7 +101,7 @@ def _has(oracle: Oracle, group: Chosen, pod: Key) -> bool:
     )
 
 
-def _text(net: Mapping[str, Any]) -> str:
+def cidr_text(net: Mapping[str, Any]) -> str:
     raw = base64.b64decode(net["ip"])
     address: Any = ipaddress.ip_address(raw)
     return f"{address.ipv4_mapped or address}/{net.get('prefixLength', 0)}"
