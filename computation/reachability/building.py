@@ -113,8 +113,11 @@ def _stand_ins(inventories: Sequence[Inventory], options: Options, from_manifest
     if from_manifests:  # a repository never shows the whole cluster
         found.add(OTHER_PODS)
     # A `namespaces` peer becomes one rule for each Namespace, so new Namespaces can bring new selectors.
-    changed = [each.assume_namespaces(found) for each in inventories]
-    return merge_namespace_labels(found | needed()) if any(changed) else found
+    while sum(each.assume_namespaces(found) for each in inventories):
+        known, found = found, merge_namespace_labels(found | needed())
+        if found == known:
+            break
+    return found
 
 
 def _matched_by_labels(

@@ -11,7 +11,7 @@ from computation.reachability.ends import End
 from computation.reachability.evaluating import Decision
 from computation.reachability.explaining import FITS, OTHER_PEER, Direction, EvaluatedRule, isolating_rules
 from computation.reachability.matching import SUBJECT_ROLE, Peers, possible
-from computation.reachability.members import ADDRESSES, NODE, REMOTE_POD, SERVICE, Member
+from computation.reachability.members import ADDRESSES, NODE, POD, REMOTE_POD, SERVICE, Member
 from computation.reachability.peermaps import EMPTY, PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS, Rule, Rules
 from computation.reachability.sets import ALL, NONE, ConnectionSet
@@ -68,9 +68,10 @@ class Model:
         """Return the enforced rules of a class, in evaluation order."""
         end = self.ends[subject]
         found = self.state.rules(direction, end.targets.union(each.name for each in end.possible_targets))
-        if self.classes[subject][0].kind == NODE:
-            return Rules(*(tuple(rule for rule in stage if rule.works_on_nodes) for stage in found))
-        return found
+        kind = self.classes[subject][0].kind
+        if kind == POD:
+            return found
+        return Rules(*(tuple(rule for rule in stage if _is_enforced(rule, kind)) for stage in found))
 
     def possible(self, subject: int, direction: str) -> PeerMap:
         """Return the ingress or egress connections that a class would have without any policy."""
@@ -167,3 +168,8 @@ class Model:
         )
         isolating = isolating_rules(rules) if rule is None and admits is not ALL else ()
         return opening or taken[peer], Direction(bool(opening), looks, rule, isolating)
+
+
+def _is_enforced(rule: Rule, kind: str) -> bool:
+    """Return whether agents enforce a rule that is applied to something other than a Pod."""
+    return rule.works_on_nodes if kind == NODE else not rule.layer7
