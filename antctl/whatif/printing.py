@@ -36,9 +36,12 @@ def changes_table(changes: list[Change], pods: int) -> str:
         return f"nothing opens or closes between the {pods} Pods\n"
     counts = dict.fromkeys(WORDS, 0)
     by_reason: dict[str, list[str]] = {}
+    between_pods = any(
+        not each.scope for each in changes
+    )  # if so, the other entries mostly repeat their pairs
     dual_stack = any("IPv6" in each.ip_families for each in changes)
     for each in changes:
-        if not each.scope:
+        if not (each.scope and between_pods):
             counts[each.change] += each.connections
         family = f" over {each.ip_families[0]} alone" if dual_stack and len(each.ip_families) == 1 else ""
         condition = each.condition and f", if {each.condition}"
@@ -50,11 +53,9 @@ def changes_table(changes: list[Change], pods: int) -> str:
     lines.append("")
     if any(len(names) > SHOWN for each in changes for names in (each.sources, each.destinations)):
         lines.append("-o yaml lists every source and destination")
-    if found := ", ".join(f"{count} {_verb(change, count)}" for change, count in counts.items() if count):
-        scope = "of" if any([OUTSIDE] in (each.sources, each.destinations) for each in changes) else "between"
-        lines.append(f"connections {scope} the {pods} Pods: {found}")
-    else:
-        lines.append(f"connections between the {pods} Pods: none opens or closes on a declared port")
+    found = ", ".join(f"{count} {_verb(change, count)}" for change, count in counts.items() if count)
+    scope = "of" if any([OUTSIDE] in (each.sources, each.destinations) for each in changes) else "between"
+    lines.append(f"connections {scope} the {pods} Pods: {found}" if between_pods else f"connections: {found}")
     return visible("\n".join(lines)) + "\n"
 
 

@@ -10,7 +10,7 @@ from computation.reachability.matching import applies, backend_group
 from computation.reachability.model import Model
 from computation.reachability.peermaps import EMPTY, PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS
-from computation.reachability.sets import union
+from computation.reachability.sets import TooComplex, union
 
 
 def affected_sources(before: Model, after: Model) -> list[int]:
@@ -36,9 +36,12 @@ def affected_sources(before: Model, after: Model) -> list[int]:
         int, {replaced: -1}
     )  # by the destinations that they treat differently
     for index in range(len(found)):
-        if sources := changed_peers(index, INGRESS):
-            found[index] |= sources
-        senders[changed_peers(index, EGRESS)] |= 1 << index
+        try:
+            if sources := changed_peers(index, INGRESS):
+                found[index] |= sources
+            senders[changed_peers(index, EGRESS)] |= 1 << index
+        except TooComplex as error:
+            raise error.about(after.classes[index][0]) from None
     for destinations, sources in senders.items():
         for index in indexes(destinations):
             found[index] |= sources

@@ -42,6 +42,7 @@ class Options(NamedTuple):
     any_labels: bool = False
     ipv6: bool = False
     namespace: str = ""
+    unknown_namespaces: bool = False  # whether a cluster may have more Namespaces, as manifests always may
 
 
 DEFAULTS: Final = Options()
@@ -110,8 +111,8 @@ def _stand_ins(inventories: Sequence[Inventory], options: Options, from_manifest
     found = needed()
     if options.namespace:
         return {each for each in found if each.namespace == options.namespace} | set(_FOREIGN)
-    if from_manifests:  # a repository never shows the whole cluster
-        found.add(OTHER_PODS)
+    if from_manifests or options.unknown_namespaces:  # a repository never shows the whole cluster
+        found.update(*(each.in_unknown_namespaces() for each in inventories))
     # A `namespaces` peer becomes one rule for each Namespace, so new Namespaces can bring new selectors.
     while sum(each.assume_namespaces(found) for each in inventories):
         known, found = found, merge_namespace_labels(found | needed())

@@ -18,6 +18,7 @@ from computation.reachability.members import (
     ENTITY,
     NODE,
     OTHER_ADDRESSES,
+    OTHER_PODS,
     POD,
     REMOTE_POD,
     SERVICE,
@@ -26,9 +27,9 @@ from computation.reachability.members import (
 from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import Rule
 from computation.reachability.selectors import Backends, SelectorUse, enforced_policies, uses_of
-from computation.reachability.standins import Namespaces, StandInFactory, check_count
+from computation.reachability.standins import Namespaces, StandInFactory, check_count, required_labels
 from computation.reachability.state import Key, State
-from computation.whatif.snapshot import Snapshot
+from computation.whatif.snapshot import NAME_LABEL, Snapshot
 
 _UNIDENTIFIED: Final = Member(REMOTE_POD, name="unidentified")
 
@@ -92,6 +93,13 @@ class Inventory:
             )
             found.update(each for each in factory.create(selector) if each.namespace not in self.namespaces)
         return found
+
+    def in_unknown_namespaces(self) -> Iterator[Member]:
+        """Yield stand-ins for the Pod selectors that also match in a Namespace without any labels."""
+        yield OTHER_PODS
+        for kind, labels, namespace, namespaces in {use.selector for use in self.uses}:
+            if kind == POD and not namespace and namespaces.matches({NAME_LABEL: OTHER_PODS.namespace}):
+                yield from (OTHER_PODS._replace(labels=each) for each in required_labels(labels))
 
     def assume_namespaces(self, members: Iterable[Member]) -> bool:
         """Compute the policies for the members' Namespaces too. Return whether any policy has changed."""

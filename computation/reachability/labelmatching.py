@@ -79,7 +79,8 @@ class LabelMatcher:
     def _candidates(self, scope: _Scope, labels: Mapping[str, str], more_labels: bool) -> list[_Use]:
         """Return the selectors that match the labels or, with ``more_labels``, that may match."""
         found: list[_Use] = []
-        for key, by_value in self._uses[scope].items():
+        for key in self._uses[scope] if more_labels else ("", *labels):
+            by_value = self._uses[scope].get(key, {})
             if more_labels and labels.get(key, ANY_VALUE) == ANY_VALUE:
                 found += chain(*by_value.values())
             else:

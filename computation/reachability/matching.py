@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from functools import reduce
+from functools import lru_cache, reduce
 from operator import or_
 from typing import Final
 
@@ -72,6 +72,7 @@ class Peers:
         self._addresses: list[tuple[int, int, int]] = []  # version, address, endpoint
         self._unlocated = {4: 0, 6: 0}  # endpoints with an unknown address, or with several
         self._blocks: dict[tuple[Block, ...], PeerMap] = {}
+        self._selected = lru_cache(256)(self._in_groups)
         self._named_ports: dict[Port, PeerMap] = {}
         for index, end in enumerate(ends):
             for name in end.groups:
@@ -111,7 +112,7 @@ class Peers:
 
     def selected(self, rule: Rule) -> PeerMap:
         """Return the connections with the members of the rule's address groups."""
-        return self._in_groups(rule.groups)
+        return self._selected(rule.groups)
 
     def located(self, rule: Rule) -> PeerMap:
         """Return the connections that a rule matches by IP block, domain name, Service or label identity."""

@@ -14,7 +14,7 @@ from computation.reachability.matching import SUBJECT_ROLE, Peers, possible
 from computation.reachability.members import ADDRESSES, NODE, POD, REMOTE_POD, SERVICE, Member
 from computation.reachability.peermaps import EMPTY, PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS, Rule, Rules
-from computation.reachability.sets import ALL, NONE, ConnectionSet
+from computation.reachability.sets import ALL, NONE, ConnectionSet, TooComplex
 from computation.reachability.state import State
 
 
@@ -102,7 +102,10 @@ class Model:
 
     def admitted(self, subject: int, direction: str, rules: Rules | None = None) -> PeerMap:
         """Return the connections that a class's rules allow, whatever the rules of its peers do."""
-        return evaluating.allowed(self.decisions(subject, direction, rules))
+        try:
+            return evaluating.allowed(self.decisions(subject, direction, rules))
+        except TooComplex as error:
+            raise error.about(self.classes[subject][0]) from None
 
     # --- both directions ---
 

@@ -7,10 +7,11 @@ range. The form is canonical, so equal sets are the same object.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 from functools import lru_cache
+from itertools import pairwise
 from threading import Lock
 from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
@@ -23,6 +24,9 @@ Range = tuple[Any, Any]  # the first value, and the first value beyond the range
 
 class TooComplex(ValueError):
     """The policies combine too many independent conditions for an exact answer."""
+
+    def about(self, subject: object) -> TooComplex:
+        return TooComplex(f"for {subject}, {self}")
 
 
 class Dimension(NamedTuple):
@@ -129,6 +133,7 @@ class ConnectionSet:
 _LAST: Final = Dimension(1 << 30, "", 0, 1)
 ALL: Final = ConnectionSet(_LAST, (), ())
 NONE: Final = ConnectionSet(_LAST, (), ())
+_ANY_SET: Final = ConnectionSet(_LAST, (), ())  # a placeholder operand, to find out whether it matters
 
 _sets: Final[WeakValueDictionary[tuple[Any, ...], ConnectionSet]] = WeakValueDictionary()
 _sets_lock: Final = Lock()
@@ -152,7 +157,7 @@ class Budget:
     def spend(self, steps: int) -> None:
         self._steps -= steps
         if self._steps < 0:
-            raise TooComplex("the policies of one Pod combine too many ports, addresses and labels")
+            raise TooComplex("rules combine too many ports, addresses and labels")
 
 
 def union(sets: Iterable[ConnectionSet]) -> ConnectionSet:
@@ -205,7 +210,7 @@ def _apply(operator: _Operator, left: ConnectionSet, right: ConnectionSet) -> Co
     try:
         return _Operation(operator).combine(left, right)
     except RecursionError:
-        raise TooComplex("the policies of one Pod use hundreds of label keys or layer 7 conditions") from None
+        raise TooComplex("rules use hundreds of label keys, wildcards or layer 7 conditions") from None
 
 
 class _Operation:
@@ -219,13 +224,39 @@ class _Operation:
         if found is not None or (found := self._done.get((a, b))) is not None:
             return found
         dimension = min(a.dimension, b.dimension)
-        a_cuts, a_parts = (a.cuts, a.parts) if a.dimension == dimension else ((), (a,))
-        b_cuts, b_parts = (b.cuts, b.parts) if b.dimension == dimension else ((), (b,))
-        cuts = sorted(dict.fromkeys(a_cuts + b_cuts))
-        self._budget.spend(len(cuts))
-        parts = [
-            self.combine(a_parts[bisect_right(a_cuts, first)], b_parts[bisect_right(b_cuts, first)])
-            for first in (dimension.first, *cuts)
-        ]
-        found = self._done[a, b] = _merged(dimension, cuts, parts)
+        cuts: list[Any] = []
+        parts: list[ConnectionSet] = []
+        for first, more_cuts, more_parts in self._runs(dimension, a, b):
+            if not parts or parts[-1] is not more_parts[0]:
+                cuts.append(first)
+                parts.append(more_parts[0])
+            cuts += more_cuts
+            parts += more_parts[1:]
+            self._budget.spend(1 + len(more_cuts) // 64)
+        found = self._done[a, b] = _canonical(dimension, cuts[1:], parts)
         return found
+
+    def _runs(
+        self, dimension: Dimension, a: ConnectionSet, b: ConnectionSet
+    ) -> Iterator[tuple[Any, Sequence[Any], Sequence[ConnectionSet]]]:
+        """Yield consecutive stretches of the result, each with its first value, its cuts and its parts.
+
+        One rule changes little of a large set, so the unchanged stretches are copied whole.
+        """
+        operands = [
+            (each.cuts, each.parts) if each.dimension == dimension else ((), (each,)) for each in (a, b)
+        ]
+        order = 1 if len(operands[0][0]) <= len(operands[1][0]) else -1
+        (few_cuts, few_parts), (cuts, parts) = operands[::order]
+        for part, (first, beyond) in zip(
+            few_parts, pairwise((dimension.first, *few_cuts, dimension.beyond)), strict=True
+        ):
+            start, end = bisect_right(cuts, first), bisect_left(cuts, beyond)
+            trivial = self._operator(*(part, _ANY_SET)[::order])
+            if trivial is _ANY_SET:
+                yield first, cuts[start:end], parts[start : end + 1]
+            elif trivial is not None:
+                yield first, (), (trivial,)
+            else:
+                for cut, other in zip((first, *cuts[start:end]), parts[start : end + 1], strict=True):
+                    yield cut, (), (self.combine(*(part, other)[::order]),)

@@ -25,7 +25,7 @@ def reason(found: Direction, who: str) -> str:
     """Return a clause that gives the reason for the verdict. ``who`` names the endpoint."""
     if found.allowed is None:
         return f"it depends on {found.depends_on}"
-    if found.decisive is not None and found.decisive.layer7:
+    if found.decisive is not None and found.decisive.layer7 and found.decisive.action == "Allow":
         named = f"the layer 7 rule {rule(found.decisive)} of {policy(found.decisive.policy)}"
         if not found.allowed:
             return f"{named} rejects it: only TCP can be the HTTP or TLS that it allows"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import lru_cache
+from itertools import islice
 from typing import Final, NamedTuple
 
 from computation.reachability import dimensions, evaluating
@@ -15,12 +16,13 @@ from computation.reachability.members import ADDRESSES, NODE
 from computation.reachability.model import Model
 from computation.reachability.peermaps import PeerMap, indexes
 from computation.reachability.rules import EGRESS
-from computation.reachability.sets import ConnectionSet, Dimension, union
+from computation.reachability.sets import ALL, ConnectionSet, Dimension, union
 from computation.whatif.changes import LAYER_7, OTHER_PEERS, UNDECLARED_PORTS
 
 DeclaredPorts = Callable[[int], tuple[frozenset[Traffic], frozenset[Traffic]]]
 """Return the ports that a class of Pods declares, before and after the change."""
 
+MAX_CASES: Final = 100  # of a possible change that are listed one by one
 _NO_PORT: Final = Traffic()
 
 
@@ -33,6 +35,7 @@ class Effect(NamedTuple):
     connections: ConnectionSet
     port: Traffic = _NO_PORT  # the declared port, if it is about one
     own_pods: bool = False  # whether it is from Nodes to their own Pods, which ingress rules do not filter
+    summary_of: ConnectionSet = ALL  # the exact set, if it has too many conditions to list
 
 
 class Group(NamedTuple):
@@ -105,8 +108,13 @@ def _by_certainty(opens: bool, connections: ConnectionSet, outside: str) -> list
         return dimension not in chosen and not dimensions.is_request(dimension)
 
     certain = connections.for_all(is_unknown)
-    both = (True, certain), (False, connections - certain)
-    return [Effect(opens, sure, OTHER_PEERS, some) for sure, some in both if some]
+    if next(islice(connections.boxes(), MAX_CASES, None), None):
+        rest = Effect(
+            opens, False, OTHER_PEERS, connections.for_some(is_unknown) - certain, summary_of=connections
+        )
+    else:
+        rest = Effect(opens, False, OTHER_PEERS, connections - certain)
+    return [each for each in (Effect(opens, True, OTHER_PEERS, certain), rest) if each.connections]
 
 
 @lru_cache(1024)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import Final
 
 from computation.reachability import describing
@@ -15,12 +16,13 @@ from computation.reachability.matching import possible
 from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, Member
 from computation.reachability.model import Model
 from computation.reachability.peermaps import indexes
-from computation.reachability.sets import ConnectionSet, Dimension, of_box
+from computation.reachability.sets import ALL, ConnectionSet, Dimension, of_box
 from computation.whatif.changes import SCOPES, UNDECLARED_PORTS, Change, Describe, denial
 from computation.whatif.grouping import Effect, Group, groups, of_ports
 from computation.whatif.snapshot import ANY_PORT, Snapshot, declared_ports
 
 OWN_NODE: Final = "the Pod runs on that Node"
+SUMMARY: Final = "one of many conditions on unknown addresses, labels or port names holds"
 _NAMES: Final = {
     (True, True): OPENS,
     (True, False): MAY_OPEN,
@@ -36,6 +38,7 @@ class Listing:
         self._snapshots = snapshots
         self._before, self._after = models
         self._describe = describe
+        self._witness = lru_cache(16)(Model.witness)
         self._names = {member: str(member) for member in self._after.class_of}
         self._nodes = {
             Member(POD, *key): pod.spec.node_name for each in snapshots for key, pod in each.pods.items()
@@ -87,7 +90,12 @@ class Listing:
             protocol=protocol,
             port=port,
             port_ranges="" if single else describing.traffic_text(part.traffic),
-            condition=" and ".join(filter(None, (OWN_NODE * effect.own_pods, part.condition))),
+            condition=" and ".join(
+                filter(
+                    None,
+                    (OWN_NODE * effect.own_pods, part.condition, SUMMARY * (effect.summary_of is not ALL)),
+                )
+            ),
             ip_families=[f"IPv{version}" for version in part.versions],
             connections=len(senders) * len(receivers) - in_both,
             reason=self._reason(effect, sender, destinations[0], part.connections),
@@ -120,18 +128,23 @@ class Listing:
     def _reason(self, effect: Effect, source: Member, destination: Member, connections: ConnectionSet) -> str:
         model = self._before if effect.opens else self._after
         sender, receiver = model.class_of[source], model.class_of[destination]
+        denied = effect.connections
         for member, index, role in ((source, sender, SOURCE), (destination, receiver, DESTINATION)):
-            connections &= possible(model.ends[index], role)
-            if not connections:
+            denied &= possible(model.ends[index], role)
+            if not connections & denied:
                 gone = "leaves the Pod network" if member.kind == POD else "is removed"
                 return f"{member} {'is new' if effect.opens else gone}"
         old, new = self._declared(receiver)
-        connections -= of_ports(
+        denied -= of_ports(
             old | new if effect.scope == UNDECLARED_PORTS else new - old if effect.opens else old - new
         )
-        if not connections:
+        if not connections & denied:
             return f"{destination} {'now' if effect.opens else 'no longer'} declares this port"
-        found = model.witness(sender, receiver, connections)
+        if effect.summary_of is not ALL:
+            connections = denied = describing.example(connections & denied) & effect.summary_of
+        found = self._witness(model, sender, receiver, denied)  # it often covers all parts of the effect
+        if not found.connections & connections:
+            found = model.witness(sender, receiver, connections & denied)
         return denial(found, str(source), str(destination), effect.opens, self._describe)
 
 
@@ -168,11 +181,16 @@ def _parts(connections: ConnectionSet, role: str) -> Iterator[Part]:
     def is_label(dimension: Dimension) -> bool:
         return dimension.rank == LABEL.rank
 
-    for part in describing.parts(connections.for_some(is_label), role):
-        if part.connections <= connections:
-            yield part
-            continue
-        box = next(each for each in (part.connections & connections).boxes() if any(map(is_label, each)))
-        labels = describing.condition_text({each: box[each] for each in box if is_label(each)})
-        condition = " and ".join(filter(None, (part.condition, f"{labels} (for example)")))
-        yield part._replace(condition=condition, connections=of_box(box))
+    regardless = connections.for_all(is_label)
+    yield from describing.parts(regardless, role)
+    connections -= regardless
+    while connections:
+        labels = {each: ranges for each, ranges in next(connections.boxes()).items() if is_label(each)}
+        example = of_box(labels)
+        covered = (connections | ALL - example).for_all(is_label)
+        for part in describing.parts(covered, role):
+            clauses = part.condition, f"{describing.condition_text(labels)} (for example)"
+            yield part._replace(
+                condition=" and ".join(filter(None, clauses)), connections=part.connections & example
+            )
+        connections -= covered

@@ -9,8 +9,12 @@ import msgspec
 
 from computation.reachability import words
 from computation.reachability.building import Options, build
-from computation.reachability.members import ENTITY, POD
+from computation.reachability.comparing import MAY_OPEN, OPENS
+from computation.reachability.members import ENTITY, POD, SERVICE
 from computation.reachability.model import Model
+from computation.reachability.peers import PeerSelector
+from computation.reachability.selectors import enforced_policies, uses_of
+from computation.reachability.sets import TooComplex
 from computation.whatif.changes import OUTSIDE, Change, Describe
 from computation.whatif.findings import NOTE, OUT_OF_SCOPE, Finding, findings
 from computation.whatif.listing import Listing
@@ -19,8 +23,10 @@ from computation.whatif.snapshot import ObjectKey, Snapshot
 
 __all__ = ["OUTSIDE", "Change", "Describe", "Report", "report"]
 
+MAX_FUTURE_SELECTORS: Final = 100  # changed ones; the check for future Pods gives only a note
+
 _HIDDEN_CONDITION: Final = "a further condition of a rule holds"
-_LATER_PODS: Final = (
+_UNCHECKED: Final = (
     "the rules change, which can matter to future Pods that have other labels than the known ones"
 )
 _REMOTE_PODS: Final = (
@@ -47,14 +53,14 @@ def report(
     """
     snapshots = before, after
     remarks = list(findings(before, after, submitted))
-    old, new = models = build(snapshots, Options(namespace=namespace))
+    models = build(snapshots, Options(namespace=namespace))
     changes = _changes(snapshots, models, describe, namespace)
     if not changes and before.objects != after.objects:
         # Listing every combination of unknown labels would bury the other changes, but "no change" must
         # hold for all of them.
         models = build(snapshots, Options(any_labels=True, ipv6=True, namespace=namespace))
         changes = _changes(snapshots, models, describe, namespace)
-        remarks += () if changes else _caveats(old, new, namespace)
+        remarks += () if changes else _caveats(snapshots, models, namespace)
     return Report(changes, len(before.pods.keys() | after.pods.keys()), remarks)
 
 
@@ -76,10 +82,34 @@ def _changes(
     return [*unique.values(), *with_outside(snapshots, models, inside, describe)]
 
 
-def _caveats(before: Model, after: Model, namespace: str) -> Iterator[Finding]:
+def _caveats(snapshots: Sequence[Snapshot], models: Sequence[Model], namespace: str) -> Iterator[Finding]:
     """Yield what an empty difference does not cover."""
-    old, new = set(before.state.all_rules()), set(after.state.all_rules())
-    if old != new:
-        yield Finding(NOTE, "", namespace, _LATER_PODS)
+    old, new = (set(each.state.all_rules()) for each in models)
     if any(rule.identities for rule in old ^ new):
         yield Finding(OUT_OF_SCOPE, "", namespace, _REMOTE_PODS)
+    groups = {name for rule in old ^ new for name in (*rule.targets, *rule.groups)}
+    old_uses, new_uses = (
+        {use[:2] for policy in enforced_policies(each.graph) for use in uses_of(each.graph, policy)}
+        for each in snapshots
+    )
+    changed = old_uses ^ new_uses | {use for use in new_uses if use[1] in groups}
+    selectors = list({selector for selector, _ in changed if selector.kind != SERVICE})
+    if selectors and (text := _UNCHECKED if namespace else _for_future_pods(snapshots, selectors)):
+        yield Finding(NOTE, "", namespace, text)
+
+
+def _for_future_pods(snapshots: Sequence[Snapshot], selectors: Sequence[PeerSelector]) -> str:
+    """Describe one change that more Pods with the selectors' labels would see, if there is any."""
+    if len(selectors) > MAX_FUTURE_SELECTORS:
+        return _UNCHECKED
+    try:
+        for any_labels in (False, True):
+            models = build(snapshots, Options(selectors, any_labels, unknown_namespaces=True))
+            for each in _changes(snapshots, models, words.reason, ""):
+                verb = "opens" if each.change in (OPENS, MAY_OPEN) else "closes"
+                condition = each.condition and f" if {each.condition}"
+                example = f"{each.sources[0]} → {each.destinations[0]}{condition}"
+                return f"for future Pods, the change {verb} connections such as {example}"
+    except TooComplex:
+        return _UNCHECKED
+    return ""

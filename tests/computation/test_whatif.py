@@ -121,4 +121,4 @@ def test_outside_peers_are_compared_by_rule(draft: str, expected: set[str]) -> N
 def test_a_target_group_that_depends_on_other_namespaces_is_uncertain() -> None:
     draft = group("namespaceSelector: {}") + antrea_policy("p", "").replace("podSelector: {}", "group: g")
     found = local.review("shop", decoded(parse(STORED, "")), decoded(parse(draft, "")), ())
-    assert [(each.type, each.subject) for each in found.findings] == [(UNCERTAIN, "Group g")]
+    assert [(each.type, each.subject) for each in found.findings if each.subject] == [(UNCERTAIN, "Group g")]

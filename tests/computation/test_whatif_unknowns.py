@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from antctl.whatif import printing
+from computation.whatif.listing import SUMMARY
 from computation.whatif.report import report
 from computation.whatif.snapshot import Snapshot
 from runtime.manifestfiles import parse
@@ -39,8 +40,12 @@ def only_from(peer):
     return antrea_policy("p", f"ingress: [{{action: Allow, from: [{{{peer}}}]}}, {{action: Drop}}]")
 
 
+def compared(before, after):
+    return report(*(Snapshot(decoded(parse(PODS + each, ""))) for each in (before, after)), set())
+
+
 def table(before, after):
-    found = report(*(Snapshot(decoded(parse(PODS + each, ""))) for each in (before, after)), set())
+    found = compared(before, after)
     return " ".join(printing.changes_table(found.changes, found.pods).split())
 
 
@@ -55,6 +60,11 @@ DIFFERENT = {
         admitting("podSelector: {}"),
         admitting("namespaceSelector: {}"),
         "opens: Pods of unknown Namespaces → shop/db",
+    ),
+    "the same labels in other Namespaces": (
+        admitting(WEB),
+        admitting(WEB + ", namespaceSelector: {}"),
+        "opens: {}/{app=web} → shop/db",
     ),
     "a Pod that two selectors match": (
         policy("p", LEDGER) + policy("q", "podSelector: {matchLabels: {tier: open}}, ingress: [{}]"),
@@ -124,4 +134,22 @@ def test_a_change_is_found(before, after, expected):
 
 @pytest.mark.parametrize(("before", "after"), EQUAL.values(), ids=list(EQUAL))
 def test_another_way_to_write_the_same_set_is_no_change(before, after):
-    assert table(before, after) == "nothing opens or closes between the 2 Pods"
+    found = compared(before, after)
+    assert (found.changes, found.findings) == ([], [])
+
+
+def test_a_change_that_only_future_pods_see_is_a_note():
+    found = compared(admitting(among("web, db")), admitting("podSelector: {}"))
+    note = "for future Pods, the change opens connections such as shop/{} → shop/db"
+    assert (found.changes, [each.message for each in found.findings]) == ([], [note])
+
+
+def test_many_conditions_on_unknown_addresses_are_summarized():
+    rules = [
+        {"from": [{"ipBlock": {"cidr": f"10.{n // 100}.{n % 100}.0/24"}}], "ports": [{"port": 2 * n + 1}]}
+        for n in range(400)
+    ]
+    changes = compared("", policy("db", f"{DB}, ingress: {rules}")).changes
+    assert [each.condition for each in changes if each.change == "MayClose"] == [SUMMARY, SUMMARY]
+    (exact,) = [each for each in changes if each.sources == ["10.3.99.0/24"]]
+    assert printing.ports(exact) == "any port except TCP 799"

@@ -200,7 +200,7 @@ def _row(change: Change) -> list[Content]:
         href = address("/reachability", level="pods", source=source, destination=destination, on=port)
         peers = link(printing.peers(change), href)
     if change.in_use:
-        peers = [peers, tag("small", tag("b", printing.usage(change.in_use)))]
+        peers = [peers, tag("div", tag("b", printing.usage(change.in_use)))]
     return [
         badge(TONES.get(each.change, "warn"), printing.WORDS[each.change]),
         [peers, change.condition and tag("small", f"if {change.condition}"), tag("small", change.reason)],
