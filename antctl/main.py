@@ -76,7 +76,9 @@ def _or_help(words: list[str]) -> list[str]:
 
 
 def _fail(text: str, hint: str = "") -> int:
-    _tell(f"Error: {text}")
+    from antctl.output.text import visible
+
+    _tell(f"Error: {visible(text.expandtabs())}")
     if hint:
         _tell(hint)
     return 1
