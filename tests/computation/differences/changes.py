@@ -95,6 +95,9 @@ class ChangeGenerator(NativeGenerator):
             return {"ipBlock": self.pick(*BLOCKS[: None if self.dual else -1])}
         return super().ip_block(with_except)
 
+    def port(self) -> Manifest:
+        return {"protocol": "TCP", "port": "serve"} if self.chance(0.15) else super().port()
+
     def native_port(self) -> Manifest:
         port = self.port() if self.chance(0.9) else {"protocol": "UDP", "port": 1024, "endPort": 65535}
         if self.chance(0.2):
@@ -107,18 +110,21 @@ class ChangeGenerator(NativeGenerator):
     def native_peer(self, in_namespace: bool) -> Manifest:
         if self.chance(0.6):
             return super().native_peer(in_namespace)
+        entities = {
+            "externalEntitySelector": self.pod_selector(),
+            "namespaceSelector": self.namespace_selector(),
+        }
         return self.pick(
-            self.account(),
             {"group": self.pick("pods", "service", "blocks", "parent")},
             {"group": self.pick("pods", "parent")},
             {"nodeSelector": self.pod_selector()},
-            {"externalEntitySelector": self.pod_selector(), "namespaceSelector": self.namespace_selector()},
+            entities if in_namespace else self.account(),
         )
 
     def applied_to(self, in_namespace: bool) -> list[Manifest]:
         if self.chance(0.7):
             return super().applied_to(in_namespace)
-        other = {"externalEntitySelector": self.pod_selector()} if in_namespace else self.account()
+        other = {"group": "pods"} if in_namespace else self.account()
         return [self.pick(other, {"group": self.pick("pods", "service")})]
 
     # --- policies ---
@@ -127,8 +133,12 @@ class ChangeGenerator(NativeGenerator):
         spec = super().native_spec(in_namespace)
         if self.chance(0.15):
             spec["tier"] = "custom"
+        if in_namespace and "appliedTo" in spec and self.chance(0.25):
+            spec["appliedTo"] = [{"externalEntitySelector": self.pod_selector()}]
         if not in_namespace and "appliedTo" in spec and self.chance(0.25):
             spec["appliedTo"] = [{"nodeSelector": self.pod_selector()}]
+            if spec["tier"] != "baseline" and self.chance(0.3):  # Nodes skip this rule
+                spec.setdefault("ingress", []).insert(0, {"action": "Pass"})
         for direction in ("ingress", "egress"):
             for rule in spec.get(direction, ()):
                 self._vary(rule, direction)
@@ -239,27 +249,46 @@ class ChangeGenerator(NativeGenerator):
             return self.random.choice([each for each in objects if each["kind"].endswith(kinds)])
 
         policy = one("Policy")
-        match self.random.randrange(24):
+        match self.random.randrange(30):
             case 0 | 1 | 2:
                 objects += [self.any_policy() for _ in range(self.pick(1, 1, 4))]
             case 3:
                 objects.remove(self.random.choice([policy, policy, one("Pod")]))
             case 4:
                 policy.update(annotated(policy, "enforce" if is_staged(policy) else "audit"))
-            case 5:
+            case 5 | 6 | 7:
                 labeled = one(self.pick("Pod", "Pod", "Node", "ExternalEntity", "Namespace"))
                 labels = NAMESPACE_LABELS if labeled["kind"] == "Namespace" else LABELS
                 key = self.pick(*labels)
                 labeled["metadata"]["labels"][key] = self.pick(*labels[key])
-            case 6 if policy["apiVersion"] == ANTREA:
+            case 8 if policy["apiVersion"] == ANTREA:
                 policy["spec"] |= {
                     "tier": self.pick("custom", "application"),
                     "priority": self.priorities.pop(),
                 }
-            case 7:
-                self._edit(one("Group", "Service")["spec"])
+            case 9:
+                self._edit(one("Group")["spec"])
+            case 10 | 11:
+                self._retarget_services(objects)
+            case 12:
+                self._rename_ports(one("Pod"))
+            case 13 | 14 | 15 if "subject" not in policy["spec"]:
+                for rule in policy["spec"].get("ingress", ()):
+                    rule.setdefault("from", [{"ipBlock": {"cidr": "0.0.0.0/0"}}])  # excludes only IPv6
             case _:
                 self._edit(policy["spec"])
+
+    def _retarget_services(self, objects: list[Manifest]) -> None:
+        for each in objects:
+            if each["kind"] == "Service" and "selector" in each["spec"]:
+                key = self.pick(*LABELS)
+                each["spec"]["selector"] = {key: self.pick(*LABELS[key])}
+
+    def _rename_ports(self, pod: Manifest) -> None:
+        ports = [each for each in mappings(pod) if "containerPort" in each]
+        names = [port.pop("name") for port in ports if "name" in port]
+        for port, name in zip(self.random.sample(ports, len(names)), names, strict=True):
+            port["name"] = name
 
     def _edit(self, spec: Manifest) -> None:
         parent, key = self.random.choice([(each, key) for each in mappings(spec) for key in each])
@@ -268,8 +297,6 @@ class ChangeGenerator(NativeGenerator):
             parent[key] = self.pod_selector()
         elif key == "namespaceSelector":
             parent[key] = self.namespace_selector()
-        elif key == "selector":
-            parent[key] = {"pod": self.pick(*LABELS["pod"])}
         elif key == "ipBlock":
             parent.update(self.ip_block(True))
         elif key == "fqdn":

@@ -30,14 +30,15 @@ KINDS = {"Pod": POD, "Node": NODE, "ExternalEntity": ENTITY}
 ADDRESSES_TRIED = 2  # for each object whose address is not known
 OWN_NODE = "the Pod runs on that Node"
 EXAMPLE = " (for example)"  # the labels in the condition are sufficient, but others may be too
+SUMMARY = "one of many conditions"  # such an entry only has to include what changes
 
 
 def _clauses(change: Manifest) -> list[str]:
     return [each for each in change.get("condition", "").removesuffix(EXAMPLE).split(" and ") if each]
 
 
-def _without_example(change: Manifest) -> Manifest:
-    kept = (each for each in _clauses(change) if not re.search("'s (label|ServiceAccount)", each))
+def _widened(change: Manifest) -> Manifest:
+    kept = (each for each in _clauses(change) if not re.search(f"'s (label|ServiceAccount)|{SUMMARY}", each))
     return {**change, "condition": " and ".join(kept)}
 
 
@@ -80,11 +81,10 @@ class Check:
     def _discrepancies(self, version: int) -> Iterator[str]:
         sources = self._sources(version)
         destinations = [each for end in sources for each in self._ways_to(end)]
-        claimed = covered = self._reported(self.changes, version, sources, destinations)
-        if self.has_examples:
-            covered = self._reported(
-                list(map(_without_example, self.changes)), version, sources, destinations
-            )
+        exact = [each for each in self.changes if SUMMARY not in each.get("condition", "")]
+        claimed = covered = self._reported(exact, version, sources, destinations)
+        if self.has_examples or exact != self.changes:
+            covered = self._reported(list(map(_widened, self.changes)), version, sources, destinations)
         old, new = (self._allowed(each, sources, destinations) for each in (self.old, self.new))
         for row, source in enumerate(sources):
             for column, (was, now, end) in enumerate(zip(old[row], new[row], destinations, strict=True)):
