@@ -28,12 +28,21 @@ class CIDR(NamedTuple):
     prefix_length: int
 
     @property
+    def is_mapped(self) -> bool:
+        """Whether it is an IPv6 range within ``::ffff:0:0/96``, which the wire cannot tell from IPv4."""
+        return self.prefix_length > 32 and self.address.startswith(V4_MAPPED)
+
+    @property
+    def _ip(self) -> IPAddress:
+        return ipaddress.IPv6Address(self.address) if self.is_mapped else from_bytes(self.address)
+
+    @property
     def network(self) -> IPNetwork:
         """The network it stands for, host bits masked."""
-        return ipaddress.ip_network((from_bytes(self.address), self.prefix_length), strict=False)
+        return ipaddress.ip_network((self._ip, self.prefix_length), strict=False)
 
     def __str__(self) -> str:
-        return f"{from_bytes(self.address)}/{self.prefix_length}"
+        return f"{self._ip}/{self.prefix_length}"
 
 
 # What an empty list of peers in a policy stands for: any address of either family.
@@ -77,6 +86,8 @@ def parse_cidr(text: str) -> CIDR:
     bits = 128 if ":" in address_text else 32
     if length > bits:
         raise AddressError(f"{text!r} is not a CIDR: the prefix length is above {bits}")
+    if bits == 128 and length < 96 and address.startswith(V4_MAPPED):  # its host bits would make it IPv4
+        address = ipaddress.IPv6Network((address, length), strict=False).network_address.packed
     return CIDR(address, length)
 
 

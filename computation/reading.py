@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from apis.addresses import ANY_IPV4, ANY_IPV6, CIDR, AddressError, parse_cidr
+from apis.addresses import ANY_IPV4, ANY_IPV6, CIDR, AddressError, is_ipv4, parse_cidr
 from apis.antrea.groups import Group
 from apis.antrea.policies import AntreaPolicy
 from apis.controlplane import wire
@@ -68,19 +68,30 @@ class SelectorCache:
         return known
 
 
+def title_of(written: Written) -> str:
+    """Return the object's kind and name, for the start of a warning."""
+    return f"{kind_of(written)} " + "/".join(
+        filter(None, (written.metadata.namespace, written.metadata.name))
+    )
+
+
 def encoded_block(written: Written, field: str, block: IPBlock, warn: Warn) -> bytes | None:
     """Return the encoded IP block, or warn and return None if it is invalid.
 
-    An invalid ``except`` skips the whole block, which would otherwise allow too much.
+    An invalid ``except`` skips the whole block, which would otherwise allow too much. Agents cannot decode
+    an IPv4-mapped range. As an exception to an IPv6 block it is omitted, because such addresses use IPv4.
     """
     try:
         cidr = parse_cidr(block.cidr)
+        if cidr.is_mapped:
+            raise AddressError(f"{block.cidr!r} is IPv4-mapped, and must be written as an IPv4 CIDR")
         excepted: list[CIDR] = [parse_cidr(each) for each in block.except_ or ()]
+        if is_ipv4(cidr.address) and any(each.is_mapped for each in excepted):
+            raise AddressError("an exception is IPv4-mapped, and must be written as an IPv4 CIDR")
     except AddressError as error:
-        name = "/".join(filter(None, (written.metadata.namespace, written.metadata.name)))
-        warn(f"{kind_of(written)} {name}: {field} was skipped: {error}")
+        warn(f"{title_of(written)}: {field} was skipped: {error}")
         return None
-    return wire.ip_block(cidr, excepted)
+    return wire.ip_block(cidr, [each for each in excepted if not each.is_mapped])
 
 
 def encoded_port(written: Written, field: str, port: NetworkPolicyPort) -> bytes:
