@@ -6,12 +6,17 @@ because kubectl, client-go and users rely on them.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from typing import Any
 
-import msgspec
-
+from apis.validation.fielderrors import FieldError as FieldError
+from apis.validation.fielderrors import duplicate as duplicate
+from apis.validation.fielderrors import forbidden_value as forbidden_value
+from apis.validation.fielderrors import invalid_value as invalid_value
+from apis.validation.fielderrors import not_supported as not_supported
+from apis.validation.fielderrors import required as required
+from apis.validation.fielderrors import shown as shown
+from apis.validation.fielderrors import too_long as too_long
 from apiserver.resources import ResourceInfo
 
 
@@ -48,52 +53,6 @@ class StatusError(Exception):
             document["details"] = self.details
         document["code"] = self.code
         return document
-
-
-class FieldError(msgspec.Struct, frozen=True):
-    """One failed validation: which field (``spec.ports[0].port``), which type of error, and why."""
-
-    reason: str  # FieldValueInvalid, FieldValueRequired, FieldValueForbidden, FieldValueNotSupported …
-    field: str
-    message: str  # as it is listed in causes: "Invalid value: 0: must be between 1 and 65535, inclusive"
-
-    def __str__(self) -> str:
-        return f"{self.field}: {self.message}"
-
-
-def shown(value: Any) -> str:
-    """Format a value for a message: strings quoted, numbers and booleans bare, the rest as JSON."""
-    if isinstance(value, float) and value.is_integer():
-        return str(int(value))
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-
-
-def invalid_value(field: str, value: Any, detail: str) -> FieldError:
-    return FieldError("FieldValueInvalid", field, f"Invalid value: {shown(value)}: {detail}")
-
-
-def required(field: str, detail: str = "") -> FieldError:
-    return FieldError(
-        "FieldValueRequired", field, f"Required value: {detail}" if detail else "Required value"
-    )
-
-
-def forbidden_value(field: str, detail: str = "") -> FieldError:
-    return FieldError("FieldValueForbidden", field, f"Forbidden: {detail}" if detail else "Forbidden")
-
-
-def not_supported(field: str, value: Any, supported: Sequence[str]) -> FieldError:
-    choices = ", ".join(shown(choice) for choice in supported)
-    message = f"Unsupported value: {shown(value)}: supported values: {choices}"
-    return FieldError("FieldValueNotSupported", field, message)
-
-
-def duplicate(field: str, value: Any) -> FieldError:
-    return FieldError("FieldValueDuplicate", field, f"Duplicate value: {shown(value)}")
-
-
-def too_long(field: str, limit: int) -> FieldError:
-    return FieldError("FieldValueTooLong", field, f"Too long: may not be more than {limit} bytes")
 
 
 def _details(info: ResourceInfo, name: str, kind: str | None = None) -> dict[str, Any]:

@@ -130,13 +130,21 @@ MODULES: dict[str, str] = {
     "antctl.flows.asking": "antctl.flows.query",
     "antctl.interrupts": "runtime.interrupts",
     "apiserver.documents.clock": "runtime.clock",
+    "apiserver.documents.fielderrors": "apis.validation.fielderrors",
+    "apiserver.documents.formats": "apis.validation.formats",
     "apiserver.pace": "runtime.pace",
     "computation.outsiders": "computation.nonpod_members",
     "computation.reachability.deciding": "computation.deprecated_sampling",
     "computation.whatif.ports": "computation.deprecated_sampling",
     "controller.admission": "controller.core.admission",
+    "controller.admission.objects": "apis.gojson.objects",
     "controller.antreaipam": "controller.features.antreaipam",
     "controller.antreapolicy": "controller.features.antreapolicy",
+    "controller.antreapolicy.admission.policies.applied_to": "computation.admission.applied_to",
+    "controller.antreapolicy.admission.policies.objects": "computation.admission.objects",
+    "controller.antreapolicy.admission.policies.peers": "computation.admission.peers",
+    "controller.antreapolicy.admission.policies.traffic": "computation.admission.traffic",
+    "controller.antreapolicy.admission.selectors": "computation.admission.selectors",
     "controller.api": "controller.core.api",
     "controller.api.bundles": "controller.features.infos.bundles",
     "controller.api.groups": "controller.features.networkpolicy.groups",
@@ -200,6 +208,7 @@ MODULES: dict[str, str] = {
     "controller.supportbundles": "controller.features.supportbundles",
     "controller.traceflow": "controller.features.traceflow",
     "controller.whatif": "controller.features.whatif",
+    "lab.api.custom.schema": "apis.validation.pruning",
 }
 
 # The module controller.features also gave access to the classes in its list.
@@ -467,6 +476,12 @@ NAMES: dict[str, dict[str, str]] = {
         "ReportReplicator.tell": "replicate",
     },
     "controller.features": {name: f"controller.registry:{name}" for name in _CONTROLLER_REGISTRY},
+    "controller.features.antreapolicy.admission.groups": {"CHOICES": "computation.admission.groups:CHOICES"},
+    "controller.features.antreapolicy.admission.policies.naming": {
+        "HASH_LENGTH": "computation.admission.policies:HASH_LENGTH",
+        "name": "computation.admission.policies:rule_name",
+    },
+    "controller.features.antreapolicy.admission.tiers": {"RESERVED": "computation.admission.tiers:RESERVED"},
     "controller.features.egress.admission": {
         "SELECTS_NOBODY": "SELECTS_NO_PODS",
         "EgressSpec.selects_nobody": "selects_no_pods",

@@ -1,6 +1,6 @@
 """Regenerates what comes from this folder: protobuf modules, OpenAPI schemas, CustomResourceDefinitions.
 
-    python -m openapi.generate          writes apis/**/*_pb2.py(i), apis/schemas.json and openapi/crds/*.yaml
+    python -m openapi.generate          writes apis/**/*_pb2.py(i), apis/**/*.json and openapi/crds/*.yaml
     python -m openapi.generate --check  changes nothing; exit status 1 if a committed file is out of date
 
 The generated files are committed, so that running the project needs no protoc. A .proto file lies here at
@@ -16,12 +16,13 @@ from pathlib import Path
 
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
 
-from openapi import schemas
+from openapi import policyschemas, schemas
 from openapi.definitions import manifests
 
 ROOT = Path(__file__).resolve().parent.parent
 SOURCES = ROOT / "openapi"
 SCHEMAS = Path("apis", "schemas.json")
+POLICY_SCHEMAS = Path("apis", "validation", "policies.json")
 CRDS = Path("openapi", "crds")
 MULTICLUSTER_CRDS = Path("openapi", "multicluster")
 NO_MODULE = ("apis/reachability/", "apis/system/")  # these groups have no protobuf form
@@ -54,6 +55,9 @@ def main() -> int:
         written = manifests.write(Path(scratch, CRDS))
         written += manifests.write(Path(scratch, MULTICLUSTER_CRDS), manifests.multicluster_files())
         generated = compile_into(Path(scratch)) + [path.relative_to(scratch) for path in written]
+        Path(scratch, POLICY_SCHEMAS).parent.mkdir()
+        Path(scratch, POLICY_SCHEMAS).write_text(policyschemas.text(Path(scratch, CRDS)))
+        generated.append(POLICY_SCHEMAS)
         stale = [
             path
             for path in generated

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from antctl.errors import CommandError
 from antctl.whatif import cluster, manifests, merge, workloads
-from antctl.whatif.kinds import NAMESPACES, PODS, Kind
+from antctl.whatif.kinds import NAMESPACES, PODS, TIERS, Kind
 from antctl.whatif.manifests import Entry
 from antctl.whatif.state import Document, State
 from computation.pods import ENDED
@@ -54,6 +54,10 @@ def apply(state: State, entries: Sequence[Entry], *, replacing: bool, dry_run: b
             _roll_out(state, entry, document, stored, running)
             continue
         _store(state, entry, entry.kind, document)
+        if entry.kind.name == "Service" and stored is not None and _routing(stored) != _routing(document):
+            state.notes.append(
+                f"{entry} leads to other Pods or ports: check its clients with `antctl explain`"
+            )
         if entry.kind.strict:
             spec = written.get("spec", {})
             kept = [
@@ -74,6 +78,14 @@ def prune(state: State, entries: Sequence[Entry]) -> None:
             del state.objects[key]
 
 
+def _routing(service: Document) -> object:
+    """Return a Service's selector and target ports."""
+    spec = service.get("spec") or {}
+    ports = spec["ports"] if isinstance(spec.get("ports"), list) else ()
+    targets = {str(each.get("targetPort") or each.get("port")) for each in ports if isinstance(each, dict)}
+    return spec.get("selector"), targets
+
+
 def _stored(state: State, entry: Entry) -> tuple[Document, Document | None]:
     if entry.identity in state.applied:
         return state.applied[entry.identity]
@@ -89,8 +101,10 @@ def _store(state: State, entry: Entry, kind: Kind, document: Document) -> None:
     if kind is PODS and known is not None:
         value = replace(value, status=known.status, spec=replace(value.spec, node_name=known.spec.node_name))
     if kind is PODS and value.spec.host_network:
-        state.notes.append(f"{entry} uses hostNetwork and is not compared")
-    state.put(kind, value, entry.source)
+        state.notes.append(f"{entry} uses hostNetwork: no policy for Pods protects or restricts it")
+    key = state.put(kind, value, entry.source)
+    if (kind.strict or kind is TIERS) and (known is None or known.spec != value.spec):
+        state.drafts.add(key)
 
 
 def _roll_out(
@@ -98,7 +112,7 @@ def _roll_out(
 ) -> None:
     new = workloads.read(entry, document)
     if new.template.spec.host_network:
-        state.notes.append(f"{entry} uses hostNetwork and is not compared")
+        state.notes.append(f"{entry} uses hostNetwork: no policy for Pods protects or restricts it")
     elif not new.replicas:
         state.notes.append(f"{entry} has no replicas")
     if stored is None:

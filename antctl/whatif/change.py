@@ -34,6 +34,7 @@ def changed(
 
     ``namespace`` is for objects and arguments that name none. Raises CommandError."""
     after = state.copy()
+    after.validating = True
     batches = [*(read(path, after.notes) for path in files), documents]
     applied = [
         *(each for batch in batches for each in manifests.entries(batch, namespace, after.notes)),

@@ -61,6 +61,7 @@ def review(session: Session, namespace: str, now: State, then: State) -> Report:
             deleted.append(_header(key) | {"name": key[2]})
         else:
             drafts.append(_header(key) | msgspec.to_builtins(new))
+    then.validate()
     body = {
         "apiVersion": LOCAL_CHANGE_REVIEWS.api_version,
         "kind": "LocalChangeReview",

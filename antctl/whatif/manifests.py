@@ -18,8 +18,9 @@ from antctl.whatif.repository import Manifest
 from antctl.whatif.sources import Source, place
 from apis.antrea import externalnodes
 from client.resources import Resource
+from computation.admission.manifests import Admission
 from computation.whatif import validation
-from runtime.locations import FieldPath
+from runtime.locations import FieldPath, field_path
 from runtime.manifestfiles import Document
 
 Identity = tuple[Resource, str, str]  # resource, namespace, name
@@ -238,3 +239,19 @@ def _decode(kind: Kind, document: Document) -> tuple[Any, str]:
         return None, f": {error}: correct it"
     problem = next(validation.policy_problems(document, value), "") if kind.strict else ""
     return value, problem and f" {problem}"
+
+
+def admission_error(admission: Admission, entry: Entry, document: Document, value: Any) -> str:
+    """Return why a cluster would not take the object as written, with the line and remedy, or ""."""
+    problem = admission.problem(document, value)
+    if problem is None:
+        return ""
+    path = field_path(problem.field) or (
+        "spec",
+        *faulty_field(document.get("spec"), lambda part: admission.refusal(part, value)),
+    )
+    if problem.message.endswith("Required value"):
+        return (
+            f"{entry.at(*path)} {problem.message}: set it, or name the kustomization if this file is a patch"
+        )
+    return f"{entry.at(*path)} {problem.message}: correct it"

@@ -22,6 +22,7 @@ from apis.kubernetes.core import Pod
 from client import kubeconfig, kubeconfigfile
 from client.resources import SERVICES, Resource
 from computation import querying
+from computation.admission.manifests import Admission
 from computation.graph import Graph
 from computation.reachability.ends import Traffic
 from computation.whatif.snapshot import NAME_LABEL, Snapshot, declared_ports, key_of
@@ -68,6 +69,8 @@ class State:
         self.applied: dict[Identity, tuple[Document, Document]] = {}  # last applied manifest, stored object
         self.replicas: dict[Identity, list[Key]] = {}  # the Pods that stand for a workload
         self.entries: dict[Identity, Entry] = {}  # the manifest of each object and workload that has one
+        self.drafts: set[Key] = set()  # the objects whose spec no cluster is known to have accepted
+        self.validating = False  # whether `snapshot` calls `validate`; not before a change, which may repair
         self._workloads: dict[Key, Entry] = {}  # the reverse of ``replicas``
         self._listed: dict[tuple[Resource, str], dict[str, Document]] = {}  # by Namespace, then name
 
@@ -76,6 +79,7 @@ class State:
         other = State(self.objects, off=self.off)
         other.session, other.applied, other.replicas = self.session, dict(self.applied), dict(self.replicas)
         other.entries, other._workloads = dict(self.entries), dict(self._workloads)
+        other.drafts = set(self.drafts)
         return other
 
     def put(self, kind: Kind, value: Any, source: str) -> Key:
@@ -160,6 +164,19 @@ class State:
     def ports(self) -> dict[tuple[str, str], tuple[Traffic, ...]]:
         return {key: declared_ports(pod) for key, pod in self.pods().items()}
 
+    def validate(self) -> None:
+        """Raise CommandError for a draft that a cluster would reject. For other manifests, add a note."""
+        admission = Admission(self.objects.values())
+        for identity, entry in self.entries.items():
+            if entry.kind is None or (key := (entry.kind, *identity[1:])) not in self.objects:
+                continue
+            if error := manifests.admission_error(
+                admission, entry, self.document(identity), self.objects[key]
+            ):
+                if key in self.drafts:
+                    raise CommandError(error)
+                self.notes.append(error)
+
     def snapshot(self) -> Snapshot:
         """Compute the policies. Raises CommandError for a malformed object from a file."""
         found = Snapshot(self.objects.values())
@@ -169,6 +186,8 @@ class State:
                     where = self.location(key, field_path(error.field)) or self.sources[key]
                     raise CommandError(f"{where}: {error.summary}: correct it, or leave it out")
                 self.notes.append(str(error))
+        if self.validating:
+            self.validate()
         self.notes = list(dict.fromkeys(self.notes + found.warnings))
         return found
 
@@ -185,7 +204,9 @@ def load(session: Session, paths: Sequence[str], namespace: str = "") -> State:
         raise CommandError(f"{namespace!r} is not a valid Namespace name: correct -n")
     if not paths:
         return of_cluster(session)
-    return of_files(*paths, namespace=namespace or default_namespace(session, offline=True))
+    state = of_files(*paths, namespace=namespace or default_namespace(session, offline=True))
+    state.validating = True
+    return state
 
 
 def default_namespace(session: Session, offline: bool) -> str:
@@ -226,7 +247,9 @@ def of_files(*paths: str, namespace: str = "default") -> State:
         exported = "resourceVersion" in stored["metadata"]
         state.applied[entry.identity] = merge.last_applied(stored) if exported else entry.document, stored
         if entry.kind is not None:
-            state.put(entry.kind, manifests.decode(entry, entry.kind, stored), entry.source)
+            key = state.put(entry.kind, manifests.decode(entry, entry.kind, stored), entry.source)
+            if not exported:
+                state.drafts.add(key)
             continue
         workload = read_workload(entry, stored)
         running = running or PodIndex(state.pods().values())

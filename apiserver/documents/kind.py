@@ -10,8 +10,8 @@ import datetime
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from apiserver.documents import formats
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation import formats
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.schema import decode
 from apiserver.documents.shape import MergedShape, SchemaShape, Shape
 from apiserver.resources import WRITE_VERBS, Object

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from apis.validation.fielderrors import FieldErrors
 from apiserver import errors
-from apiserver.documents.fielderrors import FieldErrors
 from apiserver.documents.kind import Kind
 from apiserver.errors import StatusError
 from apiserver.resources import Object, ResourceInfo

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from apis.record import Media
+from apis.validation.fielderrors import FieldErrors
 from apiserver import errors
 from apiserver.documents import deletion
-from apiserver.documents.fielderrors import FieldErrors
 from apiserver.documents.kind import Kind, clone
 from apiserver.documents.metadata import validate_metadata, validate_metadata_update
 from apiserver.documents.operation import Admission, Operation, Result, generate_name

@@ -24,6 +24,7 @@ from computation.reading import (
     SelectorCache,
     Warn,
     encoded_block,
+    title_of,
 )
 
 ACTIONS: Final = frozenset({"Allow", "Drop", "Reject", "Pass"})
@@ -130,6 +131,9 @@ class _Reading:
 
     def _other(self, peer: Peer, field: str) -> list[Other]:
         if peer.ip_block is not None:
+            if peer.pod_selector or peer.namespace_selector or peer.external_entity_selector:
+                problem = "a selector beside an ipBlock is ignored, and must be a separate peer"
+                self._warn(f"{title_of(self._policy)}: {field}: {problem}")
             block = encoded_block(self._policy, f"{field}.ipBlock", peer.ip_block, self._warn)
             return [] if block is None else [Block(block)]
         return [self._who(peer, field)]

@@ -1,4 +1,7 @@
-"""Find mistakes that the API server would reject and that would otherwise give a wrong comparison."""
+"""Find mistakes that the API server would reject and that would otherwise give a wrong comparison.
+
+`computation.admission.manifests` adds the schemas and webhook rules of custom resources.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,6 @@ import msgspec
 from msgspec import inspect
 
 from apis.addresses import AddressError, parse_cidr
-from apis.antrea.policies import AntreaPolicy
 from apis.kubernetes.enforcement import PolicyMeta
 from apis.kubernetes.networking import NetworkPolicy
 from apis.labels import (
@@ -76,14 +78,6 @@ def policy_problems(document: Document, value: Any) -> Iterator[str]:
         yield f"has the unknown field spec.{path}: correct it"
     if isinstance(value.metadata, PolicyMeta) and value.metadata.misspelling:
         yield f"is invalid: {value.metadata.misspelling}"
-    if isinstance(value, AntreaPolicy):
-        if "priority" not in spec:
-            yield "has no spec.priority: set it, or name the kustomization if this file is a patch"
-        if not all(rule.action for rule in (*(value.spec.ingress or ()), *(value.spec.egress or ()))):
-            yield "has a rule without an action: set it to Allow, Drop, Reject or Pass"
-    for section, wrong in (("ingress", "to"), ("ingress", "toServices"), ("egress", "from")):
-        if any(wrong in rule for rule in spec.get(section) or ()):
-            yield f"has the field {wrong} in an {section} rule: move the rule, or correct the field"
     for name, items in fields(spec):
         if name == "ports":
             yield from (problem for port in items for problem in _port_problems(port))
@@ -92,9 +86,8 @@ def policy_problems(document: Document, value: Any) -> Iterator[str]:
                 from_label_selector(msgspec.convert(items, LabelSelector), name)
             except SelectorError as error:
                 yield f"has an invalid {name}: {error}"
-        elif name in ("ipBlock", "ipBlocks"):
-            for block in items if name == "ipBlocks" else [items]:
-                yield from _block_problems(block)
+        elif name == "ipBlock" and isinstance(value, NetworkPolicy):
+            yield from _block_problems(items)
         elif name in ("from", "to") and isinstance(value, NetworkPolicy):
             if not all(items):
                 yield f"has an empty peer in {name}: write `podSelector: {{}}` for all Pods of the Namespace"

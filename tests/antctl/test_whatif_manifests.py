@@ -70,7 +70,7 @@ CHANGES = {
     "default ServiceAccount": (
         antrea_policy(
             "a", "ingress: [{action: Drop, from: [{serviceAccount: {name: default, namespace: shop}}]}]"
-        ),
+        ).replace("NetworkPolicy", "ClusterNetworkPolicy"),
         {"Closes web db 5432", *DENIED},
     ),
 }
@@ -140,8 +140,8 @@ MISTAKES = {
     "invalid podSelector": manifest(
         "crd.antrea.io/v1beta1", "Group", "g", "podSelector: {matchExpressions: [{key: a, operator: Is}]}"
     ),
-    "without an action": antrea_policy("p", "ingress: [{}]"),
-    "field to in an ingress rule": antrea_policy("p", "ingress: [{action: Allow, to: [{podSelector: {}}]}]"),
+    "action: Required value": antrea_policy("p", "ingress: [{}]"),
+    "ingress[0].to: Forbidden": antrea_policy("p", "ingress: [{action: Allow, to: [{podSelector: {}}]}]"),
     "unknown Tier nowhere": antrea_policy("p", "tier: nowhere"),
     "unknown group g": antrea_policy("p", "ingress: [{action: Drop, from: [{group: g}]}]"),
     "add the Namespace manifests of shop": antrea_policy(
@@ -180,6 +180,13 @@ def test_stored_policy_types_hide_a_new_section(what_if: WhatIf) -> None:
     assert code == 0
     assert "has an egress section that does nothing: add Egress to spec.policyTypes" in out
     assert connections(what_if(change, "--replace")[1]) == DENIED
+
+
+def test_a_service_with_another_target_port_is_named(what_if: WhatIf) -> None:
+    service = manifest("v1", "Service", "db", "selector: {app: db}, ports: [{port: 80, targetPort: 5432}]")
+    today = deployment("db", "", 5432) + service
+    assert "leads to other Pods or ports" in what_if(service.replace("5432", "5433"), today=today)[1]
+    assert "leads to" not in what_if(service, today=today)[1]
 
 
 def test_another_port_of_a_pod_that_declares_none(what_if: WhatIf) -> None:

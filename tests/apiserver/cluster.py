@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from apis.record import Change
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.endpoint import DocumentEndpoint
-from apiserver.documents.fielderrors import FieldErrors
 from apiserver.documents.kind import Kind
 from apiserver.documents.record import Document
 from apiserver.documents.registry import Registry

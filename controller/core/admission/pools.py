@@ -8,8 +8,8 @@ from contextlib import suppress
 
 from apis.addresses import AddressError, IPNetwork, from_bytes, to_bytes
 from apis.gojson import Int32
+from apis.gojson.objects import V1Beta1
 from apis.ippools import DisjointRanges, parse
-from controller.core.admission.objects import V1Beta1
 
 
 class IPRange(V1Beta1):

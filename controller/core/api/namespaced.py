@@ -13,8 +13,8 @@ from aiohttp import web
 
 from apis.antrea.packetcaptures import PacketCapture
 from apis.antrea.traceflows import NAMESPACE_LABEL, Traceflow, local_prefix
+from apis.validation.formats import dns_label, dns_subdomain
 from apiserver import errors
-from apiserver.documents.formats import dns_label, dns_subdomain
 from apiserver.documents.operation import generate_name
 from apiserver.endpoints import FunctionEndpoint, Functions
 from apiserver.parsing.deleteoptions import read_delete_options

@@ -10,12 +10,12 @@ import msgspec
 
 from apis.antrea import ippools
 from apis.gojson import Named, unmarshal
+from apis.gojson.objects import ObjectMeta, V1Beta1
 from apis.ippools import DisjointRanges
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.errors import ApiError, ConnectionFailed
 from client.ippools import list_pools
 from client.rest import RestClient
-from controller.core.admission.objects import ObjectMeta, V1Beta1
 from controller.core.admission.pools import (
     IPRange,
     Refused,

@@ -9,10 +9,10 @@ from msgspec import MsgspecError
 
 from apis.addresses import AddressError, from_bytes, to_bytes
 from apis.gojson import unmarshal
+from apis.gojson.objects import LabelSelector, ObjectMeta, V1Beta1
 from apis.quantity import problem_with_quantity
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.errors import ApiError, ConnectionFailed
-from controller.core.admission.objects import LabelSelector, ObjectMeta, V1Beta1
 from controller.features.egress.externalips.known_pools import ExternalIPPools, LivePoolReader, Ranges
 
 SELECTS_NO_PODS = "spec.appliedTo is empty and selects no Pods; podSelector: {} selects all"

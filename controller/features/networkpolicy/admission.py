@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import Final
 
 from apis.gojson import GoStruct, unmarshal
+from apis.gojson.objects import ObjectMeta
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict
-from controller.core.admission.objects import ObjectMeta
 
 LABEL: Final = "antrea.io/metadata.name"
 

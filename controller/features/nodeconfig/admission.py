@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from apis.gojson import unmarshal
+from apis.gojson.objects import LabelSelector, V1Alpha1
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
-from controller.core.admission.objects import LabelSelector, V1Alpha1
 from controller.features.nodeconfig.vlans import vlan_error
 
 

@@ -7,8 +7,8 @@ from typing import Annotated, Final
 
 from apis.antrea.packetcaptures import FILE_SERVER_SECRET
 from apis.gojson import Named, marshal, unmarshal
+from apis.gojson.objects import V1Alpha1
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict
-from controller.core.admission.objects import V1Alpha1
 from controller.core.admission.secret_access import Purpose, SecretAccess
 
 SECRET: Final = FILE_SERVER_SECRET

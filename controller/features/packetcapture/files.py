@@ -11,8 +11,8 @@ from aiohttp import web
 from apis import pcapng
 from apis.antrea.packetcaptures import AGENT_PATH, STARTED, PacketCapture
 from apis.schemas import definitions
+from apis.validation.formats import dns_subdomain
 from apiserver import errors
-from apiserver.documents.formats import dns_subdomain
 from apiserver.endpoints import Answer, FunctionEndpoint, Functions
 from apiserver.request import Context
 from apiserver.resources import Object, ResourceInfo, Subresource

@@ -9,8 +9,8 @@ import msgspec
 
 from apis.antrea.packetcaptures import PacketCapture, PacketCaptureSpec
 from apis.schemas import definitions
+from apis.validation.formats import dns_subdomain
 from apiserver import errors
-from apiserver.documents.formats import dns_subdomain
 from apiserver.endpoints import Answer
 from apiserver.request import Context
 from apiserver.resources import Column, Object, ResourceInfo, Subresource

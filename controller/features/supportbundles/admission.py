@@ -10,9 +10,9 @@ import msgspec
 from apis.antrea.supportbundles import SupportBundleCollection as Known
 from apis.gojson import Int32, Named, marshal, unmarshal
 from apis.gojson.base64text import decode_base64
+from apis.gojson.objects import LabelSelector, NamespacedName, ObjectMeta, V1Alpha1
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.resources import SUPPORT_BUNDLE_COLLECTIONS
-from controller.core.admission.objects import LabelSelector, NamespacedName, ObjectMeta, V1Alpha1
 from controller.core.admission.secret_access import Purpose, SecretAccess
 from controller.core.informers.tables import Table
 from controller.features.supportbundles import ssh_keys

@@ -9,12 +9,12 @@ from typing import Final
 import msgspec
 
 from apis.gojson import unmarshal
+from apis.gojson.objects import ObjectMeta, V1Beta1
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from apiserver.errors import unavailable
 from client.errors import ApiError, ConnectionFailed
 from client.resources import PODS
 from client.rest import RestClient
-from controller.core.admission.objects import ObjectMeta, V1Beta1
 
 TIMEOUT: Final = 3.0  # seconds; kube-apiserver waits 5 for a webhook
 # Matches all valid Pod and Namespace names, and is safe in a URL path.

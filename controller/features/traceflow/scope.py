@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 
 from apis.antrea.traceflows import End, TraceflowSpec
+from apis.validation.formats import dns_label, dns_subdomain
 from apiserver import errors
-from apiserver.documents.formats import dns_label, dns_subdomain
 from apiserver.resources import Object
 
 _SYN: Final = 2

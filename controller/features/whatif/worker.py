@@ -11,6 +11,7 @@ from apis.kubernetes import codec as kubernetes
 from apis.kubernetes.codec import Codec
 from client import resources
 from client.resources import Resource
+from computation.admission.manifests import Admission
 from computation.whatif import local, validation
 from computation.whatif.findings import NOTE, Finding
 from computation.whatif.report import Report
@@ -91,11 +92,14 @@ def run(namespace: str, body: bytes, lists: bytes) -> bytes:
     if len(documents) + len(spec.delete) > MAX_OBJECTS:
         raise ValueError(f"the change has more than {MAX_OBJECTS:,} objects: split it")
     drafts = [_decode(each, namespace, codecs) for each in documents]
+    admission = Admission(drafts)
     for document, draft in zip(documents, drafts, strict=True):
         if document["apiVersion"] != "v1" and (
             problem := next(validation.policy_problems(document, draft), None)
         ):
             raise ValueError(f"{document['kind']} {draft.metadata.name} {problem}")
+        if rejected := admission.problem(document, draft):
+            raise ValueError(f"{document['kind']} {draft.metadata.name} {rejected.message}: correct it")
     deleted = [
         _decode(
             {"apiVersion": each.api_version, "kind": each.kind, "metadata": {"name": each.name}},

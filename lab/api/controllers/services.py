@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Sequence
 from typing import Any
 
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.kind import Kind
 from apiserver.documents.operation import Operation
 from apiserver.documents.refusals import refuse

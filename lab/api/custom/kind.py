@@ -6,14 +6,14 @@ import copy
 import datetime
 from typing import Any
 
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation import pruning
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.kind import Heading, Kind
 from apiserver.documents.schema import DecodeError
 from apiserver.documents.shape import SchemaShape, Shape
 from apiserver.resources import Object
 from lab.api.custom import columns as printer
 from lab.api.custom import rules
-from lab.api.custom import schema as structural
 from lab.api.custom.validation import validate
 from lab.api.schema.decode import decode
 
@@ -66,12 +66,12 @@ class CustomKind(Kind):
             if key not in ("apiVersion", "kind", "metadata")
         }
         if self.schema and not self._preserve:
-            unknown = [f"metadata.{path}" for path in unknown] + structural.prune(self.schema, body)
+            unknown = [f"metadata.{path}" for path in unknown] + pruning.prune(self.schema, body)
         return {"metadata": clean, **body}, unknown
 
     def default(self, obj: Object) -> None:
-        structural.drop_nulls(self.schema, obj)
-        structural.apply_defaults(self.schema, obj)
+        pruning.drop_nulls(self.schema, obj)
+        pruning.apply_defaults(self.schema, obj)
 
     def generation_part(self, obj: Object) -> Any:
         skipped = ("metadata", "status") if self.has_status else ("metadata",)

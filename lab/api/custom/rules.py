@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation.fielderrors import FieldErrors
 from apiserver.errors import FieldError
 from lab.api.custom.expressions import ENGINE, BudgetError, RuleInput
 

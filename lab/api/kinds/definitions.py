@@ -6,8 +6,8 @@ import datetime
 from collections.abc import Sequence
 from typing import Any
 
-from apiserver.documents import formats
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation import formats
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.kind import Heading
 from apiserver.resources import Object
 from lab.api.custom import columns as printer

@@ -7,8 +7,8 @@ import datetime
 import re
 from typing import Any
 
-from apiserver.documents import formats
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation import formats
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.kind import Heading
 from apiserver.resources import Object
 from lab.api.kinds.builtin import BuiltIn

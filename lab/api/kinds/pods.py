@@ -6,7 +6,7 @@ import copy
 import datetime
 from typing import Any
 
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.kind import Heading
 from apiserver.errors import shown
 from apiserver.resources import Object

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from apiserver.documents import formats
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation import formats
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.metadata import validate_labels
 
 Object = dict[str, Any]

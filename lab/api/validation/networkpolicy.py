@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
-from apiserver.documents import formats
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation import formats
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.metadata import validate_label_selector
 
 _PROTOCOLS = ("TCP", "UDP", "SCTP")

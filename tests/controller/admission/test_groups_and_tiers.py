@@ -8,12 +8,12 @@ import msgspec
 import pytest
 
 from client.resources import CLUSTER_GROUPS, CLUSTER_POLICIES, GROUPS, POLICIES
+from computation.admission.groups import GroupSpec
 from controller.features.antreapolicy.admission.groups import (
     ClusterGroup,
     Group,
     GroupRules,
     Groups,
-    GroupSpec,
 )
 from controller.features.antreapolicy.admission.references import TierReferences
 from controller.features.antreapolicy.admission.tiers import Tier, TierRules, Tiers

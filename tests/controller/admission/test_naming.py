@@ -8,8 +8,9 @@ import msgspec
 import pytest
 
 from apis.gojson import marshal
+from computation.admission.objects import ClusterNetworkPolicySpec, Rule
+from computation.admission.policies import rule_name
 from controller.features.antreapolicy.admission.policies import naming
-from controller.features.antreapolicy.admission.policies.objects import ClusterNetworkPolicySpec, Rule
 from tests.controller.admission.replay import recording, webhooks
 
 FOO = {"podSelector": {"matchLabels": {"foo2": "bar2"}}}
@@ -75,12 +76,12 @@ def test_a_rule_is_encoded_as_go_does(rule: dict[str, Any], encoded: str) -> Non
     ],
 )
 def test_names_that_antrea_gives(direction: str, rule: dict[str, Any], name: str) -> None:
-    assert naming.name(direction, msgspec.convert(rule, Rule)) == name
+    assert rule_name(direction, msgspec.convert(rule, Rule)) == name
 
 
 def test_a_name_changes_with_the_content_and_not_with_the_order_of_keys() -> None:
     def name(**fields: Any) -> str:
-        return naming.name("ingress", msgspec.convert({"action": "Allow", **fields}, Rule))
+        return rule_name("ingress", msgspec.convert({"action": "Allow", **fields}, Rule))
 
     assert name(logLabel="a", ports=[{"port": 1, "endPort": 2}]) == name(
         ports=[{"endPort": 2, "port": 1}], logLabel="a"

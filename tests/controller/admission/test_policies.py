@@ -9,9 +9,9 @@ import pytest
 
 from apiserver.admission import AdmissionRequest, GroupVersionKind, GroupVersionResource, Verdict
 from apiserver.auth import ANONYMOUS
-from controller.features.antreapolicy.admission.policies.objects import ClusterNetworkPolicySpec, Rule
+from computation.admission.objects import ClusterNetworkPolicySpec, Rule
+from computation.admission.traffic import multicast_refusal
 from controller.features.antreapolicy.admission.policies.rules import PolicyRules, warnings
-from controller.features.antreapolicy.admission.policies.traffic import multicast_refusal
 
 SELECTOR = {"podSelector": {"matchLabels": {"app": "a"}}}
 SERVICE = {"service": {"name": "s", "namespace": "ns1"}}

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.kind import Kind
 from apiserver.documents.metadata import validate_metadata, validate_metadata_update
 from apiserver.documents.refusals import refuse

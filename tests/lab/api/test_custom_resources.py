@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 import yaml
 
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation.fielderrors import FieldErrors
+from apis.validation.pruning import apply_defaults, prune
 from lab.api.custom import columns
-from lab.api.custom.schema import apply_defaults, prune
 from lab.api.custom.validation import validate
 from lab.api.kinds.table import parse_time
 from tests.lab.api.process import LabApi

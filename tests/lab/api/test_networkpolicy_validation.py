@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation.fielderrors import FieldErrors
 from apiserver.documents.schema import DecodeError
 from lab.api.kinds.networkpolicies import NetworkPolicies
 from tests.lab.api.process import LabApi

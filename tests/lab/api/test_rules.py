@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from apiserver.documents.fielderrors import FieldErrors
+from apis.validation.fielderrors import FieldErrors
 from lab.api.custom import patterns, rules
 from lab.api.custom.expressions import ENGINE
 from lab.api.custom.validation import validate

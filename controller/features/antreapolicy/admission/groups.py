@@ -1,59 +1,23 @@
-"""Validate ClusterGroups and Groups: one member selector, or child groups nested one level deep."""
+"""The validating webhook for ClusterGroups and Groups, and its cache of their nesting."""
 
 from __future__ import annotations
 
 from collections import Counter
-from typing import Annotated, Final
 
 import msgspec
 
-from apis.gojson import Named, unmarshal
+from apis.gojson import unmarshal
+from apis.gojson.objects import (
+    ObjectMeta,
+    V1Beta1,
+)
 from apis.kubernetes.meta import IdentityMeta
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.resources import Resource
-from controller.core.admission.objects import (
-    IPBlock,
-    LabelSelector,
-    NamespacedName,
-    ObjectMeta,
-    V1Beta1,
-    fields_set,
-)
+from computation.admission.groups import GroupSpec, group_refusal
 from controller.core.informers.inputs import Key
 from controller.core.informers.tables import Table
 from controller.features.antreapolicy.admission.enforceable import group_error
-from controller.features.antreapolicy.admission.selectors import (
-    block_refusal,
-    cidr,
-    is_multicast,
-    labels_refusal,
-)
-
-CHOICES: Final = {
-    "ClusterGroup": (
-        "At most one of podSelector, nodeSelector, externalEntitySelector, serviceReference, ipBlock, "
-        "ipBlocks or childGroups can be set for a ClusterGroup"
-    ),
-    "Group": (
-        "At most one of podSelector, externalEntitySelector, serviceReference, ipBlocks or childGroups "
-        "can be set for a Group"
-    ),
-}
-# The only fields that may be combined.
-_PAIRS: Final = (
-    {"namespace_selector", "pod_selector"},
-    {"namespace_selector", "external_entity_selector"},
-)
-
-
-class GroupSpec(V1Beta1):
-    pod_selector: LabelSelector | None = None
-    namespace_selector: LabelSelector | None = None
-    ip_blocks: list[IPBlock] | None = None
-    service_reference: NamespacedName | None = None
-    external_entity_selector: LabelSelector | None = None
-    node_selector: LabelSelector | None = None
-    child_groups: list[Annotated[str, Named("v1beta1.ClusterGroupReference")]] | None = None
 
 
 class ClusterGroup(V1Beta1):
@@ -118,45 +82,4 @@ class GroupRules:
         return refused(refusal) if refusal else ALLOWED
 
     def refusal(self, key: Key, spec: GroupSpec) -> str | None:
-        chosen = set(fields_set(spec))
-        if len(chosen) > 2 or (len(chosen) == 2 and chosen not in _PAIRS):
-            return CHOICES[self._kind]
-        return (
-            labels_refusal((spec.pod_selector, spec.namespace_selector, spec.external_entity_selector))
-            or _blocks_refusal(spec.ip_blocks or [])
-            or self._children_refusal(key, spec.child_groups or [])
-        )
-
-    def _children_refusal(self, key: Key, children: list[str]) -> str | None:
-        if not children:
-            return None
-        shown = self._shown(key)
-        if key[1] in children:
-            return f"cannot set {shown} as its own childGroup"
-        if parents := self._groups.parents(key):
-            return f"cannot set childGroups for {shown}, who has {parents} parents"
-        for child in children:
-            if grandchildren := len(self._groups.children((key[0], child))):
-                return (
-                    f"cannot set {self._shown((key[0], child))} as childGroup, "
-                    f"who has {grandchildren} childGroups itself"
-                )
-        return None
-
-    def _shown(self, key: Key) -> str:
-        return f"{self._kind} {'/'.join(filter(None, key))}"
-
-
-def _blocks_refusal(blocks: list[IPBlock]) -> str | None:
-    multicast = unicast = False
-    for block in blocks:
-        if found := block_refusal(block):
-            return found
-        parsed = cidr(block.cidr or "")
-        if parsed is not None and is_multicast(parsed):
-            multicast = True
-        else:
-            unicast = True
-    if multicast and unicast:
-        return "can not set multicast groupAddress together with unicast ip address"
-    return None
+        return group_refusal(self._kind, key, spec, self._groups.children, self._groups.parents)

@@ -8,17 +8,17 @@ import msgspec
 
 from apis.antrea.tiers import BUILT_IN
 from apis.gojson import Int32, unmarshal
+from apis.gojson.objects import ObjectMeta, V1Beta1
 from apis.kubernetes.meta import IdentityMeta
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.errors import ApiError, ConnectionFailed
 from client.resources import TIERS
 from client.rest import RestClient
-from controller.core.admission.objects import ObjectMeta, V1Beta1
+from computation.admission.tiers import priority_refusal
 from controller.core.informers.tables import Table
 from controller.features.antreapolicy.admission.references import TierReferences
 
 MAXIMUM: Final = 20  # built-in ones included
-RESERVED: Final = frozenset({251, 252, 254, 255})
 UPSTREAM_PRIORITY: Final = 220  # used by policy.networking.k8s.io policies in the Admin tier
 
 LOOK_UP_SECONDS: Final = 2.0  # kube-apiserver waits 5 s for a webhook
@@ -107,16 +107,12 @@ class TierRules:
         taken = self._tiers.priorities()
         if len(taken) >= MAXIMUM:
             return f"maximum number of Tiers supported: {MAXIMUM}"
-        if new.priority in RESERVED:
-            return f"tier {new.name} priority {new.priority} is reserved"
         if self._upstream_policies and new.priority == UPSTREAM_PRIORITY:
             return (
                 f"tier {new.name} priority {new.priority} is reserved for upstream ClusterNetworkPolicy "
                 "when the ClusterNetworkPolicy feature gate is enabled; choose a different priority"
             )
-        if new.priority in taken:
-            return f"tier {new.name} priority {new.priority} overlaps with existing Tier"
-        return None
+        return priority_refusal(new.name, new.priority, taken)
 
     def update(self, new: Tier, old: Tier, user: str) -> str | None:
         if new.priority != old.priority and user != self._account:

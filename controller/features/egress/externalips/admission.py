@@ -8,10 +8,10 @@ from itertools import islice
 from msgspec import MsgspecError
 
 from apis.gojson import unmarshal
+from apis.gojson.objects import LabelSelector, ObjectMeta, V1Beta1
 from apis.ippools import DisjointRanges
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 from client.errors import ApiError, ConnectionFailed
-from controller.core.admission.objects import LabelSelector, ObjectMeta, V1Beta1
 from controller.core.admission.pools import (
     IPRange,
     Refused,

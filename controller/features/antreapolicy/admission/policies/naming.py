@@ -6,16 +6,15 @@ every cluster. The hash covers Go's encoding of the rule (Antrea v2.7).
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Sequence
 from typing import Any, Final
 
-from apis.gojson import marshal, unmarshal
+from apis.gojson import unmarshal
 from apiserver.admission import ALLOWED, NOT_MINE, AdmissionRequest, Verdict
-from controller.features.antreapolicy.admission.policies.objects import KINDS, Rule, Spec
+from computation.admission.objects import KINDS, Rule, Spec
+from computation.admission.policies import rule_name
 
 DEFAULT_TIER: Final = "application"
-HASH_LENGTH: Final = 7
 
 
 def mutate(request: AdmissionRequest) -> Verdict:
@@ -48,13 +47,8 @@ def patch(spec: Spec | None) -> list[dict[str, Any]]:
 
 def _names(direction: str, rules: Sequence[Rule]) -> list[dict[str, Any]]:
     return [
-        {"op": "replace", "path": f"/spec/{direction}/{index}/name", "value": name(direction, rule)}
+        {"op": "replace", "path": f"/spec/{direction}/{index}/name", "value": rule_name(direction, rule)}
         for index, rule in enumerate(rules)
         # Skip rules without an action: schema validation rejects them with a clearer error.
         if not rule.name and rule.action is not None
     ]
-
-
-def name(direction: str, rule: Rule) -> str:
-    digest = hashlib.sha1(marshal(rule).encode("utf-8", "replace"), usedforsecurity=False).hexdigest()
-    return f"{direction}-{(rule.action or '').lower()}-{digest[:HASH_LENGTH]}"

@@ -1,4 +1,4 @@
-"""Run the policy checks in order on create and update, and return the first error."""
+"""The validating webhook for Antrea-native policies."""
 
 from __future__ import annotations
 
@@ -7,15 +7,13 @@ from typing import Final
 
 from apis.gojson import quote, unmarshal
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
-from controller.features.antreapolicy.admission.enforceable import policy_error
-from controller.features.antreapolicy.admission.policies import applied_to, peers, traffic
-from controller.features.antreapolicy.admission.policies.objects import (
+from computation.admission.objects import (
     KINDS,
-    PASS,
     NetworkPolicySpec,
-    Rule,
     Spec,
 )
+from computation.admission.policies import policy_refusal
+from controller.features.antreapolicy.admission.enforceable import policy_error
 
 # Tier names from before the Tier CRD existed.
 LEGACY_TIERS: Final = frozenset(
@@ -62,32 +60,7 @@ class PolicyRules:
 
     def refusal(self, spec: Spec) -> str | None:
         """Return the policy's first validation error, assuming that its Tier exists."""
-        rules = [*(spec.ingress or ()), *(spec.egress or ())]
-        egress = spec.egress or ()
-        return (
-            _pass_refusal(spec.tier or "", rules)
-            or _names_refusal(rules)
-            or applied_to.refusal(spec)
-            or peers.refusal(spec)
-            or peers.services_refusal(spec)
-            or peers.names_refusal(egress)
-            or traffic.multicast_refusal(egress)
-            or traffic.igmp_refusal(rules)
-            or traffic.layer7_refusal(rules, enabled=self._layer7)
-            or traffic.ports_refusal(rules)
-        )
-
-
-def _pass_refusal(tier: str, rules: list[Rule]) -> str | None:
-    if tier.lower() == "baseline" and any(rule.action == PASS for rule in rules):
-        return "`Pass` action should not be set for Baseline Tier policy rules"
-    return None
-
-
-def _names_refusal(rules: list[Rule]) -> str | None:
-    if len({rule.name or "" for rule in rules}) < len(rules):
-        return "rules names must be unique within the policy"
-    return None
+        return policy_refusal(spec, layer7=self._layer7)
 
 
 def warnings(spec: Spec) -> list[str]:

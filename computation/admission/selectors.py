@@ -8,9 +8,9 @@ from functools import lru_cache
 from typing import Final
 
 from apis.addresses import CIDR, AddressError, parse_cidr
+from apis.gojson.objects import IPBlock, LabelSelector
 from apis.labels import problem_with_key, problem_with_value
-from apiserver.documents.formats import label_value, qualified_name
-from controller.core.admission.objects import IPBlock, LabelSelector
+from apis.validation.formats import label_value, qualified_name
 
 _LONGEST_CIDR: Final = 64  # characters; longer strings are invalid and are not cached
 _LENGTH: Final = re.compile(r"(no more than \d+) characters")

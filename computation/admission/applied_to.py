@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from controller.core.admission.objects import fields_set
-from controller.features.antreapolicy.admission.policies.objects import AppliedTo, Rule, Spec
-from controller.features.antreapolicy.admission.selectors import labels_refusal
+from apis.gojson.objects import fields_set
+from computation.admission.objects import AppliedTo, Rule, Spec
+from computation.admission.selectors import labels_refusal
 
 
 def refusal(spec: Spec) -> str | None:

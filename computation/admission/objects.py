@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from apis.gojson import ALWAYS, POINTER, Int32, IntOrString, Named
-from controller.core.admission.objects import IPBlock, LabelSelector, NamespacedName, ObjectMeta, V1Beta1
+from apis.gojson.objects import IPBlock, LabelSelector, NamespacedName, ObjectMeta, V1Beta1
 
 ALLOW: Final = "Allow"
 REJECT: Final = "Reject"

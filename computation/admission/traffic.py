@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from apis.addresses import AddressError, from_bytes, to_bytes
-from controller.features.antreapolicy.admission.policies.objects import (
+from computation.admission.objects import (
     ALLOW,
     PASS,
     REJECT,
@@ -13,7 +13,7 @@ from controller.features.antreapolicy.admission.policies.objects import (
     NetworkPolicyPort,
     Rule,
 )
-from controller.features.antreapolicy.admission.selectors import cidr, is_multicast
+from computation.admission.selectors import cidr, is_multicast
 
 
 def multicast_refusal(egress: Sequence[Rule]) -> str | None:

@@ -6,16 +6,16 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from apis.gojson.objects import fields_set
 from apis.labels import problem_with_key
-from controller.core.admission.objects import fields_set
-from controller.features.antreapolicy.admission.policies.applied_to import is_services
-from controller.features.antreapolicy.admission.policies.objects import (
+from computation.admission.applied_to import is_services
+from computation.admission.objects import (
     NetworkPolicyPeer,
     PeerNamespaces,
     Rule,
     Spec,
 )
-from controller.features.antreapolicy.admission.selectors import block_refusal, labels_refusal
+from computation.admission.selectors import block_refusal, labels_refusal
 
 _FQDN: Final = re.compile(r"[-0-9a-zA-Z.*]+")
 

@@ -1,0 +1,1 @@
+"""Validate objects as kube-apiserver does: formats, structural schemas and field errors."""
