@@ -78,7 +78,7 @@ def _or_help(words: list[str]) -> list[str]:
 def _fail(text: str, hint: str = "") -> int:
     from antctl.output.text import visible
 
-    _tell(f"Error: {visible(text.expandtabs())}")
+    _tell("Error: " + "\t".join(map(visible, text.split("\t"))))
     if hint:
         _tell(hint)
     return 1

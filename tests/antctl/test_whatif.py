@@ -237,3 +237,8 @@ def test_pods_only_accepts_other_changes_and_counts_them(
         assert code == 2
         assert "node/{} → office/client, office/{fqdn=label}, TCP, if the request does not match HTTP" in out
     assert asked(folder, capsys, "--from", path, "-f", path)[2] == ""
+
+
+def test_an_error_cannot_control_the_terminal(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    code, _, err = asked(folder, capsys, "-f", manifest(folder, {**CLOSED, "metadata": {"name": "a\x1b[2J"}}))
+    assert (code, "\x1b" in err, "a\\x1b[2J" in err) == (1, False, True)
