@@ -239,7 +239,7 @@ async def test_draft_selectors_reveal_nothing_about_other_namespaces(what_if: Wh
 
     drafts = draft("bank", "vault"), draft("bank", "none"), draft("none", "vault")
     known_pods = [connections((await what_if("admin", each))[1]) for each in drafts]
-    assert known_pods == [{"Opens bank/vault db 5432"}, set(), set()]
+    assert known_pods == [{"Opens bank/secret-pod db 5432"}, set(), set()]
     (answer,) = {await what_if("view", each) for each in drafts}
     assert connections(answer[1]) == {"MayOpen */* db any port"}
 
