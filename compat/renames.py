@@ -136,6 +136,7 @@ MODULES: dict[str, str] = {
     "computation.outsiders": "computation.nonpod_members",
     "computation.reachability.deciding": "computation.deprecated_sampling",
     "computation.whatif.ports": "computation.deprecated_sampling",
+    "computation.whatif.snapshot": "computation.reachability.snapshot",
     "controller.admission": "controller.core.admission",
     "controller.admission.objects": "apis.gojson.objects",
     "controller.antreaipam": "controller.features.antreaipam",

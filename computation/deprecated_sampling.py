@@ -21,12 +21,12 @@ from computation.reachability.model import Model
 from computation.reachability.peermaps import PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS, Port, Rule, Rules
 from computation.reachability.sets import ALL, ConnectionSet
+from computation.reachability.snapshot import ANY_PORT, NAME_LABEL, Snapshot, declared_ports
 from computation.reachability.state import Key, State
 from computation.reading import PROTOCOLS
 from computation.scopes import Selection
 from computation.unions import Union
 from computation.whatif.report import OUTSIDE, Change, Describe, report
-from computation.whatif.snapshot import ANY_PORT, NAME_LABEL, Snapshot, declared_ports
 
 T = TypeVar("T")
 Ports = Mapping[Key, tuple[Traffic, ...]]

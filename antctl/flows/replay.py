@@ -31,8 +31,8 @@ from computation.reachability.dimensions import DESTINATION, SOURCE
 from computation.reachability.members import NODE, OTHER_ADDRESSES, POD, Member
 from computation.reachability.rules import INGRESS, Net
 from computation.reachability.sets import ALL, NONE, ConnectionSet
+from computation.reachability.snapshot import Snapshot
 from computation.reachability.words import reason
-from computation.whatif.snapshot import Snapshot
 
 _ENDS: Final = (SOURCE, DESTINATION)
 

@@ -18,7 +18,7 @@ from computation.lint.findings import POLICY_TYPES, Check, Finding
 from computation.lint.selectors import uses_namespace_labels
 from computation.reachability.peers import listed
 from computation.reachability.sets import TooComplex
-from computation.whatif.snapshot import ObjectKey, Snapshot, key_of
+from computation.reachability.snapshot import ObjectKey, Snapshot, key_of
 from runtime.locations import Location
 
 ANNOTATION: Final = "policy.antrea.io/lint-ignore"

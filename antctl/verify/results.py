@@ -17,7 +17,7 @@ from computation.reachability.explaining import Direction
 from computation.reachability.members import OTHER_ADDRESSES, Member
 from computation.reachability.rules import Net
 from computation.reachability.sets import ALL, ConnectionSet, Dimension
-from computation.whatif.snapshot import declared_ports
+from computation.reachability.snapshot import declared_ports
 
 PASSED, FAILED, UNKNOWN = STATUSES = "Passed", "Failed", "Unknown"
 _DOCUMENTATION: Final = (Net(4, 0xC0000201, 0xC0000201),)  # 192.0.2.1, the preferred example of an address

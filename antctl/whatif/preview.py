@@ -14,10 +14,10 @@ from antctl.whatif.manifests import Entry
 from antctl.whatif.state import State, default_namespace
 from computation.reachability.dimensions import TRANSPORT
 from computation.reachability.sets import TooComplex
+from computation.reachability.snapshot import key_of
 from computation.whatif.changes import UNDECLARED_PORTS
 from computation.whatif.findings import NOTE, OUT_OF_SCOPE, UNCERTAIN, Finding, title
 from computation.whatif.report import Report, report
-from computation.whatif.snapshot import key_of
 from computation.whatif.validation import NAMESPACE
 
 

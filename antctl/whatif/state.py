@@ -25,9 +25,9 @@ from computation import querying
 from computation.admission.manifests import Admission
 from computation.graph import Graph
 from computation.reachability.ends import Traffic
-from computation.whatif.snapshot import NAME_LABEL, Snapshot, declared_ports, key_of
-from computation.whatif.snapshot import UNKNOWN_IPV4 as NOT_KNOWN
-from computation.whatif.snapshot import UNKNOWN_NODE as SOMEWHERE
+from computation.reachability.snapshot import NAME_LABEL, Snapshot, declared_ports, key_of
+from computation.reachability.snapshot import UNKNOWN_IPV4 as NOT_KNOWN
+from computation.reachability.snapshot import UNKNOWN_NODE as SOMEWHERE
 from computation.whatif.validation import NAMESPACE
 from runtime.locations import FieldPath, Location, field_path
 from runtime.manifestfiles import Document

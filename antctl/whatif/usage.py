@@ -30,11 +30,11 @@ from computation.pods import ENDED
 from computation.reachability import dimensions
 from computation.reachability.comparing import CLOSES, MAY_CLOSE
 from computation.reachability.members import Member
+from computation.reachability.snapshot import declared_ports
 from computation.whatif.changes import LAYER_7, OUTSIDE, UNDECLARED_PORTS, Change, Usage
 from computation.whatif.findings import NOTE, Finding
 from computation.whatif.listing import OWN_NODE
 from computation.whatif.report import Report
-from computation.whatif.snapshot import declared_ports
 
 TIMEOUT: Final = 15.0  # seconds
 

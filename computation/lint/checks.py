@@ -10,7 +10,7 @@ from computation.lint.findings import Finding
 from computation.lint.generic import assume_future_namespaces
 from computation.lint.selectors import unmatched
 from computation.reachability.building import Options, build
-from computation.whatif.snapshot import Snapshot
+from computation.reachability.snapshot import Snapshot
 
 
 def lint(snapshot: Snapshot) -> list[Finding]:

@@ -29,7 +29,7 @@ from computation.reachability.model import Model
 from computation.reachability.peermaps import EMPTY
 from computation.reachability.peers import listed
 from computation.reachability.rules import Rule, Rules
-from computation.whatif.snapshot import ObjectKey, Snapshot
+from computation.reachability.snapshot import ObjectKey, Snapshot
 
 _FEW_RULES: Final = 8  # of one subject; comparing each pair of them is cheap
 

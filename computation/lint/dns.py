@@ -17,7 +17,7 @@ from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import EGRESS, INGRESS, Net, Rule
 from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.sets import ConnectionSet
-from computation.whatif.snapshot import Snapshot
+from computation.reachability.snapshot import Snapshot
 
 NAMESPACE: Final = "kube-system"
 SERVICE: Final = (NAMESPACE, "kube-dns")

@@ -15,7 +15,7 @@ from computation.reachability.model import Model
 from computation.reachability.peermaps import indexes
 from computation.reachability.rules import INGRESS
 from computation.reachability.sets import ConnectionSet
-from computation.whatif.snapshot import Snapshot
+from computation.reachability.snapshot import Snapshot
 
 
 def exposure(snapshot: Snapshot, model: Model) -> Iterator[Finding]:

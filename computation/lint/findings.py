@@ -18,7 +18,7 @@ from computation.querying import Source
 from computation.reachability import words
 from computation.reachability.members import Member
 from computation.reachability.rules import EGRESS, INGRESS, Rule
-from computation.whatif.snapshot import ObjectKey
+from computation.reachability.snapshot import ObjectKey
 
 FieldPath = tuple[str | int, ...]
 

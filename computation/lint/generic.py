@@ -36,8 +36,8 @@ from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import Rule
 from computation.reachability.selectors import SelectorUse, enforced_policies, uses_of
 from computation.reachability.sets import ALL
+from computation.reachability.snapshot import NAME_LABEL, Snapshot
 from computation.reachability.standins import check_count, namespace_name, required_labels
-from computation.whatif.snapshot import NAME_LABEL, Snapshot
 
 
 def assume_future_namespaces(snapshot: Snapshot) -> None:

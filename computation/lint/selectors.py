@@ -24,8 +24,8 @@ from computation.pods import pod_labels
 from computation.reachability.members import ENTITY, NODE, POD
 from computation.reachability.peers import PeerSelector, label_text
 from computation.reachability.selectors import enforced_policies, uses_of
+from computation.reachability.snapshot import NAME_LABEL, Snapshot
 from computation.reachability.standins import required_labels
-from computation.whatif.snapshot import NAME_LABEL, Snapshot
 
 _NAMESPACE: Final = "Namespace"
 _HOST_POD: Final = "Pod in the host network"

@@ -13,7 +13,7 @@ from apis.naming import SERVICE_ACCOUNT_LABEL
 from computation.lint.findings import FieldPath
 from computation.reachability.members import ENTITY, NODE, POD
 from computation.reachability.peers import PeerSelector
-from computation.whatif.snapshot import NAME_LABEL, ObjectKey
+from computation.reachability.snapshot import NAME_LABEL, ObjectKey
 
 OF_NAMESPACE: Final = "namespace:"  # prefixes a Namespace's label keys, to keep them apart from a Pod's
 _CONTAINERS: Final = frozenset({"ingress", "egress", "from", "to", "appliedTo", "subject", "pods"})

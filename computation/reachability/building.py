@@ -19,9 +19,9 @@ from computation.reachability.members import (
 from computation.reachability.model import Model
 from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import Rule
+from computation.reachability.snapshot import Snapshot, declared_ports
 from computation.reachability.standins import merge_namespace_labels
 from computation.reachability.state import Key, State
-from computation.whatif.snapshot import Snapshot, declared_ports
 
 ABSENT: Final = End(addresses=())  # a member that exists only in another snapshot
 _FOREIGN: Final = (OTHER_PODS, Member(ENTITY, OTHER_NAMESPACE), Member(NODE))

@@ -27,9 +27,9 @@ from computation.reachability.members import (
 from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import Rule
 from computation.reachability.selectors import Backends, SelectorUse, enforced_policies, uses_of
+from computation.reachability.snapshot import NAME_LABEL, Snapshot
 from computation.reachability.standins import Namespaces, StandInFactory, check_count, required_labels
 from computation.reachability.state import Key, State
-from computation.whatif.snapshot import NAME_LABEL, Snapshot
 
 _UNIDENTIFIED: Final = Member(REMOTE_POD, name="unidentified")
 

@@ -13,8 +13,8 @@ from computation.reachability.ends import End, PossibleGroup
 from computation.reachability.members import ANY_VALUE, Member
 from computation.reachability.selectors import Backends, SelectorUse
 from computation.reachability.sets import ALL, NONE, ConnectionSet
+from computation.reachability.snapshot import NAME_LABEL
 from computation.reachability.standins import Namespaces
-from computation.whatif.snapshot import NAME_LABEL
 
 _Use = SelectorUse | Backends
 _Scope = tuple[str, Selector]  # a kind of member, and a Namespace selector

@@ -15,7 +15,7 @@ from computation.namespaces import LabelSet
 from computation.reachability.members import ANY_VALUE, NODE, Labels, Member, braced
 from computation.reachability.peers import PeerSelector
 from computation.reachability.sets import TooComplex
-from computation.whatif.snapshot import NAME_LABEL
+from computation.reachability.snapshot import NAME_LABEL
 
 MAX_STAND_INS: Final = 50_000
 

@@ -12,7 +12,7 @@ from apis.antrea.policies import AntreaPolicy
 from apis.antrea.tiers import Tier, tier_name
 from apis.kubernetes.clusterpolicies import ClusterPolicy
 from apis.kubernetes.networking import NetworkPolicy
-from computation.whatif.snapshot import NAME_LABEL, ObjectKey, Snapshot
+from computation.reachability.snapshot import NAME_LABEL, ObjectKey, Snapshot
 
 NOTE: Final = "Note"
 OUT_OF_SCOPE: Final = "NotCompared"  # the change affects traffic that is not compared

@@ -17,9 +17,9 @@ from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, P
 from computation.reachability.model import Model
 from computation.reachability.peermaps import indexes
 from computation.reachability.sets import ALL, ConnectionSet, Dimension, of_box
+from computation.reachability.snapshot import ANY_PORT, Snapshot, declared_ports
 from computation.whatif.changes import SCOPES, UNDECLARED_PORTS, Change, Describe, denial
 from computation.whatif.grouping import Effect, Group, groups, of_ports
-from computation.whatif.snapshot import ANY_PORT, Snapshot, declared_ports
 
 OWN_NODE: Final = "the Pod runs on that Node"
 SUMMARY: Final = "one of many conditions on unknown addresses, labels or port names holds"

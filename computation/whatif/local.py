@@ -21,10 +21,10 @@ from apis.kubernetes.meta import ObjectMeta
 from computation.reachability import words
 from computation.reachability.explaining import Direction
 from computation.reachability.peers import PeerSelector, selector_of
+from computation.reachability.snapshot import NAME_LABEL, ObjectKey, Snapshot, key_of
 from computation.unions import Union
 from computation.whatif.findings import UNCERTAIN, Finding
 from computation.whatif.report import Report, report
-from computation.whatif.snapshot import NAME_LABEL, ObjectKey, Snapshot, key_of
 
 
 def review(

@@ -19,9 +19,9 @@ from computation.reachability.model import Model
 from computation.reachability.peermaps import PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS
 from computation.reachability.sets import ConnectionSet, union
+from computation.reachability.snapshot import Snapshot
 from computation.whatif.changes import OUTSIDE, Change, Describe, denial
 from computation.whatif.listing import order
-from computation.whatif.snapshot import Snapshot
 
 _IDENTITY: Final = "the Pod's labels, ports or Services change, and other Namespaces' policies may use them"
 

@@ -15,11 +15,11 @@ from computation.reachability.model import Model
 from computation.reachability.peers import PeerSelector
 from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.sets import TooComplex
+from computation.reachability.snapshot import ObjectKey, Snapshot
 from computation.whatif.changes import OUTSIDE, Change, Describe
 from computation.whatif.findings import NOTE, OUT_OF_SCOPE, Finding, findings
 from computation.whatif.listing import Listing
 from computation.whatif.outside import with_outside
-from computation.whatif.snapshot import ObjectKey, Snapshot
 
 __all__ = ["OUTSIDE", "Change", "Describe", "Report", "report"]
 

@@ -13,7 +13,7 @@ import pytest
 from antctl.whatif.state import understood
 from computation.lint.checks import lint
 from computation.lint.findings import Check
-from computation.whatif.snapshot import NAME_LABEL, Snapshot, key_of
+from computation.reachability.snapshot import NAME_LABEL, Snapshot, key_of
 from tests.computation.manifests import Manifest
 from tests.computation.reachability.states import enforced, pairs, states
 from tests.e2e.nativeverdicts import NativeOracle

@@ -13,11 +13,11 @@ from antctl.whatif.state import understood
 from apis.kubernetes.core import Namespace, Pod
 from computation.reachability.dimensions import traffic
 from computation.reachability.sets import NONE, ConnectionSet, union
+from computation.reachability.snapshot import Snapshot, declared_ports, key_of
 from computation.whatif import local
 from computation.whatif.changes import UNDECLARED_PORTS
 from computation.whatif.findings import UNCERTAIN
 from computation.whatif.report import OUTSIDE, Change, report
-from computation.whatif.snapshot import Snapshot, declared_ports, key_of
 from runtime.manifestfiles import Document, parse
 from tests.computation.reachability.states import states
 from tests.e2e.policysets import NAMESPACES

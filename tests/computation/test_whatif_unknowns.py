@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from antctl.whatif import printing
+from computation.reachability.snapshot import Snapshot
 from computation.whatif.listing import SUMMARY
 from computation.whatif.report import report
-from computation.whatif.snapshot import Snapshot
 from runtime.manifestfiles import parse
 from tests.computation.test_whatif import decoded
 from tests.support.whatif import antrea_policy, manifest, pod, policy

@@ -12,10 +12,10 @@ from apis.kubernetes.codec import Codec
 from client import resources
 from client.resources import Resource
 from computation.admission.manifests import Admission
+from computation.reachability.snapshot import key_of
 from computation.whatif import local, validation
 from computation.whatif.findings import NOTE, Finding
 from computation.whatif.report import Report
-from computation.whatif.snapshot import key_of
 from runtime import manifestfiles, yamltext
 from runtime.manifestfiles import Document
 from runtime.userfiles import UserFileError
