@@ -10,7 +10,7 @@ from importlib import resources
 from typing import Any
 
 from apis.validation.fielderrors import FieldError, FieldErrors
-from apis.validation.pruning import apply_defaults, prune
+from apis.validation.pruning import apply_defaults, drop_nulls, prune
 from apis.validation.structural import Schema, validate
 
 
@@ -27,6 +27,7 @@ def schema_error(document: dict[str, Any]) -> FieldError | None:
     spec, errors = copy.deepcopy(document.get("spec", {})), FieldErrors()
     for path in prune(schema, spec, "spec", root=False):
         errors.forbidden(path, "this field does not exist here")
+    drop_nulls(schema, spec)
     apply_defaults(schema, spec)
     validate(schema, spec, "spec", errors, _matches)
     return min(errors, key=lambda error: not error.field.startswith("spec"), default=None)

@@ -72,7 +72,7 @@ def apply_defaults(schema: Schema, value: Any) -> None:
 
 
 def drop_nulls(schema: Schema, value: Any) -> None:
-    """Drop nulls of non-nullable fields that have a default, before validation."""
+    """Drop the nulls of fields that are not nullable, as the API server does before validation."""
     if isinstance(value, list):
         for item in value:
             drop_nulls(schema.get("items") or {}, item)
@@ -85,7 +85,7 @@ def drop_nulls(schema: Schema, value: Any) -> None:
             if part is None:
                 continue
             if value[name] is None:
-                if not part.get("nullable") and "default" in part:
+                if not part.get("nullable"):
                     del value[name]
             else:
                 drop_nulls(part, value[name])

@@ -188,6 +188,14 @@ async def test_the_api_server_validates_a_policy_and_stores_nothing(
     ]
 
 
+async def test_a_null_field_counts_as_absent(what_if: WhatIf, shared_cluster: Cluster) -> None:
+    peer = "{podSelector: {matchExpressions: [{key: app, operator: Exists, values: null}]}}"
+    draft = antrea_policy("p", f"ingress: [{{action: Drop, from: [{peer}]}}]")
+    assert "created" in shared_cluster.kubectl("create", "--dry-run=server", "-f", "-", input=draft).stdout
+    code, _, err = await what_if("view", draft)
+    assert code == 2, err
+
+
 async def test_a_team_cannot_preview_deleting_a_cluster_policy(what_if: WhatIf) -> None:
     code, _, err = await what_if("view", "", "-n", "shop", "--delete", "acnp/guard")
     assert code == 1
