@@ -12,6 +12,7 @@ from apis.antrea.policies import AntreaPolicy
 from apis.antrea.tiers import Tier, tier_name
 from apis.kubernetes.clusterpolicies import ClusterPolicy
 from apis.kubernetes.networking import NetworkPolicy
+from computation.reachability.members import OTHER_NAMESPACE
 from computation.reachability.snapshot import NAME_LABEL, ObjectKey, Snapshot
 
 NOTE: Final = "Note"
@@ -49,6 +50,7 @@ def findings(before: Snapshot, after: Snapshot, submitted: set[ObjectKey]) -> It
         found: list[tuple[str, str]] = []
         if changed:
             found += _limits([_enforced_spec(old), _enforced_spec(new)], key[1], after)
+            found += dict.fromkeys(each for one in (before, after) for each in _unknown_same_labels(one, key))
         if isinstance(new, _POLICIES) and (changed or key in submitted):
             found += _without_effect(new, after)
             if not selected[1]:
@@ -72,6 +74,23 @@ def _limits(specs: list[Any], namespace: str, after: Snapshot) -> Iterator[tuple
     unknown = ", ".join(after.undefined_namespaces[:3])
     if unknown and any(_uses_namespace_labels(*each) for each in found):
         yield UNCERTAIN, f"selects Namespaces by label: add the Namespace manifests of {unknown}"
+
+
+def _unknown_same_labels(snapshot: Snapshot, key: ObjectKey) -> Iterator[tuple[str, str]]:
+    """Report a ``sameLabels`` peer in a stand-in's Namespace. It is expanded only for known labels."""
+    value = snapshot.objects.get(key)
+    if not isinstance(value, AntreaPolicy):
+        return
+    labels = {each for name, some in fields(_enforced_spec(value)) if name == "sameLabels" for each in some}
+    policies = (each for each in snapshot.graph.policies() if each.uid == value.metadata.uid)
+    homes = (target.selection.scope.namespace for each in policies for target in each.targets)
+    for home in filter(None, homes) if labels else ():
+        if (
+            home.name in snapshot.assumed_namespaces
+            and home.name != OTHER_NAMESPACE
+            and labels.difference(home.labels or ())
+        ):
+            yield UNCERTAIN, f"uses sameLabels in the unknown Namespace {home.name}: add its manifest"
 
 
 def _uses_namespace_labels(name: str, value: Any) -> bool:

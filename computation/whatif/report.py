@@ -52,8 +52,8 @@ def report(
     With ``namespace``, the snapshots hold only that Namespace, and the reader may not see cluster policies.
     """
     snapshots = before, after
-    remarks = list(findings(before, after, submitted))
     models = build(snapshots, Options(namespace=namespace))
+    remarks = list(findings(before, after, submitted))  # after `build`, which adds the stand-ins' Namespaces
     changes = _changes(snapshots, models, describe, namespace)
     if not changes and before.objects != after.objects:
         # Listing every combination of unknown labels would bury the other changes, but "no change" must

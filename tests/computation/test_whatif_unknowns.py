@@ -153,3 +153,10 @@ def test_many_conditions_on_unknown_addresses_are_summarized():
     assert [each.condition for each in changes if each.change == "MayClose"] == [SUMMARY, SUMMARY]
     (exact,) = [each for each in changes if each.sources == ["10.3.99.0/24"]]
     assert printing.ports(exact) == "any port except TCP 799"
+
+
+def test_same_labels_in_an_unknown_namespace_are_uncertain():
+    draft = cluster_policy(TEAM, "ingress: [{action: Drop, from: [{namespaces: {sameLabels: [zone]}}]}]")
+    shop = manifest("v1", "Namespace", "shop", "", "")
+    (finding,) = [each for each in compared(shop, shop + draft).findings if each.type == "Uncertain"]
+    assert "uses sameLabels in the unknown Namespace {team=a}" in finding.message
