@@ -1,9 +1,11 @@
 """What-if finds the same differences between Kubernetes NetworkPolicies as network-config-analyzer.
 
-The two differ by design in these ways:
+The two differ in these ways:
 
 - In Antrea an ipBlock also matches Pods, so the random blocks avoid the Pod network.
 - The analyzer knows only the Pods that manifests show, so stand-ins are not compared.
+- Unlike Kubernetes, it applies Exists and DoesNotExist only to Pods of the policy's own Namespace, so peers
+  with a namespaceSelector do not use them.
 """
 
 from __future__ import annotations
@@ -47,13 +49,17 @@ def pod(end: End) -> Manifest:
 CLUSTER = [*map(namespace_manifest, NAMESPACES), *map(pod, PODS)]
 
 
-class OutsideBlocks(Generator):
+class ComparablePolicies(Generator):
     def ip_block(self, with_except: bool) -> Manifest:
         return {"ipBlock": self.random.choice(BLOCKS)}
 
+    def peer(self) -> Manifest:
+        found = super().peer()
+        return self.peer() if "namespaceSelector" in found and "Exist" in str(found) else found
+
 
 def random_policies(seed: int) -> list[Manifest]:
-    generator = OutsideBlocks(seed, World(ADDRESSES), dual=False)
+    generator = ComparablePolicies(seed, World(ADDRESSES), dual=False)
     homes = generator.random.choices(NAMESPACES, k=1 + seed % 6)
     return [generator.policy(home, f"p{n}", generator.spec()).manifest for n, home in enumerate(homes)]
 
