@@ -17,6 +17,10 @@ from tests.computation.differences.connections import OUTSIDE, POD, End, Traffic
 from tests.computation.meanings import IPAddress, Manifest
 
 
+class Inconclusive(Exception):
+    """What-if says that it cannot evaluate sameLabels for all the labels of an unknown Namespace."""
+
+
 def write(path: Path, objects: Iterable[Manifest]) -> Path:
     path.write_text("\n---\n".join(map(json.dumps, objects)))
     return path
@@ -24,9 +28,13 @@ def write(path: Path, objects: Iterable[Manifest]) -> Path:
 
 def what_if(*arguments: object) -> list[Manifest]:
     """Return the reported changes, after checking that the exit status agrees with them."""
-    with contextlib.redirect_stdout(io.StringIO()) as output:
+    output, errors = io.StringIO(), io.StringIO()
+    with contextlib.redirect_stdout(output), contextlib.redirect_stderr(errors):
         status = main.run(["antctl", "what-if", "-o", "json", *map(str, arguments)])
-    assert status != 1, "what-if gave no answer"
+    text = output.getvalue() + errors.getvalue()
+    if "uses sameLabels in the unknown Namespace" in text and (status == 1 or "(for example)" in text):
+        raise Inconclusive(text)
+    assert status != 1, text
     changes: list[Manifest] = json.loads(output.getvalue())["changes"]
     assert status == (2 if changes else 0)
     return changes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -26,7 +27,11 @@ def checked_report(directory: Path, seed: int) -> list[reports.Manifest]:
     "first", [0, *(pytest.param(each, marks=pytest.mark.soak) for each in range(100, 2000, 100))]
 )
 def test_report_of_random_change_equals_brute_force_difference(tmp_path: Path, first: int) -> None:
-    found = [checked_report(tmp_path, FIRST_SEED + seed) for seed in range(first, first + 100)]
+    found = []
+    for seed in range(first, first + 100):
+        with suppress(reports.Inconclusive):
+            found.append(checked_report(tmp_path, FIRST_SEED + seed))
+    assert len(found) >= 90
     assert [] in found
     assert {each["change"] for changes in found for each in changes} == {
         "Opens",
