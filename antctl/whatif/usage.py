@@ -6,10 +6,10 @@ Flows are matched with the entries of a report, not with the model, because a te
 from __future__ import annotations
 
 import re
-import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from functools import cache
 from ipaddress import ip_network
 from typing import Final
@@ -35,6 +35,7 @@ from computation.whatif.changes import LAYER_7, OUTSIDE, UNDECLARED_PORTS, Chang
 from computation.whatif.findings import NOTE, Finding
 from computation.whatif.listing import OWN_NODE
 from computation.whatif.report import Report
+from runtime import clock
 
 TIMEOUT: Final = 15.0  # seconds
 
@@ -97,7 +98,7 @@ def _notes(found: FlowList, matcher: _Matcher) -> Iterator[str]:
 
 
 def _timestamp(seconds: int) -> str:
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
+    return clock.stamp(datetime.fromtimestamp(seconds, UTC))
 
 
 class _Matcher:
