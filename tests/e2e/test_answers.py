@@ -171,9 +171,14 @@ async def test_the_flow_that_enforces_it_counts_and_a_change_does_what_was_said(
         place = await arena(lab, client, prober, Oracle())
         code, text = await antctl(lab, "what-if", "-f", str(file), "-o", "json")
         assert code == 2
+        changes = json.loads(text)["changes"]
+        assert {
+            (each["scope"], *each["destinations"], each["portRanges"]) for each in changes if "scope" in each
+        } == {("OtherPeers", "x/a", "any port"), ("UndeclaredPorts", "x/a", "any port")}
         closing = {
             (source, destination, change["protocol"], change["port"])
-            for change in json.loads(text)["changes"]
+            for change in changes
+            if "scope" not in change
             for source in change["sources"]
             for destination in change["destinations"]
             if source != destination and change["change"] == "Closes"
