@@ -90,7 +90,7 @@ class Replay:
         if not (located := self._locate(flow)):
             return None
         source, destination, connections = located
-        allowed = self._allowed(destination)[source].for_some(dimensions.is_request)
+        allowed = dimensions.without_requests(self._allowed(destination)[source])
         return True if connections <= allowed else None if connections & allowed else False
 
     def denial(self, flow: Flow) -> str:

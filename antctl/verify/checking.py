@@ -11,7 +11,7 @@ from antctl.verify.expectations import CIDR_KEYS, Expectation, Side, Suite
 from antctl.verify.results import FAILED, PASSED, UNKNOWN, Result, describe
 from antctl.verify.selecting import UNNAMED, Catalog, Selection, address_of
 from antctl.whatif.state import State
-from computation.reachability import dimensions
+from computation.reachability import dimensions, evaluating
 from computation.reachability.dimensions import DESTINATION, SOURCE
 from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, REMOTE_POD, Member
 from computation.reachability.peermaps import PeerMap, indexes
@@ -54,7 +54,6 @@ class _Checker:
         self._catalog = catalog
         self._model = catalog.model
         self._allowed = cache(self._model.allowed)
-        self._opening = cache(lambda allowed: allowed.for_some(dimensions.is_request))
 
     def check(self, expectation: Expectation) -> Result:
         result = None
@@ -99,7 +98,7 @@ class _Checker:
                 covered = covered.among(~(outside | model.of_kind(REMOTE_POD)))
             elif covered.peers & model.of_kind(NODE) and not expectation.allow:
                 self._note(_OWN_NODE)
-            opening = PeerMap((self._opening(each), peers) for each, peers in self._allowed(target))
+            opening = evaluating.opening(self._allowed(target))
             if expectation.allow and covered & (opening - self._allowed(target)):
                 self._note(f"{expectation.location}: a layer 7 rule allows only some requests")
             suspects = (covered - opening if expectation.allow else covered & opening).peers
