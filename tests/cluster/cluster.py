@@ -34,16 +34,10 @@ class Cluster:
 
 
 @contextmanager
-def running(
-    nodes: int = 2,
-    gates: Mapping[str, bool] = {},
-    extra_images: Sequence[Path] = (),
-    index: int = 0,
-    settings: Sequence[str] = (),
-) -> Iterator[Cluster]:
-    """Raises binaries.Unavailable and MachineError. Everything ends with the block, or with this process.
+def bare(nodes: int = 2, extra_images: Sequence[Path] = (), index: int = 0) -> Iterator[Cluster]:
+    """Start a cluster without a Pod network. Raises binaries.Unavailable and MachineError.
 
-    ``index`` chooses the address ranges. ``settings`` are values for `antctl install --set`.
+    Everything ends with the block, or with this process. ``index`` chooses the address ranges.
     """
     began = time.monotonic()
 
@@ -64,9 +58,23 @@ def running(
             members.append(Node(name, str(plane.network[10 + number]), plane, directory / name))
             stack.callback(members[-1].machine.end)
             members[-1].start(extra_images)
-        say("the nodes run")
         for node in members:
             plane.machine.wait_for_success(*plane.command("get", "node", node.name))
-        installation.install(plane, members, antctl, gates, settings)
-        say("antrea-py is ready")
+        installation.wait_for_nodes(plane, members)
+        say("the nodes run")
         yield Cluster(directory, plane, members, antctl)
+
+
+@contextmanager
+def running(
+    nodes: int = 2,
+    gates: Mapping[str, bool] = {},
+    extra_images: Sequence[Path] = (),
+    index: int = 0,
+    settings: Sequence[str] = (),
+) -> Iterator[Cluster]:
+    """Start a cluster as ``bare`` does, and install antrea-py. ``settings`` are values for `--set`."""
+    with bare(nodes, extra_images, index) as cluster:
+        installation.install(cluster.plane, cluster.nodes, cluster.antctl_path, gates, settings)
+        print("cluster: antrea-py is ready", file=sys.stderr, flush=True)
+        yield cluster

@@ -31,6 +31,17 @@ def follow(heading: str, plane: ControlPlane, directory: Path, **values: Any) ->
     return plane.machine.shell(helm.script(heading, directory, plane.admin, VALUES | values))
 
 
+def wait_for_nodes(plane: ControlPlane, nodes: list[Node]) -> None:
+    """Return once the Nodes can run Pods on the host's network."""
+    # Where the machine is busy, the node authorizer hears of new Pods late, and kubelets cannot report them.
+    plane.kubectl(
+        "create", "clusterrolebinding", "nodes", "--clusterrole=system:node", "--group=system:nodes"
+    )
+    for node in nodes:
+        plane.kubectl("wait", "--for=jsonpath={.spec.podCIDR}", "--timeout=300s", f"node/{node.name}")
+    plane.machine.wait_for_success(*plane.command("-n", "kube-system", "get", "serviceaccount/default"))
+
+
 def install(
     plane: ControlPlane,
     nodes: list[Node],
@@ -39,13 +50,6 @@ def install(
     settings: Sequence[str] = (),
 ) -> None:
     """Over when all of it is ready, the cluster's DNS as well."""
-    # Where the machine is busy, the node authorizer hears of new Pods late, and kubelets cannot report them.
-    plane.kubectl(
-        "create", "clusterrolebinding", "nodes", "--clusterrole=system:node", "--group=system:nodes"
-    )
-    for node in nodes:
-        plane.kubectl("wait", "--for=jsonpath={.spec.podCIDR}", "--timeout=300s", f"node/{node.name}")
-    plane.machine.wait_for_success(*plane.command("-n", "kube-system", "get", "serviceaccount/default"))
     arguments = code("install.md", "Install with antctl")[0].split()[1:]
     arguments += [f"--set=featureGates.{name}={str(on).lower()}" for name, on in gates.items()]
     arguments += [f"--set={setting}" for setting in settings]
