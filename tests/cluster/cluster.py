@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.cluster import images, installation
+from tests.cluster import images, installation, variant
 from tests.cluster.controlplane import ControlPlane
 from tests.cluster.node import Node
 from tests.cluster.place import place
@@ -34,7 +34,9 @@ class Cluster:
 
 
 @contextmanager
-def bare(nodes: int = 2, extra_images: Sequence[Path] = (), index: int = 0) -> Iterator[Cluster]:
+def bare(
+    nodes: int = 2, extra_images: Sequence[Path] = (), index: int = 0, kube_proxy: bool = variant.KUBE_PROXY
+) -> Iterator[Cluster]:
     """Start a cluster without a Pod network. Raises binaries.Unavailable and MachineError.
 
     Everything ends with the block, or with this process. ``index`` chooses the address ranges.
@@ -57,7 +59,7 @@ def bare(nodes: int = 2, extra_images: Sequence[Path] = (), index: int = 0) -> I
             name = f"node-{number}"
             members.append(Node(name, str(plane.network[10 + number]), plane, directory / name))
             stack.callback(members[-1].machine.end)
-            members[-1].start(extra_images)
+            members[-1].start(extra_images, kube_proxy)
         for node in members:
             plane.machine.wait_for_success(*plane.command("get", "node", node.name))
         installation.wait_for_nodes(plane, members)

@@ -58,6 +58,13 @@ def install(
     done = plane.machine.run(antctl, *arguments, f"--kubeconfig={plane.admin}", check=False, timeout=1500)
     print(done.stderr, done.stdout)
     done.check_returncode()
+    start_dns(plane, nodes)
+    # antctl has waited for its own workloads.
+    plane.kubectl("-n", "kube-system", "rollout", "status", "--timeout=600s", "deployment/coredns")
+
+
+def start_dns(plane: ControlPlane, nodes: list[Node]) -> None:
+    """Create CoreDNS without waiting for it, and add the control plane's routes to Pods."""
     dns = (MANIFESTS / "dns.yaml").read_text().replace("10.96.0.10", plane.dns_address)
     plane.kubectl("apply", "-f", "-", input=dns)
     for node in nodes:
@@ -65,5 +72,3 @@ def install(
         # kube-apiserver is on no node, and is asked to reach Pods all the same.
         for cidr, address in zip(pods, node.addresses, strict=True):
             plane.machine.run("ip", "route", "replace", cidr, "via", address)
-    # antctl has waited for its own workloads.
-    plane.kubectl("-n", "kube-system", "rollout", "status", "--timeout=600s", "deployment/coredns")

@@ -29,7 +29,7 @@ class Node:
         self.machine = Machine(name, directory)
         control_plane.connect(self.machine, address)
 
-    def start(self, extra_images: Sequence[Path] = ()) -> None:
+    def start(self, extra_images: Sequence[Path] = (), kube_proxy: bool = variant.KUBE_PROXY) -> None:
         directory = self.machine.directory
         imagestore.fill(self.machine, extra_images)
         (directory / "containerd.toml").write_text(CONTAINERD)
@@ -43,7 +43,7 @@ class Node:
             "kubelet", binaries.require("kubelet"), f"--config={configuration}", f"--kubeconfig={kubeconfig}",
             f"--hostname-override={self.name}", f"--node-ip={','.join(self.addresses)}",
         )  # fmt: skip
-        if variant.KUBE_PROXY:
+        if kube_proxy:
             self._start_kube_proxy()
 
     def _start_kube_proxy(self) -> None:
