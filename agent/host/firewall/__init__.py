@@ -4,6 +4,7 @@ A packet must pass every table, so a rule in one of the agent's own tables canno
 
     allowed      the traffic to accept
     iptables     adds chains to the filter table, in both back ends
+    chains       finds and removes iptables chains by name
     firewalld    adds a zone and policies over D-Bus
     nftables     reads other programs' tables over netlink
     verdicts     decides whether a chain drops a packet

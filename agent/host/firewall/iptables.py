@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import ip_network
@@ -27,6 +27,7 @@ _JUMPS = {
     chain: f'-m comment --comment "Antrea: jump to Antrea {word} rules" -j ANTREA-{chain}'
     for chain, word in (("FORWARD", "forwarding"), ("INPUT", "input"), ("OUTPUT", "output"))
 }
+OWN_CHAINS = frozenset({_NODES, *(f"ANTREA-{chain}" for chain in _JUMPS)})  # in the filter table
 _COMMENT = re.compile(r'-m comment --comment ("(\\.|[^"\\])*"|\S+) ?')
 # ufw logs a packet as blocked in this chain, and then applies its default.
 _CATCH_ALL = re.compile(r"-j (DROP|REJECT|ufw6?-after-logging-\w+)( |$)")
@@ -83,10 +84,10 @@ class Backend(NamedTuple):
         except FileNotFoundError:
             return False
 
-    def read(self) -> FilterTable:
-        """Return the filter table. It has no chains if it holds rules that only nft can show."""
+    def read(self, name: str = "filter") -> FilterTable:
+        """Return a table. It has no chains if it holds rules that only nft can show."""
         table = FilterTable()
-        for line in self.run("-save", "-t", "filter").splitlines():
+        for line in self.run("-save", "-t", name).splitlines():
             if line.startswith(":"):
                 chain, policy = line[1:].split()[:2]
                 table.policies[chain], table.rules[chain] = policy, []
@@ -97,10 +98,21 @@ class Backend(NamedTuple):
 
     def reconcile(self, table: FilterTable, allowed: Allowed | None) -> bool:
         """Update the agent's chains, or remove them if ``allowed`` is None. Return whether they changed."""
-        commands = list(_removal(table) if allowed is None else _update(table, allowed, self.version))
-        if commands:
-            self.run("-restore", "--noflush", "--wait=5", lines=("*filter", *commands, "COMMIT", ""))
-        return bool(commands)
+        if allowed is None:
+            return self._restore("filter", _removal(table, OWN_CHAINS))
+        return self._restore("filter", _update(table, allowed, self.version))
+
+    def remove(self, chains: Set[str], name: str = "filter") -> None:
+        """Remove user-defined chains of a table, and all jumps to them."""
+        table = self.read(name)
+        if not table.rules:
+            raise OSError(f"{self.program} cannot read the table {name}: remove {min(chains)} with nft")
+        self._restore(name, _removal(table, chains))
+
+    def _restore(self, table: str, commands: Iterable[str]) -> bool:
+        if lines := list(commands):
+            self.run("-restore", "--noflush", "--wait=5", lines=(f"*{table}", *lines, "COMMIT", ""))
+        return bool(lines)
 
     def run(self, suffix: str, *arguments: str, lines: Sequence[str] = ()) -> str:
         name = self.program + suffix
@@ -194,9 +206,13 @@ def _rules(chain: str, allowed: Allowed, version: int) -> Iterator[str]:
         yield from (f"{device} {match} {kind} -j ACCEPT" for kind in ((8, 0) if version == 4 else (128, 129)))
 
 
-def _removal(table: FilterTable) -> Iterator[str]:
-    for chain, jump in _JUMPS.items():
-        yield from [f"-D {chain} {jump}"] * table.rules.get(chain, []).count(jump)
-    for chain in (*(f"ANTREA-{chain}" for chain in _JUMPS), _NODES):
-        if chain in table.rules:
-            yield from (f"-F {chain}", f"-X {chain}")
+def _removal(table: FilterTable, chains: Set[str]) -> Iterator[str]:
+    if present := sorted(table.rules.keys() & chains):
+        for chain, rules in table.rules.items():
+            if chain not in chains:
+                yield from (f"-D {chain} {rule}" for rule in rules if _target(rule) in chains)
+        yield from (f"{command} {chain}" for command in ("-F", "-X") for chain in present)
+
+
+def _target(rule: str) -> str:
+    return next((value for _, option, value in options(rule) if option in ("-j", "-g")), "")

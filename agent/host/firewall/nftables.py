@@ -71,6 +71,11 @@ def fingerprint(family: str, table: str) -> int:
     return hash(tuple((rule[3], rule.get(4)) for rule in _request(_GET_RULE, family, table)))
 
 
+def regular_chains(family: str) -> list[tuple[str, str]]:
+    """Return the table and the name of each chain that has no hook."""
+    return [(_text(chain[1]), _text(chain[3])) for chain in _request(_GET_CHAIN, family) if 4 not in chain]
+
+
 def base_chains() -> Iterator[BaseChain]:
     """Yield the input and forward chains of other programs' tables."""
     for family in _FAMILIES:
