@@ -21,7 +21,7 @@ from agent.host.dump import MAIN, read_neighbors, read_table
 from agent.host.gateway import FAMILY, LinkNotFound, link_index
 from agent.host.route_batch import ONLINK, SCOPE_LINK, Route, change_routes
 from agent.host.transport import transport_devices
-from agent.net.model import IPAddress, NodeConfig, RemoteNode
+from agent.net.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
 from agent.net.traffic import Path, next_hop, path_to
 from agent.net.wellknown import VIRTUAL_IP
 
@@ -49,21 +49,24 @@ def desired_routes(
     has no onlink routes before Linux 4.16, so, like upstream, add a host route to the peer's gateway. Raises
     LookupError if the transport device is missing.
     """
-    routes = set()
+    routes: set[Route] = set()
     families = {ip.version for ip in node.gateway_ips}
     for peer in peers:
         for cidr in peer.pod_cidrs:
             if cidr.version not in families:  # this family has no flows, and may be disabled on the host
                 continue
             path = path_to(node, peer, cidr)
+            # Routes to the two halves override another plugin's route without replacing it.
+            destinations: list[IPNetwork] = [*cidr.subnets()] if peer.shared_route else [cidr]
             if path is Path.TUNNEL:
-                routes.add(Route(cidr, cidr[1], gateway))
+                routes.update(Route(each, cidr[1], gateway) for each in destinations)
                 if cidr.version == 6:
                     routes.add(Route(ipaddress.ip_network(f"{cidr[1]}/128"), None, gateway))
             elif path is Path.NEIGHBOUR:
                 if cidr.version not in transport:
                     raise LinkNotFound(f"no device has this node's IPv{cidr.version} address any more")
-                routes.add(Route(cidr, next_hop(node, peer, cidr), transport[cidr.version]))
+                via, device = next_hop(node, peer, cidr), transport[cidr.version]
+                routes.update(Route(each, via, device) for each in destinations)
     return routes
 
 

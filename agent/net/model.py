@@ -88,6 +88,9 @@ class RemoteNode:
     name: str
     transport_ips: tuple[IPAddress, ...]  # the tunnel endpoint or next hop
     pod_cidrs: tuple[IPNetwork, ...]
+    # During a migration from another network plugin:
+    shared_route: bool = False  # that plugin has its own route to the peer, which must stay
+    unmoved: bool = False  # that route carries the traffic, because one of the two Nodes has not moved
 
     @property
     def gateway_ips(self) -> tuple[IPAddress, ...]:

@@ -14,11 +14,13 @@ from agent.net.model import IPAddress, IPNetwork, NodeConfig, RemoteNode, Traffi
 class Path(enum.Enum):
     TUNNEL = "tunnel"
     NEIGHBOUR = "neighbour"  # the node routes to the peer's own address, which is in its subnet
-    NETWORK = "network"  # the node has no route of its own: routers know the peer's pod CIDR
+    NETWORK = "network"  # the agent adds no route: routers, or another plugin, know the peer's pod CIDR
 
 
 def path_to(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> Path:
     """Return the path from ``node`` to a Pod CIDR of ``peer``."""
+    if peer.unmoved:
+        return Path.NETWORK
     if node.traffic_mode is TrafficMode.ENCAP:
         return Path.TUNNEL
     if next_hop(node, peer, cidr) is not None:

@@ -157,11 +157,9 @@ class NodeController:
                 listener()
 
     def _note(self, before: NodeFacts | None, now: NodeFacts | None) -> None:
-        """Record a Node update. Any difference notifies listeners, but only new addresses need
-        reconciling.
-        """
+        """Record a Node update. Any difference notifies listeners, but few need reconciling."""
         self._differs |= before != now
-        self._due |= (before and before.addresses) != (now and now.addresses)
+        self._due |= (before and before.routing) != (now and now.routing)
 
     def _upsert(self, raw: bytes | msgspec.Raw) -> str | None:
         """Store a Node and return its name. For an invalid object, log a warning and return None."""
@@ -207,7 +205,7 @@ class NodeController:
             return peers
         facts, taken = dict(self._facts), sorted(map(_span, self.config.pod_cidrs))
         async for name in paced(sorted(sorted(facts), key=lambda name: name not in self._installed)):
-            peer = facts[name].remote() if name != self.config.name else None
+            peer = facts[name].remote(facts.get(self.config.name)) if name != self.config.name else None
             if peer is None:
                 continue
             if small := next((cidr for cidr in peer.pod_cidrs if cidr.prefixlen == cidr.max_prefixlen), None):

@@ -10,6 +10,7 @@ from typing import TypeVar
 import msgspec
 
 from agent.net.model import IPAddress, IPNetwork, RemoteNode
+from apis.antrea import migration
 from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 
@@ -87,6 +88,8 @@ class NodeFacts(msgspec.Struct, frozen=True):
     not_ready: bool = False  # its Ready condition is False or Unknown
     excluded: bool = False  # it has EXCLUDE_LABEL, with any value
     honors_exclusion: bool = False  # its agent places Service IPs by that label
+    shared_routes: bool = False  # it is being migrated, and the previous plugin keeps its routes there
+    moved: bool = False  # a migration has started its agent, which accepts other agents' packets
 
     @property
     def labels(self) -> dict[str, str]:
@@ -98,14 +101,24 @@ class NodeFacts(msgspec.Struct, frozen=True):
         """The name and address fields, for detecting changes while ignoring labels and taints."""
         return self.name, self.node_ips, self.transport_ips, self.external_ips, self.pod_cidrs
 
+    @property
+    def routing(self) -> tuple[object, ...]:
+        """The fields that routes and flows to other Nodes depend on."""
+        return *self.addresses, self.shared_routes, self.moved
+
     def suffices(self, needs_cidr: bool) -> bool:
         """Return whether the Node has an IP and, if required, a Pod CIDR, so that the agent can start."""
         return bool(self.node_ips and (self.pod_cidrs or not needs_cidr))
 
-    def remote(self) -> RemoteNode | None:
-        """Return this Node as a ``RemoteNode``, or None while it lacks a Pod CIDR or a reachable address."""
-        cidrs = tuple(cidr for cidr in self.pod_cidrs if self.transport_ips)
-        return RemoteNode(self.name, self.transport_ips, cidrs) if cidrs else None
+    def remote(self, local: NodeFacts | None = None) -> RemoteNode | None:
+        """Return this Node as a peer of ``local``, or None while it lacks a Pod CIDR or an address."""
+        if not (self.pod_cidrs and self.transport_ips):
+            return None
+        if local is None or not local.shared_routes:
+            return RemoteNode(self.name, self.transport_ips, self.pod_cidrs)
+        # Both Nodes of a pair decide alike, so that replies take the path of the requests.
+        unmoved = not (local.moved and self.moved)
+        return RemoteNode(self.name, self.transport_ips, self.pod_cidrs, shared_route=True, unmoved=unmoved)
 
 
 def addresses_of(known: Mapping[str, NodeFacts] | None) -> list[object] | None:
@@ -141,7 +154,7 @@ def decode_node(raw: bytes | msgspec.Raw) -> NodeFacts:
     ]
     labels = bytes(node.metadata.labels)
     try:
-        excluded = EXCLUDE_LABEL in (_decode_labels(labels or b"null") or ())
+        decoded = _decode_labels(labels or b"null") or {}
     except msgspec.DecodeError as error:
         raise ValueError(f"Node {name}: metadata.labels cannot be read: {error}") from error
     return NodeFacts(
@@ -159,8 +172,10 @@ def decode_node(raw: bytes | msgspec.Raw) -> NodeFacts:
         not_ready=any(
             each.type == "Ready" and each.status != "True" for each in node.status.conditions or ()
         ),
-        excluded=excluded,
+        excluded=EXCLUDE_LABEL in decoded,
         honors_exclusion=EXCLUSION_ANNOTATION in annotations,
+        shared_routes=migration.SHARED_ROUTES in annotations,
+        moved=decoded.get(migration.LABEL) in migration.WITH_TUNNELS,
     )
 
 
