@@ -10,7 +10,7 @@ from msgspec import Meta, field
 
 from client.flowsenders.address import parse_address
 from runtime import config, log, tls
-from runtime.config import Section
+from runtime.config import Defaulted, Section
 from runtime.durations import duration
 from runtime.errors import ConfigurationError
 from runtime.settings import check_address
@@ -35,7 +35,7 @@ class RecordContents(Section):
 
 
 class APIServer(Section):
-    api_port: Port = 10348
+    api_port: Defaulted[Port] = 10348
     tls_cipher_suites: str = ""
     tls_min_version: str = ""
 
@@ -54,8 +54,8 @@ class FlowCollector(Section):
     observation_domain_id: Annotated[int, Meta(ge=0, lt=2**32)] | None = field(
         name="observationDomainID", default=None
     )
-    record_format: str = "IPFIX"
-    template_refresh_timeout: str = "600s"
+    record_format: Defaulted[str] = "IPFIX"
+    template_refresh_timeout: Defaulted[str] = "600s"
     max_ipfix_msg_size: int = field(name="maxIPFIXMsgSize", default=0)
     tls: CollectorTLS = field(default_factory=CollectorTLS)
     include_k8s_names: bool = field(name="includeK8sNames", default=True)
@@ -69,13 +69,13 @@ class ClickHouseTLS(Section):
 
 class ClickHouse(Section):
     enable: bool = False
-    database: str = "default"
-    database_url: str = field(
+    database: Defaulted[str] = "default"
+    database_url: Defaulted[str] = field(
         name="databaseURL", default="tcp://clickhouse-clickhouse.flow-visibility.svc:9000"
     )
     debug: bool = False
     compress: bool = True
-    commit_interval: str = "8s"
+    commit_interval: Defaulted[str] = "8s"
     tls: ClickHouseTLS = field(default_factory=ClickHouseTLS)
 
     def server(self) -> tuple[str, str, int]:
@@ -99,11 +99,11 @@ class S3Uploader(Section):
     enable: bool = False
     bucket_name: str = ""
     bucket_prefix: str = ""
-    region: str = "us-west-2"
-    record_format: str = "CSV"
+    region: Defaulted[str] = "us-west-2"
+    record_format: Defaulted[str] = "CSV"
     compress: bool = True
-    max_records_per_file: Count = 1_000_000
-    upload_interval: str = "60s"
+    max_records_per_file: Defaulted[Count] = 1_000_000
+    upload_interval: Defaulted[str] = "60s"
 
 
 class LogFilter(Section):
@@ -113,12 +113,12 @@ class LogFilter(Section):
 
 class FlowLogger(Section):
     enable: bool = False
-    path: str = "/tmp/antrea-flows.log"
-    max_size: Count = 100  # MB
-    max_backups: Count = 3
+    path: Defaulted[str] = "/tmp/antrea-flows.log"
+    max_size: Defaulted[Count] = 100  # MB
+    max_backups: Defaulted[Count] = 3
     max_age: Count = 0  # days
     compress: bool = True
-    record_format: str = "CSV"
+    record_format: Defaulted[str] = "CSV"
     filters: list[LogFilter] = []
     pretty_print: bool = True
 
@@ -130,16 +130,16 @@ class FlowStreamService(Section):
 
 class FlowStore(Section):
     enable: bool = True
-    path: str = "/var/lib/flow-aggregator"  # a directory
-    max_size: Count = 1024  # MB
-    retention: str = "6h"
+    path: Defaulted[str] = "/var/lib/flow-aggregator"  # a directory
+    max_size: Defaulted[Count] = 1024  # MB
+    retention: Defaulted[str] = "6h"
 
 
 class Listen(Section):
     address: str = ""  # empty: every IPv4 and IPv6 address
-    ipfix_port: Port = 4739
-    grpc_port: Port = 14739
-    stream_port: Port = 14740
+    ipfix_port: Defaulted[Port] = 4739
+    grpc_port: Defaulted[Port] = 14739
+    stream_port: Defaulted[Port] = 14740
 
 
 class ClientConnection(Section):
@@ -149,10 +149,10 @@ class ClientConnection(Section):
 class AggregatorConfig(Section):
     """The contents of flow-aggregator.conf. The last block of keys is specific to antrea-py."""
 
-    mode: str = "Aggregate"
-    active_flow_record_timeout: str = "60s"
-    inactive_flow_record_timeout: str = "90s"
-    aggregator_transport_protocol: str = "tls"
+    mode: Defaulted[str] = "Aggregate"
+    active_flow_record_timeout: Defaulted[str] = "60s"
+    inactive_flow_record_timeout: Defaulted[str] = "90s"
+    aggregator_transport_protocol: Defaulted[str] = "tls"
     flow_aggregator_address: str = ""
     record_contents: RecordContents = field(default_factory=RecordContents)
     api_server: APIServer = field(default_factory=APIServer)
@@ -161,16 +161,16 @@ class AggregatorConfig(Section):
     s3_uploader: S3Uploader = field(default_factory=S3Uploader)
     flow_logger: FlowLogger = field(default_factory=FlowLogger)
     flow_stream_service: FlowStreamService = field(default_factory=FlowStreamService)
-    record_buffer_size: Count = 8192
+    record_buffer_size: Defaulted[Count] = 8192
     cluster_id: str = field(name="clusterID", default="")
 
     flow_store: FlowStore = field(default_factory=FlowStore)
     max_flows: Positive = 500_000
-    correlation_timeout: str = "10s"
+    correlation_timeout: Defaulted[str] = "10s"
     listen: Listen = field(default_factory=Listen)
     client_connection: ClientConnection = field(default_factory=ClientConnection)
-    run_dir: str = "/var/run/antrea"
-    certificate_dir: str = "/etc/flow-aggregator/certs"  # where the sinks' Secrets are mounted
+    run_dir: Defaulted[str] = "/var/run/antrea"
+    certificate_dir: Defaulted[str] = "/etc/flow-aggregator/certs"  # where the sinks' Secrets are mounted
 
 
 def seconds(text: str) -> float:
@@ -197,7 +197,6 @@ def validate(loaded: config.Loaded[AggregatorConfig], path: str) -> AggregatorCo
 
 def checked(value: AggregatorConfig, path: str) -> AggregatorConfig:
     """Validate the configuration and return it. Raises ConfigurationError."""
-    _fill_defaults(value)
     value.aggregator_transport_protocol = value.aggregator_transport_protocol.lower()
     _check(value, path)
     _check_listeners(value, path)
@@ -209,16 +208,6 @@ def needing_restart(old: AggregatorConfig, new: AggregatorConfig) -> list[str]:
     """Return the changed configuration keys that take effect only after a restart."""
     before, now = msgspec.to_builtins(old), msgspec.to_builtins(new)
     return [key for key in READ_ONCE if before[key] != now[key]]
-
-
-def _fill_defaults(section: Section) -> None:
-    """Replace "" and 0 with each key's default, as upstream does."""
-    for key in msgspec.structs.fields(section):
-        value = getattr(section, key.name)
-        if isinstance(value, Section):
-            _fill_defaults(value)
-        elif not value and type(key.default) in (str, int):
-            setattr(section, key.name, key.default)
 
 
 def _check(value: AggregatorConfig, source: str) -> None:

@@ -13,21 +13,21 @@ from apis.multicluster import names
 from apis.multicluster.details import MAX_POD_CIDRS
 from client.leaderelection.config import LeaderElection
 from runtime import config
-from runtime.config import Inert, Section
+from runtime.config import Defaulted, Inert, Section
 from runtime.errors import ConfigurationError
 
 
 class Health(Section):
-    health_probe_bind_address: str = ":8080"
+    health_probe_bind_address: Defaulted[str] = ":8080"
 
 
 class Metrics(Section):
-    bind_address: str = "0"
+    bind_address: Defaulted[str] = "0"
 
 
 class Webhook(Section):
     host: str = ""
-    port: Annotated[int, msgspec.Meta(ge=0, le=65535)] = 9443
+    port: Defaulted[Annotated[int, msgspec.Meta(ge=0, le=65535)]] = 9443
     cert_dir: Inert[str] = ""
 
 
@@ -40,8 +40,8 @@ class MultiClusterConfig(Section):
     leader_election: dict[str, Any] = {}  # only leaseDuration has an effect
     service_cidr: str = msgspec.field(name="serviceCIDR", default="")
     pod_cidrs: list[str] = msgspec.field(name="podCIDRs", default_factory=list)
-    gateway_ip_precedence: str = msgspec.field(name="gatewayIPPrecedence", default="private")
-    endpoint_ip_type: str = msgspec.field(name="endpointIPType", default="ClusterIP")
+    gateway_ip_precedence: Defaulted[str] = msgspec.field(name="gatewayIPPrecedence", default="private")
+    endpoint_ip_type: Defaulted[str] = msgspec.field(name="endpointIPType", default="ClusterIP")
     enable_stretched_network_policy: bool = False
 
     @property
@@ -106,7 +106,7 @@ def _check(value: MultiClusterConfig, source: str) -> None:
         ("gatewayIPPrecedence", value.gateway_ip_precedence, ("private", "internal", "public", "external")),
         ("endpointIPType", value.endpoint_ip_type, ("ClusterIP", "PodIP")),
     ):
-        config.check(chosen in ("", *choices), key, source, chosen, f"write {' or '.join(choices)}")
+        config.check(chosen in choices, key, source, chosen, f"write {' or '.join(choices)}")
     count = len(value.pod_cidrs)
     config.check(
         count <= MAX_POD_CIDRS, "podCIDRs", source, f"{count} ranges", f"list at most {MAX_POD_CIDRS}"

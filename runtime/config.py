@@ -2,6 +2,7 @@
 
 An unknown or duplicate key, a wrong type or malformed YAML raises ConfigurationError naming the key and file.
 ``Inert`` marks an upstream key that has no effect here: it is type-checked and reported by ``load``.
+``Defaulted`` marks a key for which "", 0 or [] selects the default. For other keys, only null does.
 
 The daemons load with ``strict=False``, so that they start with the file of a newer version: an unknown key is
 then ignored with a warning. In a list entry it remains an error, because a rule or filter without one of its
@@ -30,10 +31,16 @@ class Section(msgspec.Struct, rename="camel", forbid_unknown_fields=True, kw_onl
 
 T = TypeVar("T", bound=Section)
 _INERT = msgspec.Meta(extra={"inert": True})
+_DEFAULTED = msgspec.Meta(extra={"defaulted": True})
 Value = TypeVar("Value")
 
 Inert = Annotated[Value, _INERT]
 """Marks a configuration key that is type-checked but has no effect: ``key: Inert[str] = ""``."""
+
+Defaulted = Annotated[Value, _DEFAULTED]
+"""Marks a key whose zero value selects the default: ``port: Defaulted[int] = 80``.
+
+Upstream cannot tell a zero value from an absent key unless its Go field is a pointer."""
 
 
 class Loaded(typing.Generic[T]):
@@ -129,8 +136,8 @@ def _walk(
             del data[key]
             continue
         kind, is_inert = unwrap(field.type)
-        if data[key] is None:
-            del data[key]  # "key:" with its value commented out
+        if data[key] is None or (is_defaulted(field.type) and is_zero(data[key], kind)):
+            del data[key]
         elif isinstance(kind, type) and issubclass(kind, Section) and isinstance(data[key], dict):
             if is_inert:
                 ignored: list[str] = []
@@ -140,6 +147,16 @@ def _walk(
                 _walk(data[key], kind, path + ".", unknown, inert)
         elif is_inert:
             inert.append(path)
+
+
+def is_defaulted(annotation: Any) -> bool:
+    """Return whether the annotation is marked ``Defaulted``."""
+    return any(meta is _DEFAULTED for meta in getattr(annotation, "__metadata__", ()))
+
+
+def is_zero(value: object, kind: Any) -> bool:
+    """Return whether the value is "", 0 or [], whichever fits the type ``kind``."""
+    return value is not False and bool(value == kind())
 
 
 def unwrap(annotation: Any) -> tuple[Any, bool]:

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from runtime import userfiles
-from runtime.config import Section, unwrap
+from runtime.config import Section, is_defaulted, is_zero, unwrap
 from runtime.errors import ConfigurationError
 
 _TYPES = {bool: "true or false", int: "a whole number", float: "a number", list: "a list, such as [a, b]"}
@@ -32,6 +32,12 @@ class Key:
     default: Any
     inert: bool = False
     spellings: tuple[str, ...] = ()
+    defaulted: bool = False
+
+    def effective(self, value: Any) -> Any:
+        """Return the value that a daemon uses if its file has ``value``, which is None for an absent key."""
+        unset = value in (None, "") or (self.defaulted and is_zero(value, self.kind))
+        return self.default if unset else value
 
     def parse(self, text: str, source: str) -> Any:
         """Convert a command-line value to the key's type, and null to None. Raises ConfigurationError."""
@@ -64,5 +70,7 @@ def keys(shape: type[Section], prefix: str = "", inert: bool = False) -> dict[st
         extra = {"default": getattr(defaults, field.name), "spellings": ()}
         for meta in getattr(field.type, "__metadata__", ()):
             extra |= meta.extra or {}
-        found[path] = Key(kind, extra["default"], inert or marked, extra["spellings"])
+        found[path] = Key(
+            kind, extra["default"], inert or marked, extra["spellings"], is_defaulted(field.type)
+        )
     return found

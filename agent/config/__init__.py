@@ -33,7 +33,7 @@ from agent.config.wireguard import WireGuard
 from agent.net.model import IPNetwork, TrafficMode
 from agent.net.wellknown import TUNNEL_PORTS
 from runtime import config, log, periods, tls
-from runtime.config import Inert, Section, check
+from runtime.config import Defaulted, Inert, Section, check
 from runtime.configkeys import spellings
 from runtime.features import GATES, REMOVED, FeatureGates
 from runtime.settings import DaemonConfig, check_address, check_server, notes
@@ -67,19 +67,19 @@ class AgentConfig(DaemonConfig):
     client_connection: ClientConnection = field(default_factory=ClientConnection)
     antrea_client_connection: ClientConnection = field(default_factory=ClientConnection)
     cni_socket: str = ""
-    ovs_bridge: str = "br-int"
-    ovs_datapath_type: Annotated[str, spellings(*DATAPATHS)] = "system"
-    ovs_run_dir: str = "/var/run/openvswitch"
-    host_gateway: str = "antrea-gw0"
-    traffic_encap_mode: Annotated[str, spellings(*(mode.value for mode in TrafficMode))] = "encap"
+    ovs_bridge: Defaulted[str] = "br-int"
+    ovs_datapath_type: Defaulted[Annotated[str, spellings(*DATAPATHS)]] = "system"
+    ovs_run_dir: Defaulted[str] = "/var/run/openvswitch"
+    host_gateway: Defaulted[str] = "antrea-gw0"
+    traffic_encap_mode: Defaulted[Annotated[str, spellings(*(mode.value for mode in TrafficMode))]] = "encap"
     no_snat: bool = field(name="noSNAT", default=False)
-    tunnel_type: Annotated[str, spellings(*TUNNEL_TYPES)] = "geneve"
+    tunnel_type: Defaulted[Annotated[str, spellings(*TUNNEL_TYPES)]] = "geneve"
     tunnel_port: int = 0
     tunnel_csum: bool = False
     default_mtu: int = field(name="defaultMTU", default=0)
-    host_proc_path_prefix: str = "/host"
+    host_proc_path_prefix: Defaulted[str] = "/host"
     disable_tx_checksum_offload: bool = field(name="disableTXChecksumOffload", default=False)
-    api_port: int = 10350
+    api_port: Defaulted[int] = 10350
     tls_cipher_suites: str = ""
     tls_min_version: str = ""
     transport_interface: str = ""
@@ -89,11 +89,11 @@ class AgentConfig(DaemonConfig):
 
     pod_cidrs: str = field(name="podCIDRs", default="")
     snat_fully_random_ports: bool = False
-    traffic_encryption_mode: Annotated[str, spellings(*ENCRYPTION_MODES)] = "none"
+    traffic_encryption_mode: Defaulted[Annotated[str, spellings(*ENCRYPTION_MODES)]] = "none"
     enable_ipsec_tunnel: bool = field(name="enableIPSecTunnel", default=False)  # of Antrea 1.x
     wire_guard: WireGuard = field(default_factory=WireGuard)
     enable_bridging_mode: bool = False
-    cluster_port: int = 10351
+    cluster_port: Defaulted[int] = 10351
     memberlist: Memberlist = field(default_factory=Memberlist)
     flow_exporter: FlowExporter = field(default_factory=FlowExporter)
     flow_collector_addr: str = ""  # this key and the next three are from Antrea 1.x
@@ -111,13 +111,13 @@ class AgentConfig(DaemonConfig):
     antrea_proxy: AntreaProxy = field(default_factory=AntreaProxy)
     ipsec: IPsec = field(default_factory=IPsec)
     multicluster: Multicluster = field(default_factory=Multicluster)
-    node_type: str = "k8sNode"
+    node_type: Defaulted[str] = "k8sNode"
     external_node: ExternalNode = field(default_factory=ExternalNode)
     audit_logging: AuditLogging = field(default_factory=AuditLogging)
     secondary_network: SecondaryNetwork = field(default_factory=SecondaryNetwork)
-    packet_in_rate: int = 5000
+    packet_in_rate: Defaulted[int] = 5000
     host_network_acceleration: HostNetworkAcceleration = field(default_factory=HostNetworkAcceleration)
-    host_network_mode: str = "iptables"  # the agent uses nftables with either value
+    host_network_mode: Defaulted[str] = "iptables"  # the agent uses nftables with either value
 
     # antrea-py's own
     node_name: str = (
@@ -340,7 +340,7 @@ def _checked(
     check_server(value.kube_api_server_override, "kubeAPIServerOverride", source)
     check_server(value.controller_address, "controllerAddress", source)
     bridge = value.ovs_bridge
-    check(bool(bridge) and "/" not in bridge, "ovsBridge", source, bridge, "write a name such as br-int")
+    check("/" not in bridge, "ovsBridge", source, bridge, "write a name such as br-int")
     if value.api_address:
         check_address(value.api_address, "apiAddress", source)
     value.flow_exporter.inherit({key: getattr(value, key) for key in OLD_KEYS})
@@ -389,7 +389,7 @@ def _warnings(value: AgentConfig, source: str) -> Iterator[str]:
 
 def _check_host_network_mode(mode: str, source: str, gates: FeatureGates) -> None:
     given = "hostNetworkMode", source, mode
-    check(mode.lower() in ("", "iptables", "nftables"), *given, "write iptables or nftables")
+    check(mode.lower() in ("iptables", "nftables"), *given, "write iptables or nftables")
     permitted = mode.lower() != "nftables" or gates.enabled("NFTablesHostNetworkMode")
     check(permitted, *given, "enable the feature gate NFTablesHostNetworkMode, or write iptables")
 

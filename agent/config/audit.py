@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from agent.config.section import FeatureSection
 from agent.net.model import TrafficMode
-from runtime.config import check
+from runtime.config import Defaulted, check
 from runtime.features import FeatureGates
 
 
 class AuditLogging(FeatureSection):
-    max_size: int = 500
+    max_size: Defaulted[int] = 500
     max_backups: int = 3
     max_age: int = 28
     compress: bool = True

@@ -9,7 +9,7 @@ from msgspec import field
 from agent.config.section import FeatureSection, is_cidr
 from agent.net.model import IPNetwork, TrafficMode
 from runtime import periods
-from runtime.config import check
+from runtime.config import Defaulted, check
 from runtime.features import FeatureGates
 
 MOST_IPS = 255  # the number of Egress marks
@@ -17,7 +17,7 @@ MOST_IPS = 255  # the number of Egress marks
 
 class Egress(FeatureSection):
     except_cidrs: list[str] = field(name="exceptCIDRs", default_factory=list)
-    max_egress_ips_per_node: int = field(name="maxEgressIPsPerNode", default=MOST_IPS)
+    max_egress_ips_per_node: Defaulted[int] = field(name="maxEgressIPsPerNode", default=MOST_IPS)
     snat_fully_random_ports: bool | None = None
     unique_mac_for_sub_interfaces: bool | None = field(name="uniqueMACForSubInterfaces", default=True)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from runtime.config import Section, check
+from runtime.config import Defaulted, Section, check
 from runtime.features import FeatureGates
 
 DIRECTORY = "ipsec"  # in the run directory of Open vSwitch, which agent and IKE daemon share
@@ -10,7 +10,7 @@ VICI_SOCKET = f"{DIRECTORY}/charon.vici"
 
 
 class IPsec(Section):
-    authentication_mode: str = "psk"
+    authentication_mode: Defaulted[str] = "psk"
     udp_encapsulation: bool = False  # ESP in UDP port 4500, for networks that carry no IP protocol 50
 
     @property

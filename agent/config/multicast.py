@@ -8,7 +8,7 @@ from msgspec import field
 
 from agent.config.section import FeatureSection
 from agent.net.model import TrafficMode
-from runtime.config import check, check_duration
+from runtime.config import Defaulted, check, check_duration
 from runtime.durations import duration
 from runtime.features import FeatureGates
 
@@ -20,8 +20,8 @@ INTERFACE_NAME = re.compile(r"[\w.@+-]{1,15}", re.ASCII)
 class Multicast(FeatureSection):
     enable: bool = False
     multicast_interfaces: list[str] = []
-    igmp_query_versions: list[int] = field(default_factory=lambda: [1, 2, 3])
-    igmp_query_interval: str = QUERY_INTERVAL
+    igmp_query_versions: Defaulted[list[int]] = field(default_factory=lambda: [1, 2, 3])
+    igmp_query_interval: Defaulted[str] = QUERY_INTERVAL
 
     def is_enabled(self, gates: FeatureGates) -> bool:
         return self.enable and gates.enabled("Multicast")

@@ -9,14 +9,14 @@ from agent.config.wireguard import WireGuard
 from agent.net.model import TrafficMode
 from apis.multicluster.names import is_dns_label
 from runtime import periods
-from runtime.config import check
+from runtime.config import Defaulted, check
 from runtime.features import FeatureGates
 
 WIREGUARD_PORT = 51821
 
 
 class GatewayWireGuard(WireGuard):
-    port: int = WIREGUARD_PORT  # the same in all member clusters; 0 means the default
+    port: Defaulted[int] = WIREGUARD_PORT  # the same in all member clusters
 
 
 class Multicluster(FeatureSection):
@@ -25,7 +25,7 @@ class Multicluster(FeatureSection):
     namespace: str = ""  # of the member's antrea-mc-controller; default: the agent's
     enable_stretched_network_policy: bool = False
     enable_pod_to_pod_connectivity: bool = False
-    traffic_encryption_mode: str = "none"
+    traffic_encryption_mode: Defaulted[str] = "none"
     wire_guard: GatewayWireGuard = field(default_factory=GatewayWireGuard)
     gateway_failure_timeout: str = periods.GATEWAY.default
 
@@ -59,7 +59,7 @@ class Multicluster(FeatureSection):
             check(not self.enable_stretched_network_policy, key, source, "true", remedy)
             return
         encryption, port = self.traffic_encryption_mode, self.wire_guard.port
-        valid = encryption.lower() in ("", "none", "wireguard")
+        valid = encryption.lower() in ("none", "wireguard")
         check(valid, "multicluster.trafficEncryptionMode", source, encryption, "write wireGuard or none")
         check(0 <= port <= 65535, "multicluster.wireGuard.port", source, port, "a port is 1 to 65535")
         valid = not self.namespace or is_dns_label(self.namespace)

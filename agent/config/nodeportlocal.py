@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from agent.config.section import FeatureSection
 from agent.net.model import TrafficMode
-from runtime.config import check
+from runtime.config import Defaulted, check
 from runtime.features import FeatureGates
 
 PORTS = "61000-62000"  # the default range
@@ -12,7 +12,7 @@ PORTS = "61000-62000"  # the default range
 
 class NodePortLocal(FeatureSection):
     enable: bool = False
-    port_range: str = PORTS
+    port_range: Defaulted[str] = PORTS
 
     def ports(self, gates: FeatureGates) -> range:
         """Return the Node ports that may be mapped to Pod ports; empty if the feature is disabled."""
@@ -22,7 +22,7 @@ class NodePortLocal(FeatureSection):
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         text = self.port_range
-        usable = not (self.enable and text) or bool(_ports(text))
+        usable = not self.enable or bool(_ports(text))
         check(usable, "nodePortLocal.portRange", source, text, f"write two ports, such as {PORTS}")
 
 

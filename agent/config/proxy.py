@@ -8,7 +8,7 @@ from msgspec import field
 
 from agent.config.section import FeatureSection, is_cidr
 from agent.net.model import TrafficMode
-from runtime.config import check
+from runtime.config import Defaulted, check
 from runtime.features import FeatureGates
 
 LOAD_BALANCER_MODES = ("nat", "dsr")
@@ -21,9 +21,9 @@ class AntreaProxy(FeatureSection):
     skip_services: list[str] = []
     proxy_load_balancer_ips: bool | None = field(name="proxyLoadBalancerIPs", default=True)
     service_proxy_name: str = ""
-    default_load_balancer_mode: str = "nat"
+    default_load_balancer_mode: Defaulted[str] = "nat"
     disable_service_health_check_server: bool = False
-    service_health_check_server_bind_address: str = "0.0.0.0:10256"  # kube-proxy's
+    service_health_check_server_bind_address: Defaulted[str] = "0.0.0.0:10256"  # kube-proxy's
 
     def balances(self, gates: FeatureGates) -> bool:
         """Whether Services are balanced by this agent."""

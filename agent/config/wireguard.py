@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from agent.config.section import FeatureSection
 from agent.net.model import TrafficMode
-from runtime.config import check
+from runtime.config import Defaulted, check
 from runtime.features import FeatureGates
 
 
 class WireGuard(FeatureSection):
-    port: int = 51820  # the same on all nodes
+    port: Defaulted[int] = 51820  # the same on all nodes
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         check(1 <= self.port <= 65535, "wireGuard.port", source, self.port, "a port is 1 to 65535")

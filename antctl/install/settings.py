@@ -61,8 +61,12 @@ class Settings:
         return value
 
     def effective(self, key: str, component: str = "agent") -> Any:
+        """Return the value that the daemon uses, which may be the default."""
         value = self.get(key, component)
-        return KEYS[component][key].default if value in (None, "") else value
+        if value is None and (gate := GATES.get(key.removeprefix("featureGates."))):
+            groups = (group for group, stage in GROUPS.items() if stage is gate.stage)
+            value = next((self.get(f"featureGates.{group}", component) for group in groups), None)
+        return KEYS[component][key].effective(value)
 
     def set(self, key: str, value: Any) -> None:
         """Set a key in every file that has it, or only in one with the prefix agent. or controller."""
@@ -137,8 +141,7 @@ class Settings:
         return bool(self.get("nodeIPAM.enableNodeIPAM", "controller"))
 
     def alpha_gate(self, name: str, component: str = "agent") -> bool:
-        gate = self.get(f"featureGates.{name}", component)
-        return bool(self.get("featureGates.AllAlpha", component) if gate is None else gate)
+        return bool(self.effective(f"featureGates.{name}", component))
 
     def validate(self) -> None:
         """Reject files with which a daemon would not start, or which contradict each other."""

@@ -16,7 +16,7 @@ from controller.config.ipsec import IPsecCSRSigner
 from controller.config.limits import NamespaceLimits
 from controller.config.nodeipam import NodeIPAM
 from runtime import config, tls
-from runtime.config import Inert, Section
+from runtime.config import Defaulted, Inert, Section
 from runtime.features import GATES, FeatureGates
 from runtime.quota import check_limits
 from runtime.settings import DaemonConfig, check_address, check_server, notes
@@ -41,7 +41,7 @@ class ControllerConfig(DaemonConfig):
     """The contents of antrea-controller.conf. The last group of keys is specific to antrea-py."""
 
     client_connection: ClientConnection = msgspec.field(default_factory=ClientConnection)
-    api_port: int = 10349
+    api_port: Defaulted[int] = 10349
     self_signed_cert: bool | None = True
     tls_cipher_suites: str = ""
     tls_min_version: str = ""

@@ -6,7 +6,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 
 import msgspec
 
-from runtime.config import Section, check
+from runtime.config import Defaulted, Section, check
 
 Network = IPv4Network | IPv6Network
 
@@ -19,8 +19,8 @@ class NodeIPAM(Section):
     cluster_cidrs: list[str] = msgspec.field(name="clusterCIDRs", default_factory=list)
     service_cidr: str = msgspec.field(name="serviceCIDR", default="")
     service_cidr_v6: str = msgspec.field(name="serviceCIDRv6", default="")
-    node_cidr_mask_size_ipv4: int = msgspec.field(name="nodeCIDRMaskSizeIPv4", default=24)
-    node_cidr_mask_size_ipv6: int = msgspec.field(name="nodeCIDRMaskSizeIPv6", default=64)
+    node_cidr_mask_size_ipv4: Defaulted[int] = msgspec.field(name="nodeCIDRMaskSizeIPv4", default=24)
+    node_cidr_mask_size_ipv6: Defaulted[int] = msgspec.field(name="nodeCIDRMaskSizeIPv6", default=64)
 
     @property
     def clusters(self) -> list[Network]:

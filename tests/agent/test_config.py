@@ -254,7 +254,7 @@ def test_the_environment_names_node_and_namespace(tmp_path: Path, monkeypatch: p
             "with trafficEncapMode hybrid no tunnel",
         ),
         ("{trafficEncryptionMode: wireGuard, ovsDatapathType: netdev}", "only tunnels of the kernel"),
-        ("{trafficEncryptionMode: wireGuard, wireGuard: {port: 0}}", "a port is 1 to 65535"),
+        ("{trafficEncryptionMode: wireGuard, wireGuard: {port: 65536}}", "a port is 1 to 65535"),
     ],
 )
 def test_what_cannot_be_encrypted_is_refused(tmp_path: Path, text: str, sentence: str) -> None:

@@ -85,7 +85,7 @@ def test_an_empty_file_and_none_mean_the_defaults(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("apiPort: 0", ["apiPort", "1 to 65535"]),
+        ("apiPort: -1", ["apiPort", "1 to 65535"]),
         ("apiPort: text", ["apiPort", "whole number"]),
         ("maxConnections: 0", ["maxConnections", "no client is served"]),
         ("maxConnectionsPerAddress: -1", ["maxConnectionsPerAddress", "no client is served"]),

@@ -144,22 +144,25 @@ class Cluster:
     async def process(self, **settings: Any) -> AsyncIterator[asyncio.subprocess.Process]:
         """Run the controller as a process, in place of `start`."""
         file = self.api.state / "controller.yaml"
-        listeners = {"webhook": {"host": "127.0.0.1", "port": 0}, "health": {"healthProbeBindAddress": "0"}}
+        listeners = {"health": {"healthProbeBindAddress": "0"}}
         defaults = {"serviceCIDR": self.config.service_cidr, **listeners, **periods.CONTROLLER}
-        file.write_text(json.dumps(defaults | settings))
         program = "from multicluster.commands import controller; controller()"
         arguments = [
             "member" if self.number else "leader",
             f"--config={file}",
             f"--kubeconfig={self.api.state}/kubeconfig",
         ]
-        process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, *arguments, cwd=ROOT)
-        try:
-            yield process
-        finally:
-            if process.returncode is None:
-                process.terminate()
-            await process.wait()
+        with reserved_port() as address:
+            host, _, port = address.partition(":")
+            file.write_text(json.dumps(defaults | {"webhook": {"host": host, "port": int(port)}} | settings))
+            command = (sys.executable, "-c", program, *arguments)
+            process = await asyncio.create_subprocess_exec(*command, cwd=ROOT)
+            try:
+                yield process
+            finally:
+                if process.returncode is None:
+                    process.terminate()
+                await process.wait()
 
     def path(self, resource: Resource, name: str = "") -> str:
         return resource.path(name, SCOPES.get(resource, self.namespace) if self.number else LEADER_NAMESPACE)
