@@ -32,6 +32,7 @@ class Section(msgspec.Struct, rename="camel", forbid_unknown_fields=True, kw_onl
 T = TypeVar("T", bound=Section)
 _INERT = msgspec.Meta(extra={"inert": True})
 _DEFAULTED = msgspec.Meta(extra={"defaulted": True})
+_QUOTED_BOOLEANS = dict.fromkeys(("y", "yes", "on"), True) | dict.fromkeys(("n", "no", "off"), False)
 Value = TypeVar("Value")
 
 Inert = Annotated[Value, _INERT]
@@ -72,7 +73,7 @@ def load(path: str | Path, shape: type[T], *, strict: bool = True) -> Loaded[T]:
 def parse(text: str, shape: type[T], source: str, *, strict: bool = True) -> Loaded[T]:
     """Parse configuration text, like ``load``. ``source`` names it in error messages."""
     try:
-        data = userfiles.document(text, source, strict=True) if text else None
+        data = document(text, shape, source)
     except UserFileError as error:
         raise ConfigurationError(f"The configuration file {error}.") from error
     if data is None:
@@ -94,6 +95,45 @@ def parse(text: str, shape: type[T], source: str, *, strict: bool = True) -> Loa
     except msgspec.ValidationError as error:
         raise ConfigurationError(_sentence(error, source)) from error
     return Loaded(value, inert, warnings)
+
+
+def document(text: str, shape: type[Section], source: str, *, strict: bool = True) -> Any:
+    """Return a file's data, with each value read for the type of its key. Raises UserFileError.
+
+    Nothing is validated, and unknown keys are kept. ``strict`` rejects duplicate keys.
+    """
+    data = userfiles.document(text, source, strict=strict)
+    return _typed(data, userfiles.document(text, source, verbatim=True), shape)
+
+
+def _typed(value: Any, spelling: Any, annotation: Any) -> Any:
+    """Convert a value as Go's YAML library does for a field of this type.
+
+    ``spelling`` is the same value with its scalars as text. A value that does not fit is returned unchanged.
+    """
+    kind = unwrap(annotation)[0]
+    if isinstance(value, dict) and _is_section(kind):
+        types = {field.encode_name: field.type for field in msgspec.structs.fields(kind)}
+        return {
+            key: _typed(each, spelling[key], types[key]) if key in types else each
+            for key, each in value.items()
+            if each is not None or key not in types  # null is the same as an absent key
+        }
+    if isinstance(value, dict) and kind == dict[str, bool]:
+        # In a map, null is an entry with the zero value: it turns a feature gate off.
+        return {key: each is not None and _typed(each, each, bool) for key, each in value.items()}
+    if isinstance(value, list) and typing.get_origin(kind) is list:
+        pairs = zip(value, spelling, strict=True)
+        return [_typed(each, text, *typing.get_args(kind)) for each, text in pairs if each is not None]
+    if kind is str and isinstance(value, bool | int | float):
+        return spelling
+    if kind is bool and isinstance(value, str):
+        return _QUOTED_BOOLEANS.get(value.lower(), value)
+    return value
+
+
+def _is_section(kind: Any) -> bool:
+    return isinstance(kind, type) and issubclass(kind, Section)
 
 
 def _unknown_key_message(source: str, key: str, nearest: str, *, ignored: bool) -> str:
@@ -120,7 +160,7 @@ def _refuse_config_map(data: dict[str, Any], source: str) -> None:
 def _walk(
     data: dict[str, Any], shape: type[Section], prefix: str, unknown: list[tuple[str, str]], inert: list[str]
 ) -> None:
-    """Remove empty values and unknown keys from ``data``.
+    """Remove unknown keys, and zero values that select a default, from ``data``.
 
     Collects each unknown key with the nearest known one in ``unknown``, and keys without effect in ``inert``.
     A key that is written as a dotted path is its own nearest key.
@@ -136,9 +176,9 @@ def _walk(
             del data[key]
             continue
         kind, is_inert = unwrap(field.type)
-        if data[key] is None or (is_defaulted(field.type) and is_zero(data[key], kind)):
+        if is_defaulted(field.type) and is_zero(data[key], kind):
             del data[key]
-        elif isinstance(kind, type) and issubclass(kind, Section) and isinstance(data[key], dict):
+        elif _is_section(kind) and isinstance(data[key], dict):
             if is_inert:
                 ignored: list[str] = []
                 _walk(data[key], kind, path + ".", unknown, ignored)
@@ -196,8 +236,6 @@ def _sentence(error: msgspec.ValidationError, source: str) -> str:
     problem = problem[:1].lower() + problem[1:]
     for word, plain in _WORDS.items():
         problem = problem.replace(word, plain)
-    if problem.startswith("expected text") and problem.endswith("number"):
-        problem += "; add a unit if it is a duration, as in 15s, or else put it in quotes"
     return f"The value of {key} in {source} cannot be used: {problem}."
 
 

@@ -115,15 +115,15 @@ def _decode(raw: bytes, source: str) -> str:
         return text
 
 
-def document(text: str, source: str, *, strict: bool = False) -> Any:
+def document(text: str, source: str, *, strict: bool = False, verbatim: bool = False) -> Any:
     """Parse a single YAML or JSON document; return None for empty text. Raises UserFileError.
 
-    ``strict`` requires unique string keys.
+    For the options, see `yamltext.single`.
     """
     from runtime import yamltext  # imported lazily to save 8 ms and 2 MB
 
     try:
-        return yamltext.single(text, strict=strict)
+        return yamltext.single(text, strict=strict, verbatim=verbatim)
     except yamltext.YAMLError as error:
         raise UserFileError(f"{source} is not valid YAML: {error}") from error
 

@@ -74,24 +74,27 @@ def load(raw: bytes) -> Any:
     return single(raw)
 
 
-def single(text: str | bytes, *, strict: bool = False) -> Any:
+def single(text: str | bytes, *, strict: bool = False, verbatim: bool = False) -> Any:
     """Parse a single document; return None for empty text. Raises YAMLError.
 
-    ``strict`` requires unique string keys; otherwise the last duplicate wins.
+    ``strict`` requires unique string keys; otherwise the last duplicate wins. ``verbatim`` returns every
+    scalar value as the text that spells it.
     """
     found = None
-    for number, document in enumerate(documents(text, strict=strict)):
+    for number, document in enumerate(documents(text, strict=strict, verbatim=verbatim)):
         if number:
             raise YAMLError("more than one document")
         found = document
     return found
 
 
-def documents(text: str | bytes, *, strict: bool = False, separated: bool = False) -> Iterator[Any]:
+def documents(
+    text: str | bytes, *, strict: bool = False, separated: bool = False, verbatim: bool = False
+) -> Iterator[Any]:
     """Every document of the text, as JSON data. ``separated`` rejects a repeated top-level key, which is what
     a missing ``---`` looks like. Raises YAMLError."""
     try:
-        yield from _Builder(strict, separated).run(text)
+        yield from _Builder(strict, separated, verbatim).run(text)
     except yaml.YAMLError as error:
         raise YAMLError(_explained(error, text)) from error
     except (UnicodeError, OverflowError) as error:
@@ -118,7 +121,8 @@ def _explained(error: yaml.YAMLError, text: str | bytes) -> str:
 
 
 class _Builder:
-    def __init__(self, strict: bool, separated: bool) -> None:
+    def __init__(self, strict: bool, separated: bool, verbatim: bool) -> None:
+        self._scalar = _spelling if verbatim else _scalar
         self._separated = separated
         self._strict = strict
         self._begin()
@@ -137,7 +141,7 @@ class _Builder:
             if isinstance(event, yaml.ScalarEvent):
                 value: Any = words.get(event.value)
                 if value is None or event.tag is not None or self._strict or len(self._stack) == 1:
-                    value = self._key_text(event) if self._expects_key() else _scalar(event)
+                    value = self._key_text(event) if self._expects_key() else self._scalar(event)
                     if event.value[:1].isalpha() and event.value not in _CONSTANTS:
                         words[event.value] = event.value
                 if event.anchor is not None:
@@ -235,6 +239,10 @@ def _key(value: Any) -> str:
     if isinstance(value, dict | list):
         raise YAMLError("the key of a mapping must be a plain value")
     return str(value)
+
+
+def _spelling(event: yaml.ScalarEvent) -> Any:
+    return event.value
 
 
 def _scalar(event: yaml.ScalarEvent) -> Any:

@@ -14,13 +14,17 @@ from antctl.install import manifests
 from antctl.install.kube import CONFIG, Object
 from apis.cni import network_problem
 from controller import config as controller_config
-from runtime import configkeys, userfiles, yamlwriting
+from runtime import config, configkeys, userfiles, yamlwriting
 from runtime.config import Section
 from runtime.configkeys import Key
 from runtime.errors import ConfigurationError
 from runtime.features import GATES, GROUPS, REMOVED
 
 FILES = {"agent": "antrea-agent.conf", "controller": "antrea-controller.conf"}
+_SHAPES: dict[str, type[Section]] = {
+    "agent": agent_config.AgentConfig,
+    "controller": controller_config.ControllerConfig,
+}
 _CONFLIST = "antrea-cni.conflist"
 _REMEDY = "Correct it with: kubectl -n kube-system edit configmap antrea-config"
 # These identify one process, or must match the manifests' mounts and probes. --set does not change them.
@@ -38,10 +42,7 @@ def _keys(shape: type[Section], letter: str) -> dict[str, Key]:
     return keys | {f"featureGates.{name}": Key(bool, gates.get(name)) for name in (*gates, *GROUPS)}
 
 
-KEYS = {
-    "agent": _keys(agent_config.AgentConfig, "A"),
-    "controller": _keys(controller_config.ControllerConfig, "C"),
-}
+KEYS = {"agent": _keys(_SHAPES["agent"], "A"), "controller": _keys(_SHAPES["controller"], "C")}
 
 
 class Settings:
@@ -50,7 +51,7 @@ class Settings:
     def __init__(self, stored: Mapping[str, str]) -> None:
         packaged: dict[str, str] = manifests.own_objects([manifests.BASE])[CONFIG]["data"]
         self._texts = packaged | dict(stored)
-        self._values = {component: _parse(self._texts[name], name) for component, name in FILES.items()}
+        self._values = {component: _parse(self._texts, component) for component in FILES}
         self._original = copy.deepcopy(self._values)
 
     def get(self, key: str, component: str = "agent") -> Any:
@@ -174,8 +175,8 @@ class Settings:
 
     def data(self) -> dict[str, str]:
         """Return the ConfigMap's data. A file without changes keeps its text, including comments."""
-        for name in FILES.values():
-            _parse(self._texts[name], name, strict=True)  # a rewrite would drop one of two equal keys
+        for component in FILES:
+            _parse(self._texts, component, strict=True)  # a rewrite would drop one of two equal keys
         return self._texts | {
             name: yamlwriting.dump({k: v for k, v in values.items() if v not in (None, {})})
             for component, name in FILES.items()
@@ -183,9 +184,10 @@ class Settings:
         }
 
 
-def _parse(text: str, name: str, strict: bool = False) -> Object:
+def _parse(texts: Mapping[str, str], component: str, strict: bool = False) -> Object:
+    name = FILES[component]
     try:
-        values = userfiles.document(text, name, strict=strict) or {}
+        values = config.document(texts[name], _SHAPES[component], name, strict=strict) or {}
     except userfiles.UserFileError as error:
         raise CommandError(f"{error}. {_REMEDY}") from error
     if not isinstance(values, dict):
