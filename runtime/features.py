@@ -109,8 +109,8 @@ class FeatureGates:
         """Apply ``overrides`` to the default gates of ``component``: "A" (agent) or "C" (controller).
 
         ``source`` names the file in error messages. Gates of the other component are accepted, as upstream
-        does, and reported by ``without_effect``. Unless ``strict``, an unknown gate is ignored and reported
-        in ``warnings``.
+        does, and reported by ``without_effect``. Unless ``strict``, an unknown gate, or a change to a locked
+        one, is ignored and reported in ``warnings``.
         """
         self.warnings: list[str] = []
         overrides = overrides or {}
@@ -138,14 +138,17 @@ class FeatureGates:
                 self.warnings.append(f"{problem} and is ignored: {remedy}")
                 continue
             if known.locked and value != known.default:
-                raise ConfigurationError(
-                    f"featureGates.{name}{where} cannot be {str(value).lower()}: "
-                    f"the feature is generally available and its gate is locked; remove the line."
-                )
+                # Antrea v2.4 and earlier could turn these gates off.
+                problem = f"featureGates.{name}{where} cannot be {str(value).lower()}"
+                remedy = "the feature is generally available and its gate is locked; remove the line."
+                if strict:
+                    raise ConfigurationError(f"{problem}: {remedy}")
+                self.warnings.append(f"{problem} and is ignored: {remedy}")
+                continue
             self._enabled[name] = value
         for name, needed in REQUIRES.items():
             missing = [other for other in needed if self._enabled[name] and not self._enabled[other]]
-            if missing and overrides.get(name):
+            if missing and overrides.get(name) and component in GATES[name].components:
                 raise ConfigurationError(
                     f"featureGates.{name}{where} needs {', '.join(missing)}: "
                     f"enable that gate too, or remove {name}."

@@ -146,7 +146,6 @@ def test_gates_follow_groups_and_then_names(overrides: dict[str, bool], name: st
         ({"AntreaPolcy": True}, ["AntreaPolcy", "did you mean AntreaPolicy?"]),
         ({"EndpointSlice": False}, ["EndpointSlice", "locked"]),
         ({"SecondaryNetwork": True}, ["SecondaryNetwork", "AntreaIPAM"]),
-        ({"ClusterNetworkPolicy": True, "AntreaPolicy": False}, ["ClusterNetworkPolicy", "AntreaPolicy"]),
     ],
 )
 def test_wrong_gates_end_the_start(overrides: dict[str, bool], words: list[str]) -> None:
@@ -154,6 +153,13 @@ def test_wrong_gates_end_the_start(overrides: dict[str, bool], words: list[str])
         FeatureGates("A", overrides, "agent.conf")
     for word in ["agent.conf", *words]:
         assert word in str(refused.value)
+
+
+def test_only_the_daemon_that_uses_a_gate_checks_its_requirements() -> None:
+    overrides = {"ClusterNetworkPolicy": True, "AntreaPolicy": False}
+    assert not FeatureGates("A", overrides).enabled("AntreaPolicy")
+    with pytest.raises(ConfigurationError, match="ClusterNetworkPolicy needs AntreaPolicy"):
+        FeatureGates("C", overrides)
 
 
 def test_gates_without_effect_are_named() -> None:
