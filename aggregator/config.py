@@ -211,6 +211,16 @@ def needing_restart(old: AggregatorConfig, new: AggregatorConfig) -> list[str]:
 
 
 def _check(value: AggregatorConfig, source: str) -> None:
+    enabled = {  # upstream ignores the settings of a disabled sink
+        "flowCollector": value.flow_collector.enable,
+        "clickHouse": value.click_house.enable,
+        "s3Uploader": value.s3_uploader.enable,
+        "flowLogger": value.flow_logger.enable,
+    }
+
+    def is_used(key: str) -> bool:
+        return enabled.get(key.partition(".")[0], True)
+
     for key, given, choices in (
         ("mode", value.mode, ("Aggregate", "Proxy")),
         ("aggregatorTransportProtocol", value.aggregator_transport_protocol, ("tls", "tcp", "udp", "none")),
@@ -219,7 +229,8 @@ def _check(value: AggregatorConfig, source: str) -> None:
         ("s3Uploader.recordFormat", value.s3_uploader.record_format, ("CSV", "Parquet")),
         ("flowLogger.recordFormat", value.flow_logger.record_format, ("CSV",)),
     ):
-        config.check(not given or given in choices, key, source, given, f"write {' or '.join(choices)}")
+        usable = not given or given in choices or not is_used(key)
+        config.check(usable, key, source, given, f"write {' or '.join(choices)}")
     for key, given, least in (
         ("activeFlowRecordTimeout", value.active_flow_record_timeout, 0),
         ("inactiveFlowRecordTimeout", value.inactive_flow_record_timeout, 0),
@@ -233,7 +244,8 @@ def _check(value: AggregatorConfig, source: str) -> None:
             usable = seconds(given) >= least
         except ValueError:
             usable = False
-        config.check(usable, key, source, given, f"write a duration of at least {least}s, such as 90s or 2h")
+        remedy = f"write a duration of at least {least}s, such as 90s or 2h"
+        config.check(usable or not is_used(key), key, source, given, remedy)
 
 
 def _check_listeners(value: AggregatorConfig, source: str) -> None:

@@ -34,12 +34,13 @@ from agent.net.model import IPNetwork, TrafficMode
 from agent.net.wellknown import TUNNEL_PORTS
 from runtime import config, log, periods, tls
 from runtime.config import Defaulted, Inert, Section, check
-from runtime.configkeys import spellings
+from runtime.configkeys import spellings, when_unset
 from runtime.features import GATES, REMOVED, FeatureGates
 from runtime.settings import DaemonConfig, check_address, check_server, notes
 
 DEFAULT_PATH = "/etc/antrea/antrea-agent.conf"
 LOG_DIRECTORY = "/var/log/antrea"
+HOST_PREFIX = "/host"  # where the agent's Pod mounts the host's directories
 
 TUNNEL_TYPES = ("geneve", "vxlan", "gre", "stt")
 NODE_TYPES = ("k8sNode", "externalNode")
@@ -64,6 +65,7 @@ class HostNetworkAcceleration(Section):
 class AgentConfig(DaemonConfig):
     """The contents of antrea-agent.conf. The last block of keys is specific to antrea-py."""
 
+    enable_prometheus_metrics: Annotated[bool | None, when_unset(True)] = None
     client_connection: ClientConnection = field(default_factory=ClientConnection)
     antrea_client_connection: ClientConnection = field(default_factory=ClientConnection)
     cni_socket: str = ""
@@ -77,7 +79,7 @@ class AgentConfig(DaemonConfig):
     tunnel_port: int = 0
     tunnel_csum: bool = False
     default_mtu: int = field(name="defaultMTU", default=0)
-    host_proc_path_prefix: Defaulted[str] = "/host"
+    host_proc_path_prefix: str = HOST_PREFIX
     disable_tx_checksum_offload: bool = field(name="disableTXChecksumOffload", default=False)
     api_port: Defaulted[int] = 10350
     tls_cipher_suites: str = ""
@@ -141,6 +143,12 @@ class AgentConfig(DaemonConfig):
     allow_tunnel_packets_from_pods: bool = False
     accept_pod_traffic: bool = True  # in the host's iptables and firewalld
     controller_heartbeat_timeout: str = periods.HEARTBEAT.default
+
+    @property
+    def metrics(self) -> bool:
+        """Whether /metrics is served. By default it is, except on an external node."""
+        given = self.enable_prometheus_metrics
+        return self.node_type != "externalNode" if given is None else given
 
     @property
     def heartbeat_seconds(self) -> float:
@@ -253,6 +261,9 @@ def _with_environment(settings: Settings) -> Settings:
     remedy = f"ANTREA_REQUIRE_ENCRYPTION is set; write {required}, or use an overlay without encryption"
     satisfied = not required or value.encryption != "none"
     check(satisfied, "trafficEncryptionMode", settings.source, value.traffic_encryption_mode, remedy)
+    # Upstream reads "" as the default. For an agent outside a Pod, as in a lab, it means no prefix.
+    if not value.host_proc_path_prefix and Path(HOST_PREFIX, "proc").is_dir():
+        value.host_proc_path_prefix = HOST_PREFIX
     return replace(
         settings,
         node_name=value.node_name or os.environ.get("NODE_NAME", "") or os.uname().nodename.lower(),

@@ -51,7 +51,7 @@ class FlowExporter(FeatureSection):
     flow_poll_interval: Annotated[str, when_unset(POLL_INTERVAL)] = ""
     active_flow_export_timeout: Annotated[str, when_unset(ACTIVE_TIMEOUT)] = ""
     idle_flow_export_timeout: Annotated[str, when_unset(IDLE_TIMEOUT)] = ""
-    protocol_filter: Annotated[list[str] | None, when_unset([])] = None
+    protocol_filter: list[str] | None = None  # None selects all protocols, and [] selects none
     max_counted_connections: int = 10_000  # antrea-py only; for the userspace datapath
     domain_names: bool = False  # antrea-py only
 
@@ -87,7 +87,7 @@ class FlowExporter(FeatureSection):
                 yield f"No flows are exported: that needs the feature gate FlowExporter in {source}, too."
             return
 
-        def wrong(key: str, value: str, result: str, remedy: str) -> str:
+        def wrong(key: str, value: object, result: str, remedy: str) -> str:
             return f"flowExporter.{key} in {source} has {value!r}, {result}: {remedy}."
 
         try:
@@ -95,6 +95,9 @@ class FlowExporter(FeatureSection):
         except ValueError as error:
             self.enable, remedy = False, f"{error}, then :tcp, :udp, :tls or :grpc"
             yield wrong("flowCollectorAddr", self.flow_collector_addr, "where no flows can be sent", remedy)
+        if self.enable and self.protocol_filter == []:
+            self.enable = False
+            yield wrong("protocolFilter", [], "so no flows are sent", "remove it to export all protocols")
         if self.enable and self.domain_names and split_address(self.flow_collector_addr)[2] != "grpc":
             remedy = f"use gRPC, as in {AGGREGATOR}:14739:grpc"
             yield wrong("flowCollectorAddr", self.flow_collector_addr, "which gets no domain names", remedy)

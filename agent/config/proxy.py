@@ -30,6 +30,7 @@ class AntreaProxy(FeatureSection):
         return gates.enabled("AntreaProxy") and self.enable is not False
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
+        self.default_load_balancer_mode = self.default_load_balancer_mode.lower()
         way, key = self.default_load_balancer_mode, "antreaProxy.defaultLoadBalancerMode"
         check(way in LOAD_BALANCER_MODES, key, source, way, "write nat or dsr")
         if way == "dsr":

@@ -195,7 +195,7 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
             (f"nodePortLocal: {{enable: true, portRange: {text}}}", "nodePortLocal.portRange in")
             for text in ("61000", "61000-61000", "62000-61000", "0-80", "61000-70000", "a-b", "1-2-3")
         ),
-        ("antreaProxy: {defaultLoadBalancerMode: DSR}", "write nat or dsr"),
+        ("antreaProxy: {defaultLoadBalancerMode: direct}", "write nat or dsr"),
         ("antreaProxy: {defaultLoadBalancerMode: dsr}", "it needs the feature gate LoadBalancerModeDSR"),
         (
             "antreaProxy: {defaultLoadBalancerMode: dsr}\nfeatureGates: {LoadBalancerModeDSR: true}\n"
