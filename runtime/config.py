@@ -112,7 +112,7 @@ def _typed(value: Any, spelling: Any, annotation: Any) -> Any:
     ``spelling`` is the same value with its scalars as text. A value that does not fit is returned unchanged.
     """
     kind = unwrap(annotation)[0]
-    if isinstance(value, dict) and _is_section(kind):
+    if isinstance(value, dict) and is_section(kind):
         types = {field.encode_name: field.type for field in msgspec.structs.fields(kind)}
         return {
             key: _typed(each, spelling[key], types[key]) if key in types else each
@@ -132,7 +132,8 @@ def _typed(value: Any, spelling: Any, annotation: Any) -> Any:
     return value
 
 
-def _is_section(kind: Any) -> bool:
+def is_section(kind: Any) -> bool:
+    """Return whether the type is a ``Section``."""
     return isinstance(kind, type) and issubclass(kind, Section)
 
 
@@ -178,7 +179,7 @@ def _walk(
         kind, is_inert = unwrap(field.type)
         if is_defaulted(field.type) and is_zero(data[key], kind):
             del data[key]
-        elif _is_section(kind) and isinstance(data[key], dict):
+        elif is_section(kind) and isinstance(data[key], dict):
             if is_inert:
                 ignored: list[str] = []
                 _walk(data[key], kind, path + ".", unknown, ignored)

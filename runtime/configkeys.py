@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from runtime import userfiles
-from runtime.config import Section, is_defaulted, is_zero, unwrap
+from runtime.config import Section, is_defaulted, is_section, is_zero, unwrap
 from runtime.errors import ConfigurationError
 
 _TYPES = {bool: "true or false", int: "a whole number", float: "a number", list: "a list, such as [a, b]"}
@@ -64,7 +64,7 @@ def keys(shape: type[Section], prefix: str = "", inert: bool = False) -> dict[st
     for field in msgspec.structs.fields(shape):
         annotation, marked = unwrap(field.type)
         kind, path = typing.get_origin(annotation) or annotation, prefix + field.encode_name
-        if issubclass(kind, Section):
+        if is_section(kind):
             found |= keys(kind, f"{path}.", inert or marked)
             continue
         extra = {"default": getattr(defaults, field.name), "spellings": ()}
