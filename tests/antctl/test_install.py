@@ -97,7 +97,7 @@ def test_settings_are_accepted_with_their_prerequisites() -> None:
         ("--set tlsMinVersion=1.3", "VersionTLS13"),
         ("--set egress.exceptCIDRs=[10.0.0.1]", "such as 192.0.2.1/32"),
         ("--set kubeAPIServerOverride=https://api:port", "write HOST:PORT"),
-        ("--set ovsBridge=", "such as br-int"),
+        ("--set ovsBridge=a/b", "such as br-int"),
         ("--set apiPort=9000", "set agent.apiPort or controller.apiPort"),
         ("--set runDir=/run/a", "the manifests depend on"),
         ("--flows --set flowExporter.flowCollectorAddr=own:4739", "already export to own:4739"),
