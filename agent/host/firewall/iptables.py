@@ -2,6 +2,9 @@
 
 The jumps come last in the built-in chains, or just before a rule that drops everything else. They replace
 only the default, so the rules of kube-proxy, Docker and the administrator still apply.
+
+Upstream Antrea enforces Node policies through the same chains. A chain that still jumps to them stays as it
+is until ``agent.host.upstream`` has removed them.
 """
 
 from __future__ import annotations
@@ -63,6 +66,20 @@ class FilterTable:
         chain = packet.hook.upper()
         return verdicts.drops(chain, self.policies.get(chain) == "DROP", match)
 
+    def upstream_policy_chains(self) -> set[str]:
+        """Return the agent's chains that jump to upstream's Node policies."""
+        return {
+            chain
+            for chain in OWN_CHAINS
+            if any(_target(rule).startswith("ANTREA-POL-") for rule in self.rules.get(chain, ()))
+        }
+
+    def unneeded_chains(self) -> set[str]:
+        """Return the agent's chains whose built-in chain accepts packets by default."""
+        accepting = (chain for chain in _JUMPS if self.policies.get(chain) != "DROP")
+        found = {f"ANTREA-{chain}" for chain in accepting if not _catch_alls(self.rules.get(chain, ()))}
+        return self.rules.keys() & (found | {_NODES} if "ANTREA-INPUT" in found else found)
+
 
 class Backend(NamedTuple):
     """One of the four iptables programs. The methods raise OSError."""
@@ -99,7 +116,7 @@ class Backend(NamedTuple):
     def reconcile(self, table: FilterTable, allowed: Allowed | None) -> bool:
         """Update the agent's chains, or remove them if ``allowed`` is None. Return whether they changed."""
         if allowed is None:
-            return self._restore("filter", _removal(table, OWN_CHAINS))
+            return self._restore("filter", _removal(table, OWN_CHAINS - table.upstream_policy_chains()))
         return self._restore("filter", _update(table, allowed, self.version))
 
     def remove(self, chains: Set[str], name: str = "filter") -> None:
@@ -166,10 +183,13 @@ def _matches(option: str, value: str, packet: Packet) -> Match:
 
 
 def _update(table: FilterTable, allowed: Allowed, version: int) -> Iterator[str]:
+    untouched = table.upstream_policy_chains()
     for chain, jump in _JUMPS.items():
+        if f"ANTREA-{chain}" in untouched:
+            continue
         present = table.rules.get(chain, [])
         others = [rule for rule in present if rule != jump]
-        catch_alls = [at for at, rule in enumerate(others) if _CATCH_ALL.match(_COMMENT.sub("", rule))]
+        catch_alls = _catch_alls(others)
         if not (table.policies.get(chain) == "DROP" or catch_alls or jump in present):
             continue
         if chain == "INPUT" and (allowed.nodes is not None or _NODES not in table.rules):
@@ -180,6 +200,11 @@ def _update(table: FilterTable, allowed: Allowed, version: int) -> Iterator[str]
         if present != [*others[:at], jump, *others[at:]]:
             yield from [f"-D {chain} {jump}"] * present.count(jump)
             yield f"-I {chain} {at + 1} {jump}" if catch_alls else f"-A {chain} {jump}"
+
+
+def _catch_alls(rules: Sequence[str]) -> list[int]:
+    """Return the positions of the rules that drop every packet."""
+    return [at for at, rule in enumerate(rules) if _CATCH_ALL.match(_COMMENT.sub("", rule))]
 
 
 def _fill(table: FilterTable, chain: str, rules: list[str]) -> Iterator[str]:

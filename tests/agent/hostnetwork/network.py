@@ -8,6 +8,8 @@ from contextlib import contextmanager
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 
+from pyroute2 import IPSet
+
 from agent.host.firewall.allowed import Allowed, Port
 from agent.host.firewall.reconciler import Firewall
 from agent.host.firewall.verdicts import Packet
@@ -37,6 +39,13 @@ TUNNEL = Packet("input", ip_address(PEER[0]), "", "udp", 6081)
 
 def shell(namespace: Namespace, script: str) -> str:
     return namespace.run("sh", "-ec", script)
+
+
+def create_ipsets(namespace: str, *names: str) -> None:
+    """Create empty IPv4 sets in a network namespace. Only the kernel tier installs the ipset program."""
+    with inside(namespace), IPSet() as sets:
+        for name in names:
+            sets.create(name, stype="hash:net")
 
 
 def connects(

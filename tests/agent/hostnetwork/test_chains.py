@@ -8,7 +8,7 @@ import pytest
 
 from agent.host import ipsets
 from agent.host.firewall.chains import remove_chains
-from tests.agent.hostnetwork.network import shell
+from tests.agent.hostnetwork.network import create_ipsets, shell
 from tests.support.ovs import Namespace, unique
 from tests.support.podnet import inside
 
@@ -55,7 +55,7 @@ def test_table_that_iptables_cannot_read_is_an_error(node: Namespace) -> None:
 def test_ipsets_are_destroyed_once_no_rule_uses_them(
     node: Namespace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    shell(node, "for name in OLD-A OLD-B KEPT; do ipset create $name hash:net; done")
+    create_ipsets(node.path, "OLD-A", "OLD-B", "KEPT")
     shell(node, "iptables-nft -N OLD; iptables-nft -A OLD -m set --match-set OLD-A dst")
     with inside(node.path):
         with monkeypatch.context() as patch, pytest.raises(OSError, match="IP sets OLD-A: delete the rules"):
@@ -63,4 +63,4 @@ def test_ipsets_are_destroyed_once_no_rule_uses_them(
             ipsets.remove_ipsets("OLD-")
         remove_chains(lambda *_: True)
         ipsets.remove_ipsets("OLD-")
-    assert shell(node, "ipset list -name") == "KEPT\n"
+        assert ipsets.find_ipsets("") == ["KEPT"]
