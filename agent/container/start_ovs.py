@@ -11,7 +11,6 @@ import asyncio
 import os
 import shlex
 import shutil
-import subprocess
 import sys
 import time
 import uuid
@@ -20,6 +19,7 @@ from pathlib import Path
 import click
 
 from agent.container.ovs_handover import TRUCE, OVSHandover
+from agent.container.ovsdb_file import convert, run_tool
 from runtime import log, process
 from runtime.child import Child, ProcessSpec
 from runtime.errors import ConfigurationError
@@ -32,21 +32,10 @@ PATIENCE = 30.0  # seconds for ovsdb-server to open its socket
 CHECK_SECONDS = 60.0  # between checks of the log files' sizes
 
 
-def _tool(*arguments: str) -> str:
-    """Run an OVS tool and return its output. Raises ConfigurationError with its error message."""
-    try:
-        done = subprocess.run(arguments, capture_output=True, text=True, timeout=PATIENCE, check=False)
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise ConfigurationError(f"{arguments[0]} cannot be run: {error}") from error
-    if done.returncode != 0:
-        raise ConfigurationError(f"`{shlex.join(arguments)}` failed: {done.stderr.strip()}")
-    return done.stdout.strip()
-
-
 def is_ready(path: Path, schema: str) -> bool:
     """Return whether the database exists with the current schema. Safe to call while it is in use."""
     try:
-        return path.exists() and _tool("ovsdb-tool", "needs-conversion", str(path), schema) == "no"
+        return path.exists() and run_tool("ovsdb-tool", "needs-conversion", str(path), schema) == "no"
     except ConfigurationError:
         return False
 
@@ -58,16 +47,16 @@ def prepare_database(path: Path, schema: str) -> None:
     """
     if path.exists():
         try:
-            if _tool("ovsdb-tool", "needs-conversion", str(path), schema) == "yes":
+            if run_tool("ovsdb-tool", "needs-conversion", str(path), schema) == "yes":
                 logger.info("Converting %s to the present schema", path)
-                _tool("ovsdb-tool", "convert", str(path), schema)
+                convert(path, schema)
             return
         except ConfigurationError as error:
             aside = path.with_name(f"{path.name}.damaged-{int(time.time())}")
             logger.error("Moving the damaged database %s to %s and recreating it: %s", path, aside, error)
             os.replace(path, aside)
     path.with_name(f".{path.name}.~lock~").unlink(missing_ok=True)
-    _tool("ovsdb-tool", "create", str(path), schema)
+    run_tool("ovsdb-tool", "create", str(path), schema)
 
 
 class Daemons:
@@ -148,7 +137,8 @@ class Daemons:
                 )
             await asyncio.sleep(0.02)
         if not (ready and self._userspace):
-            await asyncio.to_thread(_tool, *self._vsctl(), "init")
+            await asyncio.to_thread(run_tool, *self._vsctl(), "init")
+        await asyncio.to_thread(self._secure_bridge)
         self.switch.start()
         await asyncio.to_thread(self._describe)
 
@@ -163,14 +153,26 @@ class Daemons:
             await asyncio.sleep(TRUCE)
             await self.start()
 
+    def _secure_bridge(self) -> None:
+        """Set fail_mode=secure on a bridge that upstream Antrea has created, before vswitchd starts.
+
+        Otherwise vswitchd would forward everything on the userspace datapath. On the kernel datapath it would
+        delete the cached flows, which carry established connections until the agent has installed its own.
+        """
+        vsctl = self._vsctl()
+        find = [*vsctl, "--bare", "--columns=name", "find"]
+        if run_tool(*find, "Bridge", "fail_mode=[]"):
+            for gateway in run_tool(*find, "Port", "external_ids:antrea-type=gateway").split():
+                run_tool(*vsctl, "set-fail-mode", run_tool(*vsctl, "port-to-br", gateway), "secure")
+
     def _describe(self) -> None:
         """Record a permanent system ID, the hostname and the OVS version in OVSDB."""
         vsctl = self._vsctl()
-        known = _tool(*vsctl, "--if-exists", "get", "Open_vSwitch", ".", "external_ids:system-id")
-        version = _tool("ovs-vswitchd", "--version").splitlines()[0].split()[-1]
+        known = run_tool(*vsctl, "--if-exists", "get", "Open_vSwitch", ".", "external_ids:system-id")
+        version = run_tool("ovs-vswitchd", "--version").splitlines()[0].split()[-1]
         if self._userspace:  # the kernel datapath may have been in use before
-            _tool(*vsctl, "remove", "Open_vSwitch", ".", "other_config", "flow-restore-wait")
-        _tool(
+            run_tool(*vsctl, "remove", "Open_vSwitch", ".", "other_config", "flow-restore-wait")
+        run_tool(
             *vsctl, "set", "Open_vSwitch", ".", f"external_ids:hostname={os.uname().nodename}",
             f"ovs_version={version}", *(() if known else (f"external_ids:system-id={uuid.uuid4()}",)),
         )  # fmt: skip
@@ -194,7 +196,7 @@ class Daemons:
                         os.replace(older, path.with_name(f"{path.name}.{number}"))
                 os.replace(path, path.with_name(f"{path.name}.1"))
                 control = self.run_dir / f"{name}.{(self.run_dir / f'{name}.pid').read_text().strip()}.ctl"
-                _tool("ovs-appctl", "-t", str(control), "vlog/reopen")
+                run_tool("ovs-appctl", "-t", str(control), "vlog/reopen")
             except (OSError, ConfigurationError) as error:
                 logger.warning("Failed to rotate the log %s: %s", path, error)
 
