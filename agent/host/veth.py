@@ -53,9 +53,14 @@ def create_pair(ipr: IPRoute, host_name: str, ifname: str, netns: str, pod_mac: 
         )
     finally:
         os.close(fd)
+    reserve_for_ovs(ipr, host_name)
+    return host_mac
+
+
+def reserve_for_ovs(ipr: IPRoute, host_name: str) -> None:
+    """Keep the host stack from handling the frames of a host end, and bring it up. Raises LinkNotFound."""
     keep_kernel_out(host_name)
     ipr.link("set", index=link_index(ipr, host_name), group=HOST_ENDS, state="up")
-    return host_mac
 
 
 def keep_kernel_out(host_name: str) -> None:

@@ -13,7 +13,6 @@ from pyroute2 import IPRoute
 
 from agent.host import ipv6, veth
 from agent.host.gateway import link_index
-from agent.host.hostrules import HOST_ENDS
 from agent.host.offload import disable_checksum_offload
 from agent.host.routes import VIRTUAL_MAC
 
@@ -57,8 +56,7 @@ def take_host_end(ipr: IPRoute, name: str) -> None:
     master = link.get("master")
     if master and _kind(ipr.get_links(master)[0]) == "bridge":
         ipr.link("set", index=index, master=0)
-    veth.keep_kernel_out(name)
-    ipr.link("set", index=index, group=HOST_ENDS, state="up")
+    veth.reserve_for_ovs(ipr, name)
     for family in (socket.AF_INET, socket.AF_INET6):
         ipr.flush_routes(family=family, table=_MAIN_TABLE, oif=index)
 

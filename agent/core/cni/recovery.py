@@ -9,12 +9,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress
+from functools import partial
 
 from agent.core.cni.dependencies import CNIDependencies, listed
 from agent.core.cni.detach import Detacher
 from agent.core.cni.mirrorpods import is_static
 from agent.core.cni.pods import LocalPod
 from agent.host.gateway import LinkNotFound, link_index
+from agent.host.hostrules import HOST_ENDS
+from agent.host.veth import reserve_for_ovs
 from agent.net.model import PodInterface
 from runtime import log
 
@@ -44,7 +47,7 @@ class InterfaceRecovery:
         """
         known = None if pods is None else {(pod.namespace, pod.name): pod for pod in pods}
         devices = await self._parts.netlink.run(
-            lambda ipr: {link.get("ifname"): link["state"] for link in ipr.get_links(kind="veth")}
+            lambda ipr: {link.get("ifname"): link for link in ipr.get_links(kind="veth")}
         )
         for interface in self._parts.bridge.pod_interfaces():
             ended = known is not None and gone(interface, known.get(interface.key))
@@ -58,8 +61,11 @@ class InterfaceRecovery:
                 await self._set_link(interface.name, "down")
                 continue
             else:
-                if devices[interface.name] != "up":  # the Node has its earlier Pod CIDR again
+                if devices[interface.name]["state"] != "up":  # the Node has its earlier Pod CIDR again
                     await self._set_link(interface.name, "up")
+                if devices[interface.name].get("group") != HOST_ENDS:  # upstream's agent has created it
+                    with suppress(LinkNotFound, OSError):
+                        await self._parts.netlink.run(partial(reserve_for_ovs, host_name=interface.name))
                 self._parts.interfaces.add(interface)
             if interface.ofport > 0:  # claim stale flows too, to remove them later
                 self._parts.connectivity.install_pod(interface)

@@ -30,6 +30,8 @@ INLINE: Pairs = ((TARGET, INLET, TARGET_OFPORT), (RETURN, OUTLET, RETURN_OFPORT)
 async def ensure(bridge: OVSBridge, host: Netlink, mtu: int, pairs: Pairs = INLINE) -> None:
     """Create the veth pairs and OVS ports. ``mtu`` is the Pod MTU. Raises OSError and DatabaseError."""
     for port, peer, number in pairs:
+        if _is_internal(bridge, port):
+            await close_port(bridge, port)
         if await host.run(functools.partial(_pair, port, peer, mtu + VLAN_HEADER)):
             await close_port(bridge, port)
         columns = {"type": "", "ofport_request": [number]}
@@ -47,8 +49,15 @@ async def intact(bridge: OVSBridge, host: Netlink, pairs: Pairs = INLINE) -> boo
 async def remove(bridge: OVSBridge, host: Netlink, pairs: Pairs = INLINE) -> None:
     for port, _, _ in pairs:
         if bridge.port(port) is not None:
-            await host.run(functools.partial(veth.delete, host_name=port))
+            if not _is_internal(bridge, port):
+                await host.run(functools.partial(veth.delete, host_name=port))
             await bridge.delete_port(port)
+
+
+def _is_internal(bridge: OVSBridge, name: str) -> bool:
+    """Return whether the port is upstream's, whose device only OVS can delete."""
+    port = bridge.port(name)
+    return port is not None and port.type == "internal"
 
 
 def _have_carrier(ports: list[str], ipr: IPRoute) -> bool:

@@ -75,7 +75,9 @@ def reconcile_routes(ipr: IPRoute, node: NodeConfig, has_egress_ips: bool) -> No
         neighbor = {"family": family, "dst": str(hop)}
         if needed and any(cidr.version == version for cidr in node.pod_cidrs):
             gateway = socket.if_nametoindex(node.gateway_name)
-            if hop not in read_neighbors(version, gateway, _PERMANENT):
+            if (
+                read_neighbors(version, gateway, _PERMANENT).get(hop) != EGRESS_REPLY_MAC
+            ):  # upstream's differs
                 ipr.neigh("replace", ifindex=gateway, lladdr=EGRESS_REPLY_MAC, state=_PERMANENT, **neighbor)
             if TableRoute(_DEFAULT[version], hop, gateway) not in present:
                 ipr.route("replace", oif=gateway, flags=ONLINK if version == 4 else 0, **route)
