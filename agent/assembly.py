@@ -24,6 +24,7 @@ from agent.core.services.watches import ServiceWatches
 from agent.datapath.node_ovs_info import OVSVersion
 from agent.datapath.ovs.bridge import OVSBridge
 from agent.datapath.ovs.database import Database
+from agent.datapath.pipeline.cookies import ROUND_FILE
 from agent.datapath.switch import BaseSwitch
 from agent.datapath.underlay import Underlay
 from agent.features.encryption.guard import guard_new_tunnels
@@ -81,6 +82,7 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
     ovs_version = OVSVersion(database)
     await ovs_version.ask()
     check_switch(ovs_version())
+    has_run = (settings.run_dir / ROUND_FILE).exists()
     switch = Switch(settings, node, database, bridge, ovs_version)
     supervisor.on_close("the OpenFlow connection", switch.programmer.stop)
     await bridge.remember_round(switch.programmer.round)
@@ -112,6 +114,7 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
         ),
         policies=policies,
         rules=rules,
+        first_start=not (has_run or policies.disk.has_state),
     )
     supervisor.on_close("the local API", api.close)
     if not settings.external:

@@ -33,13 +33,14 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
     await agent.waiting.listen()
     await features.restore()
     # Flows with other table numbers cannot be kept, so their replacements must be in the first bundle.
-    renumbering = not settings.external and await agent.switch.has_other_layout()
-    if renumbering:
+    # The same applies to the flows that upstream's agent has left in the kernel datapath.
+    early = not settings.external and (agent.takes_over or await agent.switch.has_other_layout())
+    if early:
         agent.services.start(supervisor)
         await features.start_early(supervisor)
     await agent.switch.synchronize(if_empty=features.switch_is_empty)
     agent.switch.start(supervisor)
-    if not settings.external and not renumbering:
+    if not settings.external and not early:
         agent.services.start(supervisor)
     features.start(supervisor)
     if agent.own_node is not None:

@@ -37,6 +37,7 @@ from agent.features.supportbundles.feature import SupportBundleCollections
 from agent.features.supportbundles.uploads import FileUploads
 from agent.features.traceflow.feature import Traceflow
 from agent.features.trafficcontrol.feature import TrafficControl
+from agent.features.upstream.feature import UpstreamLeftovers
 
 FEATURES: tuple[type[Feature], ...] = (
     LocalAPI,
@@ -68,6 +69,7 @@ FEATURES: tuple[type[Feature], ...] = (
     SupportBundleCollections,
     FileUploads,
     PacketCapture,
+    UpstreamLeftovers,
 )
 
 

@@ -48,13 +48,22 @@ class Agent:
     services: ServiceWatches
     policies: PolicyController
     rules: NodePolicies  # dispatches policy rules to OVS or nftables
+    first_start: bool = False  # the run directory had no state of this agent
     features: list[object] = field(default_factory=list)  # those created so far
-    conditions: list[Callable[[], dict[str, str]]] = field(default_factory=list)  # for AntreaAgentInfo
+    # Each returns a condition for AntreaAgentInfo, or an empty dictionary for none.
+    conditions: list[Callable[[], dict[str, str]]] = field(default_factory=list)
     local_addresses: LocalAddresses = field(init=False)
     own_node: OwnNode | None = None  # None on an ExternalNode
 
     def __post_init__(self) -> None:
         self.local_addresses = LocalAddresses(self.host, self.node.gateway_name)
+
+    @property
+    def takes_over(self) -> bool:
+        """Whether the agent continues with the Pods of upstream Antrea's agent. Valid during startup, once
+        the Pods are restored.
+        """
+        return self.first_start and len(self.interfaces) > 0
 
     def every(self, kind: type[Kind]) -> Iterator[Kind]:
         return (feature for feature in self.features if isinstance(feature, kind))

@@ -39,8 +39,12 @@ class Feature:
     gates: ClassVar[tuple[str, ...]] = ()
     on_external_nodes: ClassVar[bool] = False  # whether it also runs on ExternalNodes
     # Whether established connections need flows that it builds from the Kubernetes API. If tables are
-    # renumbered, it starts before the first flows are sent, and its commits are deferred until then.
+    # renumbered or the agent takes over from upstream's, it starts before the first flows are sent, and its
+    # commits are deferred until then.
     starts_early = False
+    host_tables: Sequence[
+        str
+    ] = ()  # nftables tables that it needs, but that ``wait_synced`` does not wait for
 
     @classmethod
     def is_enabled(cls, settings: Settings) -> bool:
@@ -127,7 +131,7 @@ class Features:
                     await feature.wait_synced()
         except TimeoutError:
             logger.warning(
-                "Nodes, Services or Egresses have not synced within %g s, and tables are being renumbered: "
+                "Nodes, Services or Egresses have not synced within %g s, and all flows are being replaced: "
                 "their traffic stops until they have. Check the connection to the Kubernetes API",
                 EARLY_START_TIMEOUT,
             )

@@ -102,6 +102,11 @@ class NodePolicies:
                     self._loop.trigger()
         await self._commit_pods()
 
+    @property
+    def is_realized(self) -> bool:
+        """Whether nftables has the complete set of rules, or the feature is disabled."""
+        return not self._enabled or (self._present is not None and not self._changed and not self._failure)
+
     def failures(self, rule_id: str) -> Sequence[object]:
         """Return the rule's current errors."""
         if rule_id in self._rules:

@@ -85,6 +85,7 @@ class FlowProgrammer:
         self._ready = asyncio.Event()
         self._lock = asyncio.Lock()
         self._synchronized = False
+        self.kept_flows = False  # whether ``synchronize`` keeps flows of the previous agent, of any round
         self._restarted = False  # vswitchd restarted and its hooks have not all run
         self._keeper: asyncio.Task[None] | None = None
         self._commits: set[asyncio.Task[CommitResult]] = set()
@@ -433,14 +434,15 @@ class FlowProgrammer:
                     if not connection.is_lost:
                         found = await self._installer.dump(connection)
                         await self.restoration.resume(connection, restarted=not any(f.cookie for f in found))
-                        if not self._are_there(found):
-                            if_empty()
                         left: list[Flow] = []
                         known = keep_unclaimed and await self._has_these_tables(connection)
                         if keep_unclaimed:
                             left = [
                                 flow for flow in found if known or flow.cookie >> ROUND_SHIFT == self.round
                             ]
+                        self.kept_flows = any(flow.cookie for flow in left)
+                        if not self._are_there(found):
+                            if_empty()
                         result = await self._installer.apply_difference(connection, found, left)
                         self._synchronized = True
                         if not known:  # a table features dump costs as much as thousands of flows

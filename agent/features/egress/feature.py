@@ -81,7 +81,8 @@ class Egress(Feature, EgressProvider):
             netlink.watch.follow(concern)
             self.local_ips = self.ips.egress.local_ips
         # With encryption, Egress depends on a feature that starts later.
-        self.starts_early = datapath is not None and datapath.carry is None
+        # After upstream's agent, the kernel's cached flows still set marks that stand for other Egress IPs.
+        self.starts_early = datapath is not None and datapath.carry is None and not agent.first_start
         self.egresses = self.ips.egress
         self.api_handlers = self.ips.answers
 

@@ -30,6 +30,7 @@ class HostNetwork(Feature):
             # Egress uses the plugin's mark bit too, but only in the modes with tunnels.
             if agent.node.traffic_mode.chained:
                 self._marks = eks.ConnectionMarks(agent.node.gateway_name, agent.host.watch, self._report)
+                self.host_tables = (eks.TABLE,)
             else:
                 logger.warning("ANTREA_CLOUD_EKS has no effect unless trafficEncapMode is networkPolicyOnly")
 

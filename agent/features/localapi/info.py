@@ -94,7 +94,7 @@ class AgentInfo:
             "OpenflowConnectionUp": s.openflow_connected(),
         }
         by_type = {name: {"type": name, "status": str(bool(up))} for name, up in states.items()}
-        by_type |= {each["type"]: each for each in (condition() for condition in s.conditions)}
+        by_type |= {each["type"]: each for each in (condition() for condition in s.conditions) if each}
         return [{**each, "lastHeartbeatTime": now} for each in by_type.values()]
 
     def fingerprint(self) -> str:

@@ -13,8 +13,16 @@ from agent.core.packets.podnames import PodNames
 from agent.core.policies.fallback import SUFFIX
 from agent.core.policies.wire import rule_of
 from agent.datapath.pipeline.namespace_meters import NamespaceMeters
+from agent.features.networkpolicy import isolation
 from agent.features.networkpolicy.metrics import AgentCollector
+from runtime import log
 from runtime.tasks import Supervisor
+
+logger = log.get(__name__)
+
+# Live connections have upstream's rule IDs in their labels. Upstream counts from 1, so allocating above this
+# number keeps statistics and flow records from attributing those connections to the wrong rule.
+UPSTREAM_IDS = 1 << 24
 
 
 class NetworkPolicies(Feature):
@@ -30,6 +38,7 @@ class NetworkPolicies(Feature):
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
         self._policies, self._switch = agent.policies, agent.switch
+        self._declared = False  # whether the first flows include all policies
         if not agent.settings.external:
             agent.rules.node_is_missing = Registration(agent.kube, agent.node.name).is_missing
         self._names = PodNames(agent.kube, lambda: (agent.nodes.known or {}).values())
@@ -75,11 +84,19 @@ class NetworkPolicies(Feature):
         if self._switch.ids.trusted:
             installed = {rule_of(key) for key, _ in self._switch.ids.items() if not key.endswith(SUFFIX)}
             self._policies.reconciler.was_installed = lambda rule_id: rule_id in installed
+        if self.agent.takes_over:
+            self._switch.ids.reserve({UPSTREAM_IDS})
         await self._policies.restore()
         self._policies.start(self.agent.supervisor)
-        await self._policies.wait_for_state()
+        self._declared = await self._policies.wait_for_state()
+
+    def switch_is_empty(self) -> None:
+        programmer = self._switch.programmer
+        if not (self._declared or programmer.kept_flows or self.agent.settings.external):
+            isolation.isolate(programmer, self.agent.interfaces)
 
     def start(self, supervisor: Supervisor) -> None:
+        supervisor.start("isolation", lambda: isolation.release(self._switch.programmer, self.wait_synced))
         supervisor.start("pod-names", self._names.run)
         self._policies.start_reconciling(supervisor)
         self.agent.rules.start(supervisor, self.agent.host, self._policies.reconsider)
@@ -87,6 +104,8 @@ class NetworkPolicies(Feature):
     async def wait_synced(self) -> None:
         if not self._policies.disk.has_state:
             await self._policies.synced.wait()  # without saved state, stale flows cannot be identified
+        while not (self._declared or await self._policies.readiness.wait_realized(60.0)):
+            logger.warning("The controller's policies are not realized yet")
 
     def drop_stale_state(self) -> None:
         self._switch.ids.retain({rule.id for rule in self._policies.reconciler.installed})

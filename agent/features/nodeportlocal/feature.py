@@ -29,6 +29,7 @@ logger = log.get(__name__)
 
 class NodePortLocal(Feature, NodePortProvider):
     gates = ("NodePortLocal",)
+    host_tables = (TABLE,)
     controller: Controller | None = None  # set by ``start``
 
     @classmethod

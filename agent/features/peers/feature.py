@@ -8,6 +8,7 @@ from agent.datapath.pipeline.client import Moment
 from agent.datapath.underlay import remove_underlay
 from agent.features.peers import restored
 from agent.features.peers.released import ReleasedPodCIDRs
+from agent.host import hostrules
 from client.reflector import Reflector
 from client.resources import NODES
 from runtime import log
@@ -21,6 +22,7 @@ PATIENCE = 60.0  # seconds before warning that Nodes have not synced
 
 class Peers(Feature):
     starts_early = True
+    host_tables = (hostrules.TABLE,)
 
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)

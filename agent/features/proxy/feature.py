@@ -13,6 +13,7 @@ from agent.features.proxy.connections import StaleConnections, Tracker
 from agent.features.proxy.controller import ProxyController
 from agent.features.proxy.health import HealthServers
 from agent.features.proxy.host import HostServices, remove_host_services
+from agent.features.proxy.hosttable import TABLE as HOST_TABLE
 from agent.features.proxy.metrics import ProxyCollector
 from agent.features.proxy.options import Options
 from agent.features.proxy.service_flows import ServiceFlows
@@ -55,6 +56,7 @@ class AntreaProxy(Feature, ServiceProxy):
         )
         options = Options.of(agent.settings, node)
         self._host = _host(agent) if options.proxy_all else None
+        self.host_tables = (HOST_TABLE,) if options.proxy_all else ()
         self._controller = ProxyController(
             node.name,
             options,

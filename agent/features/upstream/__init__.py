@@ -1,0 +1,1 @@
+"""Support for a migration from upstream Antrea."""
