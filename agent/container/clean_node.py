@@ -10,14 +10,14 @@ import json
 import shlex
 import shutil
 import subprocess
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 import click
 
 from agent.container.install_cni import BUNDLE, CHAINED, OLDER, PLUGIN
-from agent.container.links import KERNEL_DATAPATH, USERSPACE_DATAPATH, is_ovs_port, list_links
+from agent.container.links import KERNEL_DATAPATH, USERSPACE_DATAPATH, is_ovs_port, kind_of, list_links
 from agent.features.egress.hostips.routes import TABLES as EGRESS_TABLES
 from agent.features.egress.replies import ROUTING_TABLE as EGRESS_REPLY_TABLE
 from agent.features.encryption.ipsec import xfrm
@@ -29,21 +29,28 @@ from agent.host.firewall import firewalld
 from agent.host.firewall.reconciler import Firewall
 from agent.host.nft_netlink import delete_table, list_tables
 from agent.host.routes import PROTOCOL as POD_ROUTES
+from agent.host.upstream import remove_leftovers
 from agent.net.wellknown import EGRESS_LINK, SECONDARY_BRIDGE_ALIAS
 
+RUN_DIR = "var/run/antrea"  # below the host's root
+OVS_RUN_DIR = f"{RUN_DIR}/openvswitch"
 _OVS_TUNNELS = ("genev_sys_", "vxlan_sys_", "gre_sys", "ip6gre_sys")
 
 
 def remove_files(host: Path) -> None:
     """Delete the CNI configuration, the plugin and the agent's state. Raises OSError."""
-    paths = [
-        *(host / CONFIGURATIONS / name for name in (CONFLIST, CHAINED, *OLDER)),
-        *(directory / PLUGIN for directory in bin_directories(host)),
-        *(path for directory in bin_directories(host) for path in directory.glob(f"{BUNDLE}*")),
-        *(path for directory in bin_directories(host) for path in directory.glob(f".{BUNDLE}.*")),
-        *(host / "var/run/antrea").glob("*"),
-    ]
-    for path in paths:
+    remove_paths(host / CONFIGURATIONS / name for name in (CONFLIST, CHAINED, *OLDER))
+    for directory in bin_directories(host):
+        remove_plugin(directory)
+    remove_paths((host / RUN_DIR).glob("*"))
+
+
+def remove_plugin(directory: Path) -> None:
+    remove_paths([directory / PLUGIN, *directory.glob(f"{BUNDLE}*"), *directory.glob(f".{BUNDLE}.*")])
+
+
+def remove_paths(paths: Iterable[Path]) -> None:
+    for path in list(paths):
         if path.is_dir() and not path.is_symlink():
             shutil.rmtree(path)
         else:
@@ -57,26 +64,16 @@ def remove_network_state(devices: Collection[str]) -> None:
     a name stays.
     """
     links = list_links()
-    _remove_routes(links)
-    own = {
-        name
-        for name, link in links.items()
-        if name.startswith("antrea-")
-        or (name in devices and is_ovs_port(name, links))
-        or link.get("ifalias") == SECONDARY_BRIDGE_ALIAS
-    }
-    # The alias of a veth names the uplink that the agent has made promiscuous for it.
-    for uplink in {links[name].get("ifalias") for name in own} & links.keys():
-        _run("ip", "link", "set", "dev", uplink, "promisc", "off")
-    kinds = {links[name].get("linkinfo", {}).get("info_kind") for name in own}
+    flush_routes(POD_ROUTES, SERVICE_ROUTES)
+    remove_policy_routing(links)
+    own = own_links(links, devices)
+    kinds = {kind_of(links[name]) for name in own}
     if "openvswitch" in kinds:
-        _run("ovs-dpctl", "del-dp", KERNEL_DATAPATH)  # its internal ports cannot be deleted as links
+        run("ovs-dpctl", "del-dp", KERNEL_DATAPATH)  # its internal ports cannot be deleted as links
         own |= {name for name in links if name.startswith(_OVS_TUNNELS)}  # they hold the tunnel's UDP port
     if "tun" in kinds:
         own.add(USERSPACE_DATAPATH)
-    for name in sorted(own, key=lambda name: name == USERSPACE_DATAPATH):  # a repeated run needs that one
-        if name in list_links():  # a veth disappears with its peer
-            _run("ip", "link", "delete", "dev", name)
+    remove_links(own, links)
     # Last, so that no packet is forwarded without policies or encryption.
     for family, name in list_tables():
         if name == "antrea-encryption" and WIREGUARD_LINK not in links:
@@ -85,28 +82,54 @@ def remove_network_state(devices: Collection[str]) -> None:
             delete_table(family, name)
 
 
-def _remove_routes(links: Collection[str]) -> None:
+def own_links(links: Mapping[str, Any], devices: Collection[str]) -> set[str]:
+    """Return the links that Antrea has created. The veth of a Pod named antrea-… is among them."""
+    return {
+        name
+        for name, link in links.items()
+        if name.startswith("antrea-")
+        or (name in devices and is_ovs_port(name, links))
+        or link.get("ifalias") == SECONDARY_BRIDGE_ALIAS
+    }
+
+
+def remove_links(names: Collection[str], links: Mapping[str, Any]) -> None:
+    # The alias of a veth names the uplink that the agent has made promiscuous for it.
+    for uplink in {links.get(name, {}).get("ifalias") for name in names} & links.keys():
+        run("ip", "link", "set", "dev", uplink, "promisc", "off")
+    for name in sorted(names, key=lambda name: name == USERSPACE_DATAPATH):  # a repeated run needs that one
+        if name in list_links():  # a veth disappears with its peer
+            run("ip", "link", "delete", "dev", name)
+
+
+def flush_routes(*protocols: int) -> None:
+    for family in _families():
+        for protocol in protocols:
+            run("ip", family, "route", "flush", "table", "all", "protocol", str(protocol))
+
+
+def remove_policy_routing(links: Collection[str]) -> None:
     # A feature's routing tables are Antrea's only if its link exists.
     tables = {str(table) for table in (*EGRESS_TABLES, EGRESS_REPLY_TABLE) if EGRESS_LINK in links}
     if WIREGUARD_LINK in links:
         tables.add(str(WIREGUARD_TABLE))
-    for family in ("-4", "-6") if Path("/proc/net/if_inet6").exists() else ("-4",):
-        for protocol in (POD_ROUTES, SERVICE_ROUTES):
-            _run("ip", family, "route", "flush", "table", "all", "protocol", str(protocol))
+    for family in _families():
         for rule in _ip(family, "rule") if tables else ():
             if rule.get("table") in tables:
-                _run(
-                    "ip", family, "rule", "delete", "priority", str(rule["priority"]), "table", rule["table"]
-                )
+                run("ip", family, "rule", "delete", "priority", str(rule["priority"]), "table", rule["table"])
         for table in tables & {route.get("table") for route in _ip(family, "route", "show", "table", "all")}:
-            _run("ip", family, "route", "flush", "table", table)
+            run("ip", family, "route", "flush", "table", table)
+
+
+def _families() -> tuple[str, ...]:
+    return ("-4", "-6") if Path("/proc/net/if_inet6").exists() else ("-4",)
 
 
 def _ip(*arguments: str) -> Any:
-    return json.loads(_run("ip", "-json", *arguments))
+    return json.loads(run("ip", "-json", *arguments))
 
 
-def _run(*command: str) -> str:
+def run(*command: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, timeout=120, check=True).stdout
 
 
@@ -118,6 +141,7 @@ def main(host: str, devices: tuple[str, ...]) -> None:
     try:
         remove_files(Path(host))
         remove_network_state(devices)
+        remove_leftovers(Path(host, OVS_RUN_DIR))
         if errors := Firewall(Path(host)).reconcile(None):
             raise click.ClickException(" ".join(errors))
         firewalld.remove_files(Path(host))

@@ -17,6 +17,10 @@ def list_links() -> dict[str, Any]:
     return {link["ifname"]: link for link in json.loads(output)}
 
 
+def kind_of(link: Mapping[str, Any]) -> str:
+    return str(link.get("linkinfo", {}).get("info_kind", ""))
+
+
 def is_ovs_port(name: str, links: Mapping[str, Any]) -> bool:
     """Return whether a device can be an internal port. On the userspace datapath, these are tap devices."""
     info = links[name].get("linkinfo", {})
