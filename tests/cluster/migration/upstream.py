@@ -58,8 +58,7 @@ def install(cluster: Cluster, *, gates: Mapping[str, bool] = {}, agent: Mapping[
     tags = [f"docker.io/{name}" for name in IMAGES.values()]
     for node in cluster.nodes:
         node.machine.run("ctr", "-n", "k8s.io", "images", "tag", image.NAME, *tags)
-    everything = {"apiVersion": "v1", "kind": "List", "items": objects}
-    cluster.kubectl("apply", "-f", "-", input=json.dumps(everything))
+    cluster.kubectl("apply", "-f", "-", input="\n".join(map(json.dumps, objects)))
     installation.start_dns(cluster.plane, cluster.nodes)
     for workload in ("deployment/antrea-controller", "daemonset/antrea-agent", "deployment/coredns"):
         cluster.kubectl("-n", "kube-system", "rollout", "status", "--timeout=300s", workload)
@@ -117,6 +116,9 @@ def _merged(old: Any, new: Any) -> Any:
     return new
 
 
+LIST_CNI_FILES = """
+find /etc/cni/net.d /opt/cni/bin -mindepth 1 -maxdepth 1 -type f -exec sha256sum {} + -o -printf 'other %p\\n'
+"""
 LIST_IPSETS = """
 import json, pyroute2.wiset as wiset
 print(json.dumps({name: sorted(each.content) for name, each in wiset.load_all_ipsets(content=True).items()}))
@@ -135,7 +137,7 @@ def state(node: Node) -> dict[str, Any]:
     def lines(script: str) -> list[str]:
         return [" ".join(line.split()) for line in node.machine.shell(script).splitlines()]
 
-    digests = lines("find /etc/cni/net.d /opt/cni/bin -type f -exec sha256sum {} +")
+    digests = lines(LIST_CNI_FILES)
     return {
         "links": {
             link["ifname"]: {

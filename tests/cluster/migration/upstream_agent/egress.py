@@ -91,9 +91,9 @@ class Egresses:
             if owner == self._node.name or ip == self._node.ip:
                 local.add(ip)
         if local != self.marks.keys():
-            marks = {ip: mark for ip, mark in self.marks.items() if ip in local}
-            for ip in sorted(local - marks.keys()):
-                marks[ip] = min(set(range(1, 256)) - set(marks.values()))
+            # Upstream counts from 1. The last byte, which is unique on the Nodes' network, gives the same
+            # rules after a restart, so that tests can compare them.
+            marks = {ip: socket.inet_aton(ip)[-1] for ip in sorted(local)}
             host.set_iptables(self._node, marks)
             self.marks = marks
         local.discard(self._node.ip)
