@@ -6,7 +6,6 @@ CNI plugins, which other Pod networks use too.
 
 from __future__ import annotations
 
-import json
 import shlex
 import shutil
 import subprocess
@@ -17,7 +16,7 @@ from typing import Any
 import click
 
 from agent.container.install_cni import BUNDLE, CHAINED, OLDER, PLUGIN
-from agent.container.links import KERNEL_DATAPATH, USERSPACE_DATAPATH, is_ovs_port, kind_of, list_links
+from agent.container.links import KERNEL_DATAPATH, USERSPACE_DATAPATH, ip, is_ovs_port, kind_of, list_links
 from agent.features.egress.hostips.routes import TABLES as EGRESS_TABLES
 from agent.features.egress.replies import ROUTING_TABLE as EGRESS_REPLY_TABLE
 from agent.features.encryption.ipsec import xfrm
@@ -114,19 +113,15 @@ def remove_policy_routing(links: Collection[str]) -> None:
     if WIREGUARD_LINK in links:
         tables.add(str(WIREGUARD_TABLE))
     for family in _families():
-        for rule in _ip(family, "rule") if tables else ():
+        for rule in ip(family, "rule") if tables else ():
             if rule.get("table") in tables:
                 run("ip", family, "rule", "delete", "priority", str(rule["priority"]), "table", rule["table"])
-        for table in tables & {route.get("table") for route in _ip(family, "route", "show", "table", "all")}:
+        for table in tables & {route.get("table") for route in ip(family, "route", "show", "table", "all")}:
             run("ip", family, "route", "flush", "table", table)
 
 
 def _families() -> tuple[str, ...]:
     return ("-4", "-6") if Path("/proc/net/if_inet6").exists() else ("-4",)
-
-
-def _ip(*arguments: str) -> Any:
-    return json.loads(run("ip", "-json", *arguments))
 
 
 def run(*command: str) -> str:

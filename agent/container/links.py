@@ -12,9 +12,7 @@ KERNEL_DATAPATH, USERSPACE_DATAPATH = "ovs-system", "ovs-netdev"
 
 def list_links() -> dict[str, Any]:
     """Return the output of ``ip link`` by name. Raises OSError or SubprocessError."""
-    command = ["ip", "-json", "-details", "link"]
-    output = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True).stdout
-    return {link["ifname"]: link for link in json.loads(output)}
+    return {link["ifname"]: link for link in ip("-details", "link")}
 
 
 def kind_of(link: Mapping[str, Any]) -> str:
@@ -26,3 +24,11 @@ def is_ovs_port(name: str, links: Mapping[str, Any]) -> bool:
     info = links[name].get("linkinfo", {})
     is_tap = info.get("info_kind") == "tun" and info.get("info_data", {}).get("type") == "tap"
     return info.get("info_kind") == "openvswitch" or (is_tap and USERSPACE_DATAPATH in links)
+
+
+def ip(*arguments: str) -> Any:
+    """Run ``ip``, and return its output as decoded JSON. Raises OSError or SubprocessError."""
+    done = subprocess.run(
+        ["ip", "-json", *arguments], capture_output=True, text=True, timeout=120, check=True
+    )
+    return json.loads(done.stdout or "[]")

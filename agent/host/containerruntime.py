@@ -1,4 +1,4 @@
-"""Ask the container runtime where it looks for CNI plugins and their configuration.
+"""Call the container runtime, and ask it where it looks for CNI plugins and their configuration.
 
 The running daemon is asked, because its files may import others, depend on built-in defaults, or have changed
 since it started. All functions block.
@@ -60,9 +60,7 @@ class ContainerRuntime:
         """Raises RuntimeQueryError."""
         query = _query_containerd if self.name == CONTAINERD else _query_cri_o
         try:
-            with socket.socket(socket.AF_UNIX) as connection, _time_limit(connection):
-                connection.settimeout(_TIMEOUT)
-                connection.connect(str(resolve_in_root(self.root, self.socket_path)))
+            with self._connect(_TIMEOUT) as connection:
                 bin_dirs, conf_dir = msgspec.convert(query(connection), tuple[list[str], str])
             paths = (*bin_dirs, conf_dir)
             if not bin_dirs or not all(path.startswith("/") and path.isprintable() for path in paths):
@@ -85,6 +83,21 @@ class ContainerRuntime:
             ) from error
         return CNIDirectories([str(Path(path)) for path in bin_dirs], str(Path(conf_dir)))
 
+    def call(self, method: str, request: bytes = b"", delay: float = 0) -> bytes:
+        """Call a method of the CRI RuntimeService that may take ``delay`` seconds. Raises OSError."""
+        try:
+            with self._connect(_TIMEOUT + delay) as connection:
+                return _call(connection, f"/runtime.v1.RuntimeService/{method}", request)
+        except (OSError, ValueError, h2.exceptions.H2Error) as error:
+            raise OSError(f"the call of {method} to {self.name} failed: {error}") from error
+
+    @contextmanager
+    def _connect(self, timeout: float) -> Iterator[socket.socket]:
+        with socket.socket(socket.AF_UNIX) as connection, _time_limit(connection, timeout):
+            connection.settimeout(timeout)
+            connection.connect(str(resolve_in_root(self.root, self.socket_path)))
+            yield connection
+
 
 def find(proc: Path, root: Path | None = None) -> ContainerRuntime | None:
     """Return the runtime that started this process as a container, or None if it is unknown.
@@ -106,7 +119,7 @@ def find(proc: Path, root: Path | None = None) -> ContainerRuntime | None:
 
 
 @contextmanager
-def _time_limit(connection: socket.socket) -> Iterator[None]:
+def _time_limit(connection: socket.socket, timeout: float) -> Iterator[None]:
     """Limit the whole exchange. A socket's own timeout starts again with every byte."""
     expired = threading.Event()
 
@@ -115,7 +128,7 @@ def _time_limit(connection: socket.socket) -> Iterator[None]:
         with suppress(OSError):
             connection.shutdown(socket.SHUT_RDWR)
 
-    timer = threading.Timer(_TIMEOUT, expire)
+    timer = threading.Timer(timeout, expire)
     timer.start()
     try:
         yield

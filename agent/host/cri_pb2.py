@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14\x61gent/host/cri.proto\x12\rantrea_py.cri\" \n\rStatusRequest\x12\x0f\n\x07verbose\x18\x01 \x01(\x08\"t\n\x0eStatusResponse\x12\x35\n\x04info\x18\x02 \x03(\x0b\x32\'.antrea_py.cri.StatusResponse.InfoEntry\x1a+\n\tInfoEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14\x61gent/host/cri.proto\x12\rantrea_py.cri\" \n\rStatusRequest\x12\x0f\n\x07verbose\x18\x01 \x01(\x08\"t\n\x0eStatusResponse\x12\x35\n\x04info\x18\x02 \x03(\x0b\x32\'.antrea_py.cri.StatusResponse.InfoEntry\x1a+\n\tInfoEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"(\n\x0eSandboxRequest\x12\x16\n\x0epod_sandbox_id\x18\x01 \x01(\t\"\x82\x01\n\x16ListPodSandboxResponse\x12?\n\x05items\x18\x01 \x03(\x0b\x32\x30.antrea_py.cri.ListPodSandboxResponse.PodSandbox\x1a\'\n\nPodSandbox\x12\n\n\x02id\x18\x01 \x01(\t\x12\r\n\x05state\x18\x03 \x01(\x05\"\xc6\x05\n\x18PodSandboxStatusResponse\x12>\n\x06status\x18\x01 \x01(\x0b\x32..antrea_py.cri.PodSandboxStatusResponse.Status\x1a+\n\x08Metadata\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x1a\x15\n\x07Network\x12\n\n\x02ip\x18\x01 \x01(\t\x1a#\n\x10NamespaceOptions\x12\x0f\n\x07network\x18\x01 \x01(\x05\x1aW\n\nNamespaces\x12I\n\x07options\x18\x02 \x01(\x0b\x32\x38.antrea_py.cri.PodSandboxStatusResponse.NamespaceOptions\x1aO\n\x05Linux\x12\x46\n\nnamespaces\x18\x01 \x01(\x0b\x32\x32.antrea_py.cri.PodSandboxStatusResponse.Namespaces\x1a\xd6\x02\n\x06Status\x12\x42\n\x08metadata\x18\x02 \x01(\x0b\x32\x30.antrea_py.cri.PodSandboxStatusResponse.Metadata\x12@\n\x07network\x18\x05 \x01(\x0b\x32/.antrea_py.cri.PodSandboxStatusResponse.Network\x12<\n\x05linux\x18\x06 \x01(\x0b\x32-.antrea_py.cri.PodSandboxStatusResponse.Linux\x12T\n\x0b\x61nnotations\x18\x08 \x03(\x0b\x32?.antrea_py.cri.PodSandboxStatusResponse.Status.AnnotationsEntry\x1a\x32\n\x10\x41nnotationsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"v\n\x15ListContainersRequest\x12;\n\x06\x66ilter\x18\x01 \x01(\x0b\x32+.antrea_py.cri.ListContainersRequest.Filter\x1a \n\x06\x46ilter\x12\x16\n\x0epod_sandbox_id\x18\x03 \x01(\t\"\x91\x02\n\x16ListContainersResponse\x12\x43\n\ncontainers\x18\x01 \x03(\x0b\x32/.antrea_py.cri.ListContainersResponse.Container\x1a\xb1\x01\n\tContainer\x12\n\n\x02id\x18\x01 \x01(\t\x12\r\n\x05state\x18\x06 \x01(\x05\x12U\n\x0b\x61nnotations\x18\t \x03(\x0b\x32@.antrea_py.cri.ListContainersResponse.Container.AnnotationsEntry\x1a\x32\n\x10\x41nnotationsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"=\n\x14StopContainerRequest\x12\x14\n\x0c\x63ontainer_id\x18\x01 \x01(\t\x12\x0f\n\x07timeout\x18\x02 \x01(\x03\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,10 +33,48 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_STATUSRESPONSE_INFOENTRY']._loaded_options = None
   _globals['_STATUSRESPONSE_INFOENTRY']._serialized_options = b'8\001'
+  _globals['_PODSANDBOXSTATUSRESPONSE_STATUS_ANNOTATIONSENTRY']._loaded_options = None
+  _globals['_PODSANDBOXSTATUSRESPONSE_STATUS_ANNOTATIONSENTRY']._serialized_options = b'8\001'
+  _globals['_LISTCONTAINERSRESPONSE_CONTAINER_ANNOTATIONSENTRY']._loaded_options = None
+  _globals['_LISTCONTAINERSRESPONSE_CONTAINER_ANNOTATIONSENTRY']._serialized_options = b'8\001'
   _globals['_STATUSREQUEST']._serialized_start=39
   _globals['_STATUSREQUEST']._serialized_end=71
   _globals['_STATUSRESPONSE']._serialized_start=73
   _globals['_STATUSRESPONSE']._serialized_end=189
   _globals['_STATUSRESPONSE_INFOENTRY']._serialized_start=146
   _globals['_STATUSRESPONSE_INFOENTRY']._serialized_end=189
+  _globals['_SANDBOXREQUEST']._serialized_start=191
+  _globals['_SANDBOXREQUEST']._serialized_end=231
+  _globals['_LISTPODSANDBOXRESPONSE']._serialized_start=234
+  _globals['_LISTPODSANDBOXRESPONSE']._serialized_end=364
+  _globals['_LISTPODSANDBOXRESPONSE_PODSANDBOX']._serialized_start=325
+  _globals['_LISTPODSANDBOXRESPONSE_PODSANDBOX']._serialized_end=364
+  _globals['_PODSANDBOXSTATUSRESPONSE']._serialized_start=367
+  _globals['_PODSANDBOXSTATUSRESPONSE']._serialized_end=1077
+  _globals['_PODSANDBOXSTATUSRESPONSE_METADATA']._serialized_start=459
+  _globals['_PODSANDBOXSTATUSRESPONSE_METADATA']._serialized_end=502
+  _globals['_PODSANDBOXSTATUSRESPONSE_NETWORK']._serialized_start=504
+  _globals['_PODSANDBOXSTATUSRESPONSE_NETWORK']._serialized_end=525
+  _globals['_PODSANDBOXSTATUSRESPONSE_NAMESPACEOPTIONS']._serialized_start=527
+  _globals['_PODSANDBOXSTATUSRESPONSE_NAMESPACEOPTIONS']._serialized_end=562
+  _globals['_PODSANDBOXSTATUSRESPONSE_NAMESPACES']._serialized_start=564
+  _globals['_PODSANDBOXSTATUSRESPONSE_NAMESPACES']._serialized_end=651
+  _globals['_PODSANDBOXSTATUSRESPONSE_LINUX']._serialized_start=653
+  _globals['_PODSANDBOXSTATUSRESPONSE_LINUX']._serialized_end=732
+  _globals['_PODSANDBOXSTATUSRESPONSE_STATUS']._serialized_start=735
+  _globals['_PODSANDBOXSTATUSRESPONSE_STATUS']._serialized_end=1077
+  _globals['_PODSANDBOXSTATUSRESPONSE_STATUS_ANNOTATIONSENTRY']._serialized_start=1027
+  _globals['_PODSANDBOXSTATUSRESPONSE_STATUS_ANNOTATIONSENTRY']._serialized_end=1077
+  _globals['_LISTCONTAINERSREQUEST']._serialized_start=1079
+  _globals['_LISTCONTAINERSREQUEST']._serialized_end=1197
+  _globals['_LISTCONTAINERSREQUEST_FILTER']._serialized_start=1165
+  _globals['_LISTCONTAINERSREQUEST_FILTER']._serialized_end=1197
+  _globals['_LISTCONTAINERSRESPONSE']._serialized_start=1200
+  _globals['_LISTCONTAINERSRESPONSE']._serialized_end=1473
+  _globals['_LISTCONTAINERSRESPONSE_CONTAINER']._serialized_start=1296
+  _globals['_LISTCONTAINERSRESPONSE_CONTAINER']._serialized_end=1473
+  _globals['_LISTCONTAINERSRESPONSE_CONTAINER_ANNOTATIONSENTRY']._serialized_start=1027
+  _globals['_LISTCONTAINERSRESPONSE_CONTAINER_ANNOTATIONSENTRY']._serialized_end=1077
+  _globals['_STOPCONTAINERREQUEST']._serialized_start=1475
+  _globals['_STOPCONTAINERREQUEST']._serialized_end=1536
 # @@protoc_insertion_point(module_scope)

@@ -1,0 +1,147 @@
+"""migrate_node: run steps of ``antctl migrate`` in order, as in ``migrate_node stop-pods remove-bridges``.
+
+It runs in a privileged Pod on the host's network, with the same mounts as clean_node.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shlex
+import subprocess
+from dataclasses import dataclass
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+
+import click
+
+from agent.container import upstream
+from agent.container.migration import cniconfig, ping, plugins, sandboxes
+from agent.host import containerruntime
+from agent.host.files import CONFIGURATIONS
+from agent.net.model import IPNetwork
+
+_SYNC_TIMEOUT = 120.0  # seconds for the agent to put its rules in force
+_RELEASE_TIMEOUT = 5.0  # seconds for an agent to release an Egress IP
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    host: Path
+    gateway: str
+    bridge: str
+    pod_cidrs: list[IPNetwork]  # of the whole cluster
+
+
+class _Steps(click.Group):
+    def invoke(self, ctx: click.Context) -> object:
+        try:
+            return super().invoke(ctx)
+        except subprocess.CalledProcessError as error:
+            raise click.ClickException(f"`{shlex.join(error.cmd)}` failed: {error.stderr.strip()}") from error
+        except (OSError, ValueError, subprocess.SubprocessError) as error:
+            raise click.ClickException(str(error)) from error
+
+
+@click.group("migrate_node", cls=_Steps, chain=True, context_settings={"help_option_names": ["-h", "--help"]})
+@click.option("--host", default="/host", show_default=True, help="where the host's directories are mounted")
+@click.option("--gateway", required=True, help="hostGateway")
+@click.option("--bridge", required=True, help="ovsBridge")
+@click.option("--pod-cidr", "pod_cidrs", multiple=True, help="a range of the Nodes' Pod CIDRs; repeatable")
+@click.pass_context
+def main(context: click.Context, host: str, gateway: str, bridge: str, pod_cidrs: tuple[str, ...]) -> None:
+    """Run steps of antctl migrate on this Node."""
+    # The command of an antctl that was killed may still run. The lock lasts until this process ends.
+    fcntl.flock(os.open(Path(host, CONFIGURATIONS), os.O_RDONLY), fcntl.LOCK_EX)
+    context.obj = Node(Path(host), gateway, bridge, [ip_network(each) for each in pod_cidrs])
+
+
+@main.command("stop-pods")
+@click.option("--only-pools", is_flag=True, help="only Pods with addresses outside the Pod CIDRs")
+@click.option("--or-annotated", "annotation", default="", metavar="KEY", help="and Pods with this annotation")
+@click.pass_obj
+def _stop_pods(node: Node, only_pools: bool, annotation: str) -> None:
+    """Refuse new Pods, and stop the sandboxes of those that use the Pod network."""
+
+    def is_selected(sandbox: sandboxes.Sandbox) -> bool:
+        if not only_pools or annotation in sandbox.annotations:
+            return True
+        return bool(node.pod_cidrs) and not any(
+            ip_address(sandbox.address) in each for each in node.pod_cidrs
+        )
+
+    if (runtime := containerruntime.find(node.host / "proc")) is None:
+        raise click.ClickException("Pods can be restarted only with containerd or CRI-O")
+    cniconfig.refuse_new_pods(node.host)
+    sandboxes.stop(runtime, is_selected)
+
+
+@main.command("start-pods")
+@click.option("--with-antrea", is_flag=True, help="override other plugins' configurations")
+@click.pass_obj
+def _start_pods(node: Node, with_antrea: bool) -> None:
+    """Let the container runtime create sandboxes again."""
+    (cniconfig.use_antrea if with_antrea else cniconfig.remove_override)(node.host)
+
+
+@main.command("remove-bridges")
+@click.pass_obj
+def _remove_bridges(node: Node) -> None:
+    """Delete the previous plugin's bridge."""
+    plugins.remove_bridges(node.pod_cidrs)
+
+
+@main.command("remove-plugin")
+@click.option("--name", required=True)
+@click.option("--pool", "pools", multiple=True, metavar="CIDR", help="one of Calico's; repeatable")
+@click.pass_obj
+def _remove_plugin(node: Node, name: str, pools: tuple[str, ...]) -> None:
+    """Remove the previous plugin's network state, and disable its configuration."""
+    plugins.remove(name, node.pod_cidrs, [ip_network(each, strict=False) for each in pools], node.gateway)
+    cniconfig.disable_others(node.host)
+
+
+@main.command("restore-plugin")
+@click.pass_obj
+def _restore_plugin(node: Node) -> None:
+    """Enable the previous plugin's configuration again."""
+    cniconfig.restore_others(node.host)
+
+
+@main.command("ping")
+@click.option("--address", "addresses", multiple=True)
+def _ping(addresses: tuple[str, ...]) -> None:
+    """Check that Pods respond, and write the addresses of the others to the termination message."""
+    Path("/dev/termination-log").write_text(" ".join(ping.unreachable(list(map(ip_address, addresses)))[:50]))
+
+
+@main.command("release-egress-ips")
+@click.option("--address", "addresses", multiple=True)
+def _release_egress_ips(addresses: tuple[str, ...]) -> None:
+    """Wait until this Node has none of these Egress IPs."""
+    upstream.release_egress_ips(list(map(ip_address, addresses)), _RELEASE_TIMEOUT)
+
+
+@main.command("remove-upstream")
+@click.pass_obj
+def _remove_upstream(node: Node) -> None:
+    """Remove upstream Antrea's rules once the agent's are in force."""
+    upstream.remove_upstream_state(node.host, _SYNC_TIMEOUT)
+
+
+@main.command("prepare-hand-back")
+@click.pass_obj
+def _prepare_hand_back(node: Node) -> None:
+    """Prepare the Node for upstream Antrea's agent, after this agent has stopped."""
+    upstream.prepare_hand_back(node.host, (node.gateway, node.bridge))
+
+
+@main.command("finish-hand-back")
+@click.pass_obj
+def _finish_hand_back(node: Node) -> None:
+    """Remove the rest of this agent's state, once upstream Antrea's agent is ready."""
+    upstream.finish_hand_back(node.host, (node.gateway, node.bridge))
+
+
+if __name__ == "__main__":
+    main()
