@@ -13,3 +13,7 @@ class CommandError(Exception):
 
 class Forbidden(CommandError):
     """The server responded with 403."""
+
+
+class Conflict(CommandError):
+    """The server responded with 409: the object exists already, or has changed."""

@@ -37,17 +37,17 @@ _TCP_SERVER = """
 import socket, sys
 dual = socket.has_dualstack_ipv6()
 family = socket.AF_INET6 if dual else socket.AF_INET
-server = socket.create_server(("", int(sys.argv[1])), family=family, dualstack_ipv6=dual)
+servers = [socket.create_server(("", int(p)), family=family, dualstack_ipv6=dual) for p in sys.argv[1:]]
 while True:
-    server.accept()[0].close()
+    servers[0].accept()[0].close()
 """
 
 Object = dict[str, Any]
 
 
-def tcp_server(port: int) -> list[str]:
-    """Return a command that accepts and closes connections in each IP family."""
-    return ["python3", "-c", _TCP_SERVER, str(port)]
+def tcp_server(port: int, *others: int) -> list[str]:
+    """Return a command that accepts and closes connections in each IP family. ``others`` only listen."""
+    return ["python3", "-c", _TCP_SERVER, *map(str, (port, *others))]
 
 
 @dataclass(frozen=True, slots=True)

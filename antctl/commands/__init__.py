@@ -120,6 +120,7 @@ COMMANDS = (
     Spec("", "ui", (), "R", "ui", "Show health, policies, reachability and flows in a browser"),
     Spec("", "supportbundle", (), "ACR", "supportbundle", "Collect support bundles of controller and agents"),
     Spec("", "install", (), "R", "install", "Install or upgrade antrea-py in a cluster"),
+    Spec("", "migrate", (), "R", "install", "Replace a running cluster's network plugin, or go back"),
     Spec("", "status", (), "R", "install", "Show whether the installation is healthy"),
     Spec("", "uninstall", (), "R", "install", "Remove antrea-py from a cluster"),
     Spec("check", "cluster", (), "R", "check", "Runs pre installation checks"),

@@ -1,4 +1,4 @@
-"""``antctl install``, ``antctl status`` and ``antctl uninstall``."""
+"""``antctl install``, ``antctl migrate``, ``antctl status`` and ``antctl uninstall``."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ _PLATFORMS = click.Choice(["auto", "aks", "eks", "generic", "gke", "microk8s", "
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    command = {"install": _install, "status": _status, "uninstall": _uninstall}[spec.name]
+    command = {"install": _install, "migrate": _migrate, "status": _status, "uninstall": _uninstall}[
+        spec.name
+    ]
 
     def invoke(wait: str, **values: Any) -> None:
         assert command.callback is not None
@@ -72,6 +74,64 @@ def _install(session: Session, platform: str | None, **options: Any) -> None:
 
 
 @click.command()
+@click.option("--image", default="", metavar="IMAGE", help="antrea-py's image; needed for the first run")
+@click.option("--dry-run", is_flag=True, help="print the plan, and change nothing")
+@click.option("--nodes", multiple=True, metavar="NODE,...", help="move only these Nodes; repeatable")
+@click.option("--rollback", is_flag=True, help="go back to the previous plugin")
+@click.option("-y", "--yes", is_flag=True, help="confirm the losses that the plan lists")
+@click.option(
+    "--network-policies",
+    type=click.Choice(["stage", "enforce"]),
+    help="what to do with the NetworkPolicies that Flannel has ignored; default: ask",
+)
+@click.option(
+    "--daemon-set", multiple=True, metavar="NAMESPACE/NAME", help="of a plugin that is not recognized"
+)
+@click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help="change a setting; repeatable")
+@click.option("--cni-bin-dir", "cni_bin_dirs", multiple=True, metavar="DIR", help="default: detected")
+@click.option("--cni-conf-dir", default="", metavar="DIR", help="default: detected")
+@click.option("--skip-connectivity-check", is_flag=True, help="do not check the Nodes with real packets")
+@click.option("--wait", default="10m", show_default=True, metavar="DURATION", help="time limit of each step")
+def _migrate(
+    session: Session,
+    nodes: tuple[str, ...],
+    rollback: bool,
+    yes: bool,
+    network_policies: str | None,
+    daemon_set: tuple[str, ...],
+    **options: Any,
+) -> None:
+    """Print a plan to replace the cluster's network plugin with antrea-py, and carry it out.
+
+    From upstream Antrea and from Flannel, Nodes move one at a time, and each is checked with real packets.
+    Any other plugin is replaced on all Nodes at once. Run it again to resume.
+    """
+    from antctl.install.installer import Options
+    from antctl.migrate import migrator
+
+    names = list(dict.fromkeys(name.strip() for each in nodes for name in each.split(",")))
+    if "" in names:
+        raise CommandError("--nodes: a name is empty. To move all Nodes, omit the flag")
+    if options["wait"] <= 0:
+        raise CommandError("--wait must be longer than zero")
+    if rollback and (options["image"] or options["assignments"] or network_policies):
+        raise CommandError("--rollback takes no --image, --set or --network-policies")
+    chosen = Options(flows=False, skip_node_checks=False, take_ownership=True, no_wait=False, **options)
+    request = migrator.Request(chosen, names, rollback, yes, network_policies or "", daemon_set)
+    migrator.migrate(
+        session, request, migrator.Terminal(functools.partial(click.echo, nl=False), _progress, _ask)
+    )
+
+
+def _ask(question: str) -> str:
+    _progress(question, nl=False)
+    answer = sys.stdin.readline()
+    if not (answer and sys.stdin.isatty()):  # no newline has been echoed
+        _progress("")
+    return answer.strip().lower()
+
+
+@click.command()
 @click.option("--wait", default="0", metavar="DURATION", help="wait this long for everything to be healthy")
 @click.option("-o", "--output", "form", default="table", type=click.Choice(["table", "json", "yaml"]))
 def _status(session: Session, wait: float, form: str) -> None:
@@ -105,14 +165,14 @@ def _uninstall(
     session: Session, yes: bool, delete_policies: bool, image: str, wait: float, **directories: Any
 ) -> None:
     """Remove antrea-py from the cluster and its Nodes. Your policies are kept by default."""
+    from antctl.install import migration
     from antctl.install.kube import Kube
     from antctl.install.uninstaller import Uninstaller
 
+    migration.require_none(Kube(session))
     uninstaller = Uninstaller(Kube(session), image, delete_policies, wait, _progress, **directories)
     _progress(uninstaller.consequences())
-    if not yes:
-        _progress("Continue? [y/N] ", nl=False)
-        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-            raise CommandError("nothing was removed: answer y, or add --yes")
+    if not yes and _ask("Continue? [y/N] ") not in ("y", "yes"):
+        raise CommandError("nothing was removed: answer y, or add --yes")
     uninstaller.run()
     click.echo("antrea-py is removed. Recreate your Pods once the cluster has another CNI plugin.")

@@ -1,9 +1,9 @@
-"""The last step of ``antctl install``: test the network with ordinary Pods on a sample of the Nodes."""
+"""Test the network with ordinary Pods, after an installation and after each step of a migration."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from ipaddress import ip_address, ip_network
 
 from antctl.checks.check_namespace import CheckNamespace, tcp_server
@@ -12,27 +12,37 @@ from antctl.explain import question
 from antctl.install.kube import AGENT, CORE, Kube, Object, Progress, abbreviate, name_of
 
 MAX_NODES = 5
-_PORT = 8080
+_PORT, _CLOSED_PORT = 8080, 8081
+_POLICY = "antctl-network-test"
 _CONNECT_TIMEOUT = 30  # seconds
 _UNREACHED = 3  # the client's exit status
 _COMPUTED = "/apis/controlplane.antrea.io/v1beta2"
 _NODE_KIND = ("osImage", "kernelVersion", "containerRuntimeVersion", "architecture")
 
-# Prints the address, the port and the error of each connection that fails.
+_OPEN = "connected"  # in place of an error, for a port that should be closed
+
+# Prints the address, the port and the error of each connection that fails. With --closed, it also tries a
+# port that a policy denies.
 _CLIENT = f"""
 import os, socket, sys, time
-left = [(ip, {_PORT}) for ip in sys.argv[1:]]
+ports = [{_PORT}, {_CLOSED_PORT}] if "--closed" in sys.argv else [{_PORT}]
+left = [(ip, port) for ip in sys.argv[1:] if ip != "--closed" for port in ports]
 left.append((os.environ["KUBERNETES_SERVICE_HOST"], os.environ["KUBERNETES_SERVICE_PORT"]))
 deadline = time.monotonic() + {_CONNECT_TIMEOUT}
 while time.monotonic() < deadline:
     errors = {{}}
     for address in left:
+        closed = address[1] == {_CLOSED_PORT}
         try:
-            socket.create_connection(address, 5).close()
-        except OSError as error:
+            socket.create_connection(address, 1 if closed else 5).close()
+            error = "{_OPEN}" if closed else None
+        except OSError as raised:
+            error = None if closed else raised
+        if error:
             errors[address] = error
-    if not (left := list(errors)):
+    if not errors:
         sys.exit()
+    left = [address for address in left if address in errors or address[1] == {_CLOSED_PORT}]
     time.sleep(0.5)
 for address, error in errors.items():
     print(*address, error)
@@ -56,20 +66,7 @@ def verify(kube: Kube, image: str, chained: bool, timeout: float, progress: Prog
     all_nodes = kube.linux_nodes()
     nodes = sample(all_nodes)
     names = [name_of(node) for node in nodes]
-    progress(f"Testing the Pod network on {abbreviate(names)}")
-    with CheckNamespace(kube.session, image, progress, timeout=timeout, restricted=True) as namespace:
-        spec = {
-            "tolerations": [{"operator": "Exists"}],
-            "imagePullSecrets": list(_copy_pull_secrets(kube, namespace)),
-        }
-        servers = [
-            namespace.serve(f"server-{i}", tcp_server(_PORT), _PORT, nodeName=name, **spec)
-            for i, name in enumerate(names)
-        ]
-        if not chained:
-            for node, server in zip(nodes, servers, strict=True):
-                check_addresses(node, server)
-        result = _connect(kube, namespace, servers, spec)
+    result = connect(kube, image, nodes, chained, timeout, progress)
     source = "the primary CNI plugin" if chained else "their Nodes' Pod CIDRs"
     lines = [f"Test Pods on {abbreviate(names)} started with addresses from {source}.", result]
     if len(nodes) == 1:
@@ -77,6 +74,41 @@ def verify(kube: Kube, image: str, chained: bool, timeout: float, progress: Prog
     if others := len(all_nodes) - len(nodes):
         lines.append(f"Not checked: Pods on the other {others} Node(s).")
     return lines
+
+
+def connect(
+    kube: Kube,
+    image: str,
+    nodes: list[Object],
+    any_addresses: bool,
+    timeout: float,
+    progress: Progress,
+    enforcing: Collection[str] = (),
+) -> str:
+    """Connect Pods on these Nodes, and return a sentence about the result. Raises CommandError.
+
+    The Nodes named in ``enforcing`` must also enforce a policy that opens one port to the other test Pods,
+    which shows that the packets keep their source addresses.
+    """
+    names = [name_of(node) for node in nodes]
+    progress(f"Testing the Pod network on {abbreviate(names)}")
+    with CheckNamespace(kube.session, image, progress, timeout=timeout, restricted=True) as namespace:
+        spec = {
+            "tolerations": [{"operator": "Exists"}],
+            "imagePullSecrets": list(_copy_pull_secrets(kube, namespace)),
+        }
+        if enforcing:
+            rule = {"from": [{"podSelector": {}}], "ports": [{"port": _PORT}]}
+            policy = {"metadata": {"name": _POLICY}, "spec": {"podSelector": {}, "ingress": [rule]}}
+            namespace.create("networkpolicies", policy, "/apis/networking.k8s.io/v1")
+        servers = [
+            namespace.serve(f"server-{i}", tcp_server(_PORT, _CLOSED_PORT), _PORT, nodeName=name, **spec)
+            for i, name in enumerate(names)
+        ]
+        if not any_addresses:
+            for node, server in zip(nodes, servers, strict=True):
+                check_addresses(node, server)
+        return _connect(kube, namespace, servers, spec, enforcing)
 
 
 def check_addresses(node: Object, pod: Object) -> None:
@@ -89,13 +121,17 @@ def check_addresses(node: Object, pod: Object) -> None:
             )
 
 
-def _connect(kube: Kube, namespace: CheckNamespace, servers: list[Object], spec: Object) -> str:
+def _connect(
+    kube: Kube, namespace: CheckNamespace, servers: list[Object], spec: Object, enforcing: Collection[str]
+) -> str:
     """Connect from each server's Node to the previous server and to the Kubernetes API."""
     unchecked = ""
     for index, server in enumerate(servers):
         node, peer = server["spec"]["nodeName"], servers[index - 1]
         # The client gets the server's labels, so the same policies apply to both.
         command = ["python3", "-c", _CLIENT, *_addresses(peer)]
+        if peer["spec"]["nodeName"] in enforcing:
+            command.append("--closed")
         ended = namespace.run(name_of(server), command, nodeName=node, **spec)
         if not ended.status:
             continue
@@ -104,6 +140,13 @@ def _connect(kube: Kube, namespace: CheckNamespace, servers: list[Object], spec:
         policies = _denying_policies(kube, namespace.name)
         broken, denied = list[str](), list[str]()
         for ip, port, error in failures:
+            if error == _OPEN:
+                if not _policies_allow(kube, server, ip, int(port)):
+                    raise CommandError(
+                        f"{peer['spec']['nodeName']} lets a connection pass that a NetworkPolicy denies"
+                    )
+                unchecked = unchecked or "Not checked: a denied connection, because your policies allow it."
+                continue
             target = (
                 f"a Pod on {peer['spec']['nodeName']}" if ip in _addresses(peer) else "the Kubernetes API"
             )
@@ -114,11 +157,13 @@ def _connect(kube: Kube, namespace: CheckNamespace, servers: list[Object], spec:
                 f"a Pod on {node} cannot reach {' or '.join(broken)}. Check kube-proxy, and the firewalls "
                 "on and between the Nodes (docs/install.md#firewall-ports)"
             )
-        unchecked = unchecked or (
-            f"Not checked: connections, because your policies restrict the test Pods "
-            f"({abbreviate(policies)}): a Pod on {node} cannot reach {' or '.join(denied)}."
-        )
-    return unchecked or "They reached each other and the Kubernetes API."
+        if denied and not unchecked:
+            unchecked = (
+                f"Not checked: connections, because your policies restrict the test Pods "
+                f"({abbreviate(policies)}): a Pod on {node} cannot reach {' or '.join(denied)}."
+            )
+    denial = ", and a NetworkPolicy closed their other port" if enforcing else ""
+    return unchecked or f"They reached each other and the Kubernetes API{denial}."
 
 
 def _policies_allow(kube: Kube, pod: Object, ip: str, port: int) -> bool:
@@ -156,4 +201,5 @@ def _denying_policies(kube: Kube, namespace: str) -> list[str]:
                 rule.get("action") in ("Drop", "Reject") or policy["sourceRef"]["type"] == "K8sNetworkPolicy"
             )
         }
+        - {_POLICY}
     )

@@ -30,7 +30,8 @@ def read(kube: Kube) -> Existing:
     found = {path: obj for path in (*WORKLOADS, CONFIG, AGGREGATOR_CONFIG) if (obj := kube.get(path))}
     if is_upstream_image(image(found)):
         raise CommandError(
-            f"the cluster runs upstream Antrea ({image(found)}): to replace it, see docs/migrate.md"
+            f"the cluster runs upstream Antrea ({image(found)}): to replace it, run antctl migrate "
+            "(docs/migrate.md)"
         )
     for obj in found.values():
         reject_helm_release(kube, obj)
@@ -41,9 +42,15 @@ def is_upstream_image(name: str) -> bool:
     return bool(re.search(r"antrea/antrea-((agent-|controller-)?(ubuntu|ubi)|mc-controller)", name))
 
 
+def helm_release(obj: Object) -> tuple[str, str] | None:
+    """Return the Namespace and the name of the Helm release that has created an object."""
+    release = annotation(obj, _HELM_RELEASE)
+    return (annotation(obj, _HELM_NAMESPACE), release) if release else None
+
+
 def reject_helm_release(kube: Kube, obj: Object) -> None:
     """Raise CommandError if the object belongs to an installed Helm release."""
-    release, namespace = annotation(obj, _HELM_RELEASE), annotation(obj, _HELM_NAMESPACE)
+    namespace, release = helm_release(obj) or ("", "")
     records = f"/api/v1/namespaces/{namespace}/secrets"
     if release and kube.items(records, labelSelector=f"owner=helm,name={release}", limit="1"):
         raise CommandError(

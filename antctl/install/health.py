@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Collection, Container
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
@@ -65,7 +65,12 @@ class Component:
 
 
 def workload(
-    kube: Kube, path: str, *, rolls: bool = True, nodes: Container[str] | None = None
+    kube: Kube,
+    path: str,
+    *,
+    rolls: bool = True,
+    nodes: Container[str] | None = None,
+    may_be_empty: bool = False,
 ) -> Component | None:
     """Check the Pods and the rollout of a Deployment or DaemonSet. Return None if it does not exist.
 
@@ -94,7 +99,9 @@ def workload(
     summary = f"{min(ready, desired)}/{desired} ready" + (
         f", {updated} up to date" if updated < desired else ""
     )
-    if not problems and not (ready == desired > 0 and (updated == desired or not rolls)):
+    if not problems and not (
+        ready == desired and (desired or may_be_empty) and (updated == desired or not rolls)
+    ):
         reason = "the rollout has not finished" if desired else "it has no Pods"
         problems.append(
             Problem(name, reason, f"kubectl -n {namespace} describe {found['kind'].lower()} {name}")
@@ -102,11 +109,13 @@ def workload(
     return Component(summary if problems else f"{summary}, {containers(found)[0]['image']}", problems)
 
 
-def _required_workload(kube: Kube, path: str, nodes: Container[str] | None = None) -> Component:
+def _required_workload(
+    kube: Kube, path: str, nodes: Container[str] | None = None, may_be_empty: bool = False
+) -> Component:
     if in_lab(kube.session):
         return Component("run by antrea-lab", [])
     missing = Problem(path.rpartition("/")[2], "it is not installed", REINSTALL)
-    return workload(kube, path, nodes=nodes) or Component("missing", [missing])
+    return workload(kube, path, nodes=nodes, may_be_empty=may_be_empty) or Component("missing", [missing])
 
 
 def controllers(kube: Kube) -> Component:
@@ -117,14 +126,17 @@ def controllers(kube: Kube) -> Component:
     return component
 
 
-def agents(kube: Kube) -> Component:
-    """Report one problem per Node: that it is down, or else its Pod's state and its agent's own report."""
+def agents(kube: Kube, unmoved: Collection[str] = ()) -> Component:
+    """Report one problem per Node: that it is down, or else its Pod's state and its agent's own report.
+
+    ``unmoved`` are the Nodes that a migration has not finished moving.
+    """
     nodes = kube.linux_nodes()
-    component = _required_workload(kube, AGENT, set(map(name_of, nodes)))
+    component = _required_workload(kube, AGENT, set(map(name_of, nodes)), may_be_empty=bool(unmoved))
     problems = {problem.subject: problem for problem in component.problems}
     infos = {name_of(info): info for info in kube.items(INFOS)}
     unchecked = []
-    for node in nodes:
+    for node in (each for each in nodes if name_of(each) not in unmoved):
         subject, info = f"antrea-agent on {name_of(node)}", infos.get(name_of(node), {})
         describe = f"kubectl describe node {name_of(node)}"
         conditions = info.get("agentConditions") or []
@@ -148,6 +160,17 @@ def agents(kube: Kube) -> Component:
     if unchecked and not problems and not in_lab(kube.session):
         summary += f"; CNI directories not checked on {abbreviate(unchecked, 3)}"
     return Component(summary, list(problems.values()))
+
+
+def agent_reports(kube: Kube, nodes: Collection[str]) -> list[Problem]:
+    """Return the problems that the agents of some Nodes report, or that they have not reported yet."""
+    problems = []
+    for node in nodes:
+        info = kube.get(f"{INFOS}/{node}")
+        conditions = info.get("agentConditions") if "antrea-py" in info.get("version", "") else None
+        if reason := ailment(conditions or []):
+            problems.append(Problem(f"antrea-agent on {node}", reason, "antctl status"))
+    return problems
 
 
 def api_services(kube: Kube) -> Component:
@@ -190,8 +213,12 @@ def feature_gates(kube: Kube) -> Component | None:
     return Component(f"{len(problems)} needed but off", problems) if problems else None
 
 
-def policies(kube: Kube) -> Component:
+def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
+    """``unmoved`` are the Nodes that a migration has not finished moving, which need not report."""
     states = _policy_states(kube)
+    unchecked = {uid for uid, state in states.items() if not set(state["pendingNodes"]).isdisjoint(unmoved)}
+    for state in states.values():
+        state["pendingNodes"] = [node for node in state["pendingNodes"] if node not in unmoved]
     problems: dict[str, Problem] = {}
     for uid, state in sorted(states.items(), key=lambda item: not item[1]["failures"]):
         if not state["failures"] and not state["pendingNodes"]:
@@ -210,13 +237,17 @@ def policies(kube: Kube) -> Component:
     for short, plural in (("acnp", "clusternetworkpolicies"), ("annp", "networkpolicies")):
         for policy in kube.items(f"/apis/crd.antrea.io/v1beta1/{plural}"):
             metadata, phase = policy["metadata"], policy.get("status", {}).get("phase") or "Pending"
-            if phase != "Realized":
+            if phase != "Realized" and not (phase == "Realizing" and metadata["uid"] in unchecked):
                 scope = f" -n {metadata['namespace']}" if short == "annp" else ""
                 subject = f"Antrea{policy['kind']} {_qualified_name(metadata)}"
                 remedy = f"kubectl describe {short} {name_of(policy)}{scope}"
                 problems.setdefault(metadata["uid"], Problem(subject, f"its phase is {phase}", remedy))
     total = len(states.keys() | problems.keys())
-    return Component(f"{total - len(problems)}/{total} realized", list(problems.values()))
+    unchecked -= problems.keys()
+    summary = f"{total - len(problems) - len(unchecked)}/{total} realized"
+    if unchecked:
+        summary += f"; {len(unchecked)} not confirmed by Nodes that have not moved"
+    return Component(summary, list(problems.values()), complete=not unchecked)
 
 
 def _qualified_name(reference: Object) -> str:

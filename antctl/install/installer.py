@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from antctl.errors import CommandError
 from antctl.install import (
@@ -14,6 +15,7 @@ from antctl.install import (
     handover,
     leftovers,
     manifests,
+    migration,
     plan,
     platforms,
     preflight,
@@ -21,7 +23,7 @@ from antctl.install import (
     versions,
 )
 from antctl.install.hosts import Hosts
-from antctl.install.kube import AGENT, CONFIG, Kube, Progress, abbreviate
+from antctl.install.kube import AGENT, CONFIG, Kube, Object, Progress, abbreviate
 from antctl.install.settings import Settings
 from antctl.session import Session
 from client import kubeconfigfile
@@ -48,6 +50,13 @@ class Options:
     skip_connectivity_check: bool = False
 
 
+class Prepared(NamedTuple):
+    image: str
+    settings: Settings
+    objects: dict[str, Object]  # by API path
+    current: existing.Existing
+
+
 def install(session: Session, options: Options, progress: Progress) -> str:
     """Install or upgrade. Return the health report, or the manifest of a dry run. Raises CommandError."""
     if options.dry_run and not has_cluster(session):
@@ -59,30 +68,14 @@ def install(session: Session, options: Options, progress: Progress) -> str:
 
     kube = Kube(session)
     progress(f"Checking the cluster at {session.endpoint().url}")
-    version = preflight.check_version(kube)
+    preflight.check_version(kube)
     if not options.dry_run:
         preflight.check_access(kube)
+    migration.require_none(kube)
     current = existing.read(kube)
     if not options.take_ownership:
         existing.require_managed(current)
-    if not options.allow_version_mismatch:
-        versions.check_installed(versions.installed(kube, current), names_image=bool(options.image))
-    image, hosts = _image(options, current), _hosts(options, current)
-    if not hosts.platform_is_set:
-        hosts.platform = platforms.detect(kube.get("/version")["gitVersion"], kube.linux_nodes())
-    joins_cloud = AGENT not in current and platforms.has_cloud_network(kube, hosts.platform)
-    settings = _settings(options, current, progress, hosts.platform if joins_cloud else "")
-    if not options.dry_run:
-        leftovers.delete(kube, progress)
-    _check_and_choose(kube, image, settings, hosts, current, options, progress)
-    objects = plan.build(
-        image,
-        settings,
-        current,
-        flows=options.flows,
-        admission_policies=version >= ADMISSION_POLICIES_SINCE,
-        hosts=hosts,
-    )
+    image, settings, objects, _ = prepare(kube, options, current, progress)
     if options.dry_run:
         return manifests.to_yaml(objects.values())
 
@@ -103,6 +96,43 @@ def install(session: Session, options: Options, progress: Progress) -> str:
                 "Warning: Pods that started before the installation have no network, or bypass policies. "
                 f"Recreate {abbreviate(older_pods)}."
             )
+
+
+def prepare(
+    kube: Kube,
+    options: Options,
+    current: existing.Existing,
+    progress: Progress,
+    replacing: Callable[[preflight.Reports], None] | None = None,
+) -> Prepared:
+    """Check the cluster and its Nodes, and compute the objects to apply. Raises CommandError.
+
+    With ``replacing``, another network plugin may be installed, and that function checks the Nodes' reports.
+    """
+    if not options.allow_version_mismatch:
+        versions.check_installed(versions.installed(kube, current), names_image=bool(options.image))
+    image, hosts = _image(options, current), _hosts(options, current)
+    if not hosts.platform_is_set:
+        hosts.platform = platforms.detect(kube.get("/version")["gitVersion"], kube.linux_nodes())
+    joins_cloud = AGENT not in current and not replacing and platforms.has_cloud_network(kube, hosts.platform)
+    settings = _settings(options, current, progress, hosts.platform if joins_cloud else "")
+    if not options.dry_run:
+        leftovers.delete(kube, progress)
+    _check_and_choose(kube, image, settings, hosts, current, options, progress, replacing)
+    objects = plan.build(
+        image,
+        settings,
+        current,
+        flows=options.flows,
+        admission_policies=preflight.check_version(kube) >= ADMISSION_POLICIES_SINCE,
+        hosts=hosts,
+    )
+    return Prepared(image, settings, objects, current)
+
+
+def settings_for(options: Options, current: existing.Existing) -> Settings:
+    """Return the stored settings with the changes of the flags. Raises CommandError."""
+    return _settings(options, current, lambda _: None, "")
 
 
 def _verify(kube: Kube, image: str, settings: Settings, options: Options, progress: Progress) -> str:
@@ -176,9 +206,10 @@ def _check_and_choose(
     current: existing.Existing,
     options: Options,
     progress: Progress,
+    replacing: Callable[[preflight.Reports], None] | None,
 ) -> None:
     is_new = AGENT not in current
-    becomes_primary = not settings.chained and (is_new or _stored_settings(current).chained)
+    becomes_primary = not replacing and not settings.chained and (is_new or _stored_settings(current).chained)
     if becomes_primary:
         preflight.check_network(kube)
         if not settings.allocates_pod_cidrs:
@@ -201,6 +232,8 @@ def _check_and_choose(
     reports, inspected = inspect(), settings.data()
     if not options.allow_version_mismatch:
         versions.check_image(image, reports)
+    if replacing:
+        replacing(reports)
     if becomes_primary:
         preflight.check_cni_files(reports, hosts.platform, hosts.effective_conf_dir)
     hosts.detect(reports)

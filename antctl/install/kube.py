@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
-from antctl.errors import CommandError, Forbidden
+from antctl.errors import CommandError, Conflict, Forbidden
 from antctl.output import decode
 from antctl.session import Session, status_message
 from apis.kubernetes import webhooks
@@ -26,7 +26,8 @@ NFT_OWNER = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/antrea-nftables"
 SURICATA = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/antrea-suricata"
 CONTROLLER = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/antrea-controller"
 AGGREGATOR = "/apis/apps/v1/namespaces/flow-aggregator/deployments/flow-aggregator"
-WORKLOADS = (CONTROLLER, AGENT, OVS, BGP, NFT_OWNER, SURICATA, AGGREGATOR)
+DAEMON_SETS = (AGENT, OVS, BGP, NFT_OWNER, SURICATA)
+WORKLOADS = (CONTROLLER, *DAEMON_SETS, AGGREGATOR)
 CONFIG = f"{CORE}/configmaps/antrea-config"
 AGGREGATOR_CONFIG = "/api/v1/namespaces/flow-aggregator/configmaps/flow-aggregator-configmap"
 CHECKSUM = "antrea.io/config-checksum"  # on a Pod template, so that a changed file restarts the Pods
@@ -74,13 +75,13 @@ def abbreviate(names: list[str], limit: int = 5) -> str:
     return ", ".join(names[:limit]) + (f" and {len(names) - limit} more" if len(names) > limit else "")
 
 
-def poll(done: Callable[[], bool], timeout: float) -> bool:
+def poll(done: Callable[[], bool], timeout: float, interval: float | None = None) -> bool:
     """Return whether ``done`` became true within ``timeout`` seconds. It is called at least once."""
     deadline = time.monotonic() + timeout
     while not done():
         if time.monotonic() >= deadline:
             return False
-        pause(POLL_INTERVAL)
+        pause(interval or POLL_INTERVAL)
     return True
 
 
@@ -89,6 +90,7 @@ class Kube:
     """All methods raise CommandError."""
 
     session: Session
+    before_write: Callable[[], None] = lambda: None  # raises to prevent the write
 
     def get(self, path: str, **query: str) -> Object:
         """Return an object, or an empty one if it does not exist."""
@@ -111,8 +113,24 @@ class Kube:
         query |= {"force": "true", **_MANAGER}
         self._request("PATCH", path_of(obj), query, obj, "application/apply-patch+yaml")
 
-    def patch(self, path: str, patch: Object) -> None:
-        self._request("PATCH", path, _MANAGER, patch, "application/merge-patch+json")
+    def patch(self, path: str, patch: Object | list[Object], *, strategic: bool = False) -> Object:
+        """Send a merge patch, or a JSON patch if it is a list. Return the changed object."""
+        kind = "json" if isinstance(patch, list) else "strategic-merge" if strategic else "merge"
+        return self._request("PATCH", path, _MANAGER, patch, f"application/{kind}-patch+json")
+
+    def evict(self, pod: Object) -> str:
+        """Evict a Pod. Return the reason if its PodDisruptionBudget prevents that for now."""
+        self.before_write()
+        metadata = {key: pod["metadata"][key] for key in ("name", "namespace")}
+        path = "/api/v1/namespaces/{namespace}/pods/{name}/eviction".format(**metadata)
+        options = {"preconditions": {"uid": pod["metadata"]["uid"]}}
+        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options}
+        response = self.session.request(path, method="POST", body=body, silence=REQUEST_TIMEOUT)
+        if response.status == 429:
+            return status_message(response)
+        if response.status >= 400 and response.status not in (404, 409):  # it is gone, or was replaced
+            raise CommandError(f"POST {path} failed: {status_message(response)}")
+        return ""
 
     def replace(self, obj: Object, **query: str) -> None:
         self._request("PUT", path_of(obj), query | _MANAGER, obj)
@@ -129,6 +147,8 @@ class Kube:
         body: Object | list[Object] | None = None,
         content_type: str = "application/json",
     ) -> Object:
+        if method != "GET":
+            self.before_write()
         for _ in range(_ATTEMPTS):
             response = self.session.request(
                 path, query, method=method, body=body, silence=REQUEST_TIMEOUT, content_type=content_type
@@ -141,5 +161,6 @@ class Kube:
         if response.status == 403:
             raise Forbidden(status_message(response))
         if response.status >= 400:
-            raise CommandError(f"{method} {path} failed: {status_message(response)}")
+            error = Conflict if response.status == 409 else CommandError
+            raise error(f"{method} {path} failed: {status_message(response)}")
         return dict(decode(response.body))

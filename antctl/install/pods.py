@@ -12,6 +12,7 @@ from runtime.interrupts import ending_in_order
 
 RUN_LABEL = "antrea.io/node-command"
 IMAGE_ERRORS = ("ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
+_FAST_POLL, _FEW_NODES = 0.3, 10  # seconds between polls, up to this many Nodes
 _KILLED = 137  # the exit status after SIGKILL
 # Our programs print "NAME: error", which log records of their shutdown may follow.
 _FATAL_ERROR = re.compile(r"(?ms)^(?:antrea-[\w-]+|install_cni|start_\w+): (.*?)(?=^[IWEF]\d{4} |\Z)")
@@ -100,7 +101,7 @@ class NodeCommand:
                     name = f"antrea-{self.command[0].replace('_', '-')}-{run_id}-{index}"
                     metadata = {"name": name, "labels": {RUN_LABEL: run_id}}
                     kube.create(f"{CORE}/pods", {"metadata": metadata, "spec": self._spec(node)})
-                poll(all_finished, timeout)
+                poll(all_finished, timeout, _FAST_POLL if len(nodes) <= _FEW_NODES else None)
             finally:
                 kube.delete(f"{CORE}/pods", labelSelector=selector)
         results = NodeResults(errors=dict.fromkeys(nodes, "the Pod was deleted"))

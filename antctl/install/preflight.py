@@ -27,6 +27,7 @@ _CNI_DAEMON_SETS = {
     "canal": "Canal",
     "cilium": "Cilium",
     "kindnet": "kindnet",
+    "kube-flannel": "Flannel",
     "kube-flannel-ds": "Flannel",
     "kube-ovn-cni": "Kube-OVN",
     "ovnkube-node": "OVN-Kubernetes",
@@ -86,19 +87,24 @@ def check_access(kube: Kube) -> None:
         raise CommandError("this changes CRDs and ClusterRoles: use a kubeconfig with the role cluster-admin")
 
 
+def plugin_of(daemon_set: Object) -> str:
+    """Return the name of the CNI plugin that a DaemonSet runs, or an empty string."""
+    return _CNI_DAEMON_SETS.get(re.sub(r"-(amd64|arm64)$", "", name_of(daemon_set)), "")
+
+
 def check_network(kube: Kube) -> None:
     """Check that no known CNI plugin runs."""
     _reject_plugins(
         [
             f"{plugin} (DaemonSet {each['metadata']['namespace']}/{name_of(each)})"
             for each in kube.items("/apis/apps/v1/daemonsets")
-            if (plugin := _CNI_DAEMON_SETS.get(name_of(each)))
+            if (plugin := plugin_of(each))
         ]
     )
-    _check_k3s_flannel(kube.linux_nodes())
+    check_k3s_flannel(kube.linux_nodes())
 
 
-def _check_k3s_flannel(nodes: list[Object]) -> None:
+def check_k3s_flannel(nodes: list[Object]) -> None:
     """k3s runs Flannel in its own process. Flannel's annotations stay after it has been turned off."""
     arguments = {name_of(node): annotation(node, "k3s.io/node-args") for node in nodes}
     if any(re.search(r"flannel-backend\W+none", each) for each in arguments.values()):
@@ -150,6 +156,13 @@ def check_requirements(reports: Reports, progress: Progress) -> None:
         )
 
 
+def require_known_runtimes(reports: Reports) -> None:
+    if unknown := [node for node, report in reports.items() if "confDir" not in report]:
+        raise CommandError(
+            f"antctl cannot restart Pods on {abbreviate(unknown)}: it needs containerd or CRI-O"
+        )
+
+
 def _by_message(reports: Reports, key: str) -> dict[str, list[str]]:
     nodes = defaultdict(list)
     for node, report in reports.items():
@@ -161,7 +174,7 @@ def _by_message(reports: Reports, key: str) -> dict[str, list[str]]:
 def _reject_plugins(plugins: list[str]) -> None:
     if plugins:
         raise CommandError(
-            f"found another CNI plugin: {abbreviate(plugins)}. Remove it first (docs/migrate.md), or "
+            f"found another CNI plugin: {abbreviate(plugins)}. Replace it with antctl migrate, or "
             "keep it and add only network policies with --set trafficEncapMode=networkPolicyOnly."
         )
 

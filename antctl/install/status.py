@@ -5,11 +5,12 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from antctl.controller import CONTROLLER_INFO
 from antctl.errors import CommandError, Forbidden
-from antctl.install import health, pathmtu
+from antctl.install import health, migration, pathmtu
 from antctl.install.health import Component, Problem
 from antctl.install.kube import (
     AGENT,
@@ -21,39 +22,55 @@ from antctl.install.kube import (
     SURICATA,
     Kube,
     Progress,
+    name_of,
     poll,
 )
 from antctl.output.terminal import wrapped
 from antctl.transport import TransportError
+from apis.antrea.migration import Stage
 
 SHOWN = 3  # problems per component
 EXPLAIN_AFTER = 30.0  # seconds without progress
+
+_HALFWAY: dict[str, str] = {
+    Stage.PREVIOUS: "it runs the previous plugin, but may be cordoned or refuse new Pods",
+    Stage.STOPPED: "it has no Pod network, because it is between two plugins",
+    Stage.STARTING: "its agent is starting",
+    Stage.CHECKING: "its agent has not passed the checks, and it may be cordoned or refuse new Pods",
+}
 
 Report = dict[str, Component]
 
 
 def collect(kube: Kube, policies: bool = True) -> Report:
     """Raises CommandError if the cluster is unreachable or antrea-py is not installed."""
-    if not any(map(kube.get, (CONTROLLER, AGENT, CONTROLLER_INFO))):
+    record = None
+    with suppress(Forbidden):  # to the roles of earlier releases
+        record = migration.in_progress(kube)
+    stages = {name_of(node): migration.stage_of(node) for node in kube.linux_nodes()} if record else {}
+    is_finishing = record is not None and record.phase is migration.Phase.FINISHING
+    unmoved = {node for node, stage in stages.items() if stage != Stage.MOVED and not is_finishing}
+    daemon_set = partial(health.workload, may_be_empty=bool(unmoved))
+    if not record and not any(map(kube.get, (CONTROLLER, AGENT, CONTROLLER_INFO))):
         raise CommandError(
             f"antrea-py is not installed in the cluster at {kube.session.endpoint().url}: "
             "run antctl install --image IMAGE"
         )
     checks: dict[str, Callable[[Kube], Component | None]] = {
         "Controllers": health.controllers,
-        "Agents": health.agents,
-        "Open vSwitch": partial(health.workload, path=OVS),
-        "nftables owners": partial(health.workload, path=NFT_OWNER, rolls=False),
-        "Suricata": partial(health.workload, path=SURICATA, rolls=False),
-        "BGP speakers": partial(health.workload, path=BGP, rolls=False),
+        "Agents": partial(health.agents, unmoved=unmoved),
+        "Open vSwitch": partial(daemon_set, path=OVS),
+        "nftables owners": partial(daemon_set, path=NFT_OWNER, rolls=False),
+        "Suricata": partial(daemon_set, path=SURICATA, rolls=False),
+        "BGP speakers": partial(daemon_set, path=BGP, rolls=False),
         "Flow aggregator": partial(health.workload, path=AGGREGATOR),
         "APIServices": health.api_services,
     }
     if policies:  # and the other checks that must not fail an installation
         checks["Path MTU"] = pathmtu.between_nodes
-        checks["Policies"] = health.policies
+        checks["Policies"] = partial(health.policies, unmoved=unmoved)
         checks["Feature gates"] = health.feature_gates
-    report = {}
+    report = {"Migration": _migration(record, stages)} if record and policies else {}
     for name, check in checks.items():
         try:
             if component := check(kube):
@@ -66,6 +83,27 @@ def collect(kube: Kube, policies: bool = True) -> Report:
             )
             report[name] = Component("unknown", [Problem(name, str(error), remedy)])
     return report
+
+
+def _migration(record: migration.Record, stages: dict[str, str]) -> Component:
+    """A migration may rest between Nodes, but not on one, or in its first or last steps."""
+    resume = "Unless antctl migrate is running, resume with it, or go back with antctl migrate --rollback."
+    moved = sum(stage == Stage.MOVED for stage in stages.values())
+    summary = f"in progress, from {record.plugin}: {moved}/{len(stages)} Nodes moved"
+    problems = [
+        Problem(node, _HALFWAY.get(stage, f"its label has the unknown stage {stage!r}"), resume)
+        for node, stage in stages.items()
+        if stage not in ("", Stage.MOVED)
+    ]
+    if record.phase is migration.Phase.RESTORING:
+        summary = f"rolling back to {record.plugin}"
+        problems.append(Problem("antrea-py", "it is being removed", "antctl migrate --rollback"))
+    elif record.phase is migration.Phase.FINISHING:
+        summary = f"in progress, from {record.plugin}: all Nodes moved"
+        problems.append(Problem(record.plugin, "it is being removed", resume))
+    elif not record.installed:
+        problems.append(Problem("antrea-controller", "it is being installed", resume))
+    return Component(summary, problems, complete=False)
 
 
 def is_healthy(report: Report) -> bool:

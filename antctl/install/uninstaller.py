@@ -8,16 +8,13 @@ from antctl.errors import CommandError
 from antctl.install import existing, handover, leftovers, manifests, preflight
 from antctl.install.hosts import HOSTS, Hosts, host_paths
 from antctl.install.kube import (
-    AGENT,
     AGGREGATOR,
-    BGP,
     CONFIG,
     CONTROLLER,
     CORE,
+    DAEMON_SETS,
     NAMESPACE,
-    NFT_OWNER,
     OVS,
-    SURICATA,
     Kube,
     Object,
     Progress,
@@ -25,14 +22,15 @@ from antctl.install.kube import (
     name_of,
     poll,
 )
+from antctl.install.migration import RECORD
 from antctl.install.pods import NodeCommand, is_unreachable
 from antctl.install.settings import Settings
 
 # Without a controller, these would block writes and the deletion of Namespaces.
 _FIRST = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration", "APIService")
 # Custom resources that hold no user configuration.
-_TRANSIENT = ("antreaagentinfos", "antreacontrollerinfos", "traceflows")
-_CREATED_BY_CONTROLLER = (
+TRANSIENT = ("antreaagentinfos", "antreacontrollerinfos", "traceflows")
+CREATED_BY_CONTROLLER = (
     f"{CORE}/configmaps/antrea-ca",
     f"{CORE}/configmaps/antrea-cluster-identity",
     f"{CORE}/configmaps/antrea-ipsec-ca",
@@ -45,6 +43,27 @@ _GENERATED_IF = {"antrea-controller-tls": "selfSignedCert", "antrea-ipsec-ca": "
 _RUN_DIR = "/var/run/antrea"
 _AGGREGATOR_NAMESPACE = "/api/v1/namespaces/flow-aggregator"
 _AGGREGATOR_TIMEOUT = 60.0  # seconds
+
+
+def clean_node(settings: Settings) -> list[str]:
+    return ["clean_node", *(f"--device={settings.effective(key)}" for key in ("hostGateway", "ovsBridge"))]
+
+
+def privileged_command(
+    image: str, words: Sequence[str], hosts: Hosts, installed: existing.Existing
+) -> NodeCommand:
+    """Return a command that can change a Node's network, CNI directories and run directory."""
+    pod = existing.agent_pod_spec(installed)
+    run_dir = host_paths(pod).get("host-var-run-antrea", _RUN_DIR)
+    return NodeCommand(
+        image,
+        words,
+        hosts.mounts() | {f"/host{_RUN_DIR}": run_dir, "/host/proc": "/proc"},
+        modifies_host=True,
+        privileged=True,  # to reach the host's D-Bus and iptables lock through /proc/1/root
+        environment={"XTABLES_LOCKFILE": "/host/proc/1/root/run/xtables.lock"},
+        pull_secrets=pod.get("imagePullSecrets", ()),
+    )
 
 
 class Uninstaller:
@@ -89,7 +108,7 @@ class Uninstaller:
             lines.append("Antrea handles all Services: the next CNI plugin may need kube-proxy.")
         return "\n".join(lines)
 
-    def run(self) -> None:
+    def run(self, clean_nodes: bool = True) -> None:
         kube = self._kube
         nodes = kube.linux_nodes()
         reachable = {name_of(node) for node in nodes if not is_unreachable(node)}
@@ -101,12 +120,12 @@ class Uninstaller:
             if obj["kind"] in _FIRST:
                 kube.delete(path)
         self._stop_aggregator()
-        self._stop([AGENT, OVS, BGP, NFT_OWNER, SURICATA], reachable)
+        self._stop(list(DAEMON_SETS), reachable)
         errors = {}
-        if self._image:
+        if clean_nodes and self._image:
             errors = {name_of(node): "the Node is unreachable" for node in nodes if is_unreachable(node)}
             errors |= self._clean_nodes(sorted(reachable))
-        else:
+        elif clean_nodes:
             self._progress("No agent is installed. To clean up the Nodes anyway, add --image.")
         self._stop([CONTROLLER], reachable)  # last, because a repeated run takes the image from it
         self._delete_objects()
@@ -117,6 +136,7 @@ class Uninstaller:
                 "or clean up by hand (docs/uninstall.md)."
             )
         kube.delete(CONFIG)
+        kube.delete(RECORD)
 
     def _stop_aggregator(self) -> None:
         """Stop it before the agents: kubelet cannot finish removing a Pod without its CNI plugin."""
@@ -149,19 +169,7 @@ class Uninstaller:
     def _clean_nodes(self, nodes: list[str]) -> dict[str, str]:
         """Run clean_node on the Nodes, and return their errors."""
         self._progress(f"Cleaning up {len(nodes)} Node(s)")
-        pod = existing.agent_pod_spec(self._existing)
-        run_dir = host_paths(pod).get("host-var-run-antrea", _RUN_DIR)
-        mounts = self._hosts.mounts() | {f"/host{_RUN_DIR}": run_dir}
-        devices = [f"--device={self._settings.effective(key)}" for key in ("hostGateway", "ovsBridge")]
-        command = NodeCommand(
-            self._image,
-            ["clean_node", *devices],
-            mounts | {"/host/proc": "/proc"},
-            modifies_host=True,
-            privileged=True,  # to reach the host's D-Bus and iptables lock through /proc/1/root
-            environment={"XTABLES_LOCKFILE": "/host/proc/1/root/run/xtables.lock"},
-            pull_secrets=pod.get("imagePullSecrets", ()),
-        )
+        command = privileged_command(self._image, clean_node(self._settings), self._hosts, self._existing)
         return command.run(self._kube, nodes, self._timeout).errors
 
     def _delete_objects(self) -> None:
@@ -172,7 +180,7 @@ class Uninstaller:
                 kept.append(obj["spec"]["names"]["plural"])
             elif path != CONFIG:
                 self._kube.delete(path)
-        for path in _CREATED_BY_CONTROLLER:
+        for path in CREATED_BY_CONTROLLER:
             self._kube.delete(path)
         for secret, key in _GENERATED_IF.items():
             if CONFIG in self._existing and self._settings.effective(key, "controller"):
@@ -183,7 +191,7 @@ class Uninstaller:
     def _keeps(self, path: str) -> bool:
         """Whether a CRD stays, because deleting it would delete the user's objects."""
         spec: Object = {} if self._delete_policies else self._kube.get(path).get("spec", {})
-        if not spec or (plural := spec["names"]["plural"]) in _TRANSIENT:
+        if not spec or (plural := spec["names"]["plural"]) in TRANSIENT:
             return False
         version = next(each["name"] for each in spec["versions"] if each["storage"])
         try:

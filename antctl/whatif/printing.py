@@ -31,7 +31,7 @@ def changes_document(changes: list[Change], pods: int, notes: list[str]) -> dict
     return {"changes": msgspec.to_builtins(changes), "pods": pods, **({"notes": notes} if notes else {})}
 
 
-def changes_table(changes: list[Change], pods: int) -> str:
+def changes_table(changes: list[Change], pods: int, hint: bool = True) -> str:
     if not changes:
         return f"nothing opens or closes between the {pods} Pods\n"
     counts = dict.fromkeys(WORDS, 0)
@@ -51,7 +51,7 @@ def changes_table(changes: list[Change], pods: int) -> str:
             by_reason[each.reason].append(f"  ! {usage(each.in_use)}")
     lines = [wrapped(line) for reason, some in by_reason.items() for line in (*some, f"    {reason}")]
     lines.append("")
-    if any(len(names) > SHOWN for each in changes for names in (each.sources, each.destinations)):
+    if hint and any(len(names) > SHOWN for each in changes for names in (each.sources, each.destinations)):
         lines.append("-o yaml lists every source and destination")
     found = ", ".join(f"{count} {_verb(change, count)}" for change, count in counts.items() if count)
     scope = "of" if any([OUTSIDE] in (each.sources, each.destinations) for each in changes) else "between"

@@ -54,6 +54,7 @@ rules:
   - {apiGroups: [crd.antrea.io], resources: [externalnodes, externalentities], verbs: [get]}
   - {apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies], verbs: [list]}
   # antctl status.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-migration], verbs: [get]}
   - {apiGroups: [apps], resources: [daemonsets], verbs: [get]}
   - {apiGroups: [apiregistration.k8s.io], resources: [apiservices], verbs: [list]}
   - {apiGroups: [reachability.antrea.io], resources: [policystates], verbs: [watch]}

@@ -1,0 +1,112 @@
+"""Replace any other plugin on all Nodes at once, because its Pods could not reach those of antrea-py."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from antctl.errors import CommandError
+from antctl.install import preflight
+from antctl.install.kube import abbreviate, condition
+from antctl.migrate import drain, objects, policies
+from antctl.migrate.plan import Plan
+from antctl.migrate.replacement import Replacement
+from apis.antrea.migration import Stage
+from client.resources import CUSTOM_RESOURCE_DEFINITIONS
+
+_USES_EBPF = ("Cilium", "GKE Dataplane V2")
+
+
+class CutOver(Replacement):
+    one_at_a_time = False
+
+    def describe(self, plan: Plan, nodes: Sequence[str]) -> None:
+        super().describe(plan, nodes)
+        plugin, stopped = self.record.plugin, ", ".join(map(objects.qualified, self.record.saved.values()))
+        plan.steps += [
+            f"Stop {plugin}{stopped and f' ({stopped})'} and all Pods that use the Pod network.",
+            "Remove the plugin's devices, routes and firewall rules, and start the agents.",
+            "Restart the Pods with new addresses, and check with real packets.",
+        ]
+        self._describe_pause(plan, nodes)
+        policies.describe_foreign(self.kube, plan)
+        if plugin in _USES_EBPF:
+            plan.losses.append(
+                f"antctl does not detach {plugin}'s eBPF programs, which keep handling Services with "
+                "outdated endpoints. Run cilium-dbg post-uninstall-cleanup on each Node afterwards, or "
+                "reboot it."
+            )
+        plan.notes.append(
+            "antrea-py's tests run this migration against a stand-in made of the standard CNI plugins, and "
+            "not against Calico, Cilium or another real network. Rehearse it on a test cluster."
+        )
+
+    def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
+        super().describe_rollback(plan, nodes)
+        plan.steps += [
+            "Stop the agents and all Pods that use the Pod network, and clean up the Nodes.",
+            f"Start {self.record.plugin}, restart the Pods with new addresses, and check with real packets.",
+            "Uninstall antrea-py.",
+        ]
+        self._describe_pause(plan, nodes)
+
+    def _describe_pause(self, plan: Plan, nodes: Sequence[str]) -> None:
+        if not nodes:
+            return
+        pods = drain.pod_network_pods(self.kube)
+        plan.add_pods(pods, lambda _: False)
+        plan.losses.append("All Pod traffic pauses, on all Nodes at once, until the Pods have restarted.")
+        if budgets := drain.exceeded_budgets(self.kube.items(drain.BUDGETS), pods):
+            plan.losses.append(f"That exceeds these PodDisruptionBudgets: {', '.join(budgets)}.")
+        if down := sorted(self.nodes.by_name.keys() - self.nodes.reachable()):
+            plan.obstacles.append(
+                f"These Nodes are unreachable: {abbreviate(down)}. Bring them back, or delete them."
+            )
+
+    def check_reports(self, reports: preflight.Reports) -> None:
+        super().check_reports(reports)
+        if not self.record.installed and not any(report["otherPlugins"] for report in reports.values()):
+            raise CommandError("no Node has the configuration of a CNI plugin: use antctl install")
+        for report in reports.values():
+            report["servicesWork"] = False  # the plugin may be what makes them work
+
+    def make_room(self) -> None:
+        """The previous plugin is not disturbed until the cut-over."""
+
+    def leave_previous(self, nodes: list[str]) -> None:
+        """Budgets cannot be kept, so no Pod is evicted."""
+
+    def prepare_for_agent(self, nodes: list[str]) -> None:
+        self.retire_previous()
+        crd = self.kube.get(CUSTOM_RESOURCE_DEFINITIONS.path("ippools.crd.projectcalico.org"))
+        pools = [
+            f"--pool={each['spec']['cidr']}" for each in (objects.instances(self.kube, crd) if crd else ())
+        ]
+        removal = ["remove-bridges", "remove-plugin", f"--name={self.record.plugin}", *pools]
+        self.commands.steps(nodes, "stop-pods", *removal)
+
+    def complete_move(self, nodes: list[str]) -> None:
+        self._clear_network_unavailable(nodes)
+        self.commands.steps(nodes, "start-pods")
+
+    def _clear_network_unavailable(self, nodes: list[str]) -> None:
+        """Calico sets this condition when it stops, which would keep Pods off the Node for good."""
+        cleared = {"type": "NetworkUnavailable", "status": "False", "reason": "AntreaIsUp", "message": ""}
+        for name in self.nodes.reread(nodes):
+            if condition(self.nodes.by_name[name], "NetworkUnavailable").get("status") == "True":
+                self.kube.patch(
+                    f"/api/v1/nodes/{name}/status", {"status": {"conditions": [cleared]}}, strategic=True
+                )
+
+    def finish(self) -> None:
+        """The cut-over has removed the previous plugin already."""
+
+    def prepare_rollback(self) -> None:
+        """The previous plugin starts only when the agents have stopped."""
+
+    def leave_agent(self, nodes: list[str]) -> None:
+        self.nodes.enter(self.nodes.at(Stage.MOVED, among=nodes), Stage.CHECKING)
+        self.commands.steps(nodes, "stop-pods")
+
+    def complete_return(self, nodes: list[str]) -> None:
+        self.revive_previous()
+        super().complete_return(nodes)

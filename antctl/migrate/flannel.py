@@ -1,0 +1,95 @@
+"""Move from Flannel with VXLAN, one Node at a time.
+
+Flannel uses the Nodes' Pod CIDRs, as antrea-py does. flanneld keeps running on all Nodes until the end, and
+carries the traffic between two Nodes until both have moved.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from antctl.install import installer
+from antctl.install.kube import abbreviate, annotation
+from antctl.migrate import daemonsets, drain, policies
+from antctl.migrate.plan import Plan
+from antctl.migrate.replacement import Replacement
+from apis.antrea.migration import SHARED_ROUTES, Stage
+
+
+class Flannel(Replacement):
+    def describe(self, plan: Plan, nodes: Sequence[str]) -> None:
+        super().describe(plan, nodes)
+        plan.steps += [
+            f"Move {abbreviate(list(nodes))}, one at a time: cordon and drain the Node, replace Flannel's "
+            "bridge with the agent, check with real packets, and uncordon it.",
+            "When all Nodes have moved, remove Flannel's DaemonSet, devices and iptables rules.",
+        ]
+        self._describe_pods(plan, nodes)
+        plan.disruptions.append(
+            "Open connections from a Node to other Nodes' Pods, such as those through a NodePort, can "
+            "break when Flannel is removed, because their source is the address of flannel.1."
+        )
+        if installer.settings_for(self.options, self.installed()).encryption != "none":
+            plan.obstacles.append("Flannel's Nodes cannot decrypt traffic: turn on encryption afterwards.")
+        if not self.record.installed:
+            policies.describe_ignored(self.kube, plan)
+        plan.notes.append(
+            "antrea-py's tests run this migration against a stand-in for flanneld, with the real bridge and "
+            "host-local plugins and a kernel VXLAN device. Move one Node first, with --nodes."
+        )
+
+    def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
+        super().describe_rollback(plan, nodes)
+        plan.steps += [
+            f"Return {abbreviate(list(nodes)) or 'no Node'}, one at a time: cordon and drain the Node, "
+            "remove the agent, check with real packets, and uncordon it.",
+            "When all Nodes have returned, uninstall antrea-py.",
+        ]
+        self._describe_pods(plan, nodes)
+        plan.notes.append("Flannel does not enforce NetworkPolicies.")
+
+    def _describe_pods(self, plan: Plan, nodes: Sequence[str]) -> None:
+        names = set(nodes)
+        pods = [pod for pod in drain.pod_network_pods(self.kube) if pod["spec"]["nodeName"] in names]
+        plan.add_pods(pods, drain.is_evicted)
+
+    def make_room(self) -> None:
+        if self.record.stages_policies and not self.record.installed:
+            policies.stage(self.kube, self.progress)
+
+    def leave_previous(self, nodes: list[str]) -> None:
+        self.drain(nodes[0], lambda _: True, Stage.PREVIOUS)
+
+    def prepare_for_agent(self, nodes: list[str]) -> None:
+        self.nodes.annotate(nodes, {SHARED_ROUTES: "true"})
+        self.commands.steps(nodes, "stop-pods", "remove-bridges")
+
+    def complete_move(self, nodes: list[str]) -> None:
+        self.commands.steps(nodes, "start-pods", "--with-antrea")
+
+    def finish(self) -> None:
+        self.nodes.annotate(self._sharing(True), {SHARED_ROUTES: None})
+        self.commands.steps(
+            list(self.nodes.by_name), "remove-plugin", f"--name={self.record.plugin}", "start-pods"
+        )
+
+    def prepare_rollback(self) -> None:
+        # flanneld would replace the agents' routes.
+        self.nodes.annotate(set(self._sharing(False)) - set(self.nodes.at("")), {SHARED_ROUTES: "true"})
+        self.revive_previous()
+        daemonsets.wait_until_ready(self.kube, self.previous(), self.nodes.reachable(), self.timeout)
+
+    def leave_agent(self, nodes: list[str]) -> None:
+        self.drain(nodes[0], lambda _: True, Stage.CHECKING)
+        self.commands.steps(nodes, "stop-pods")
+
+    def complete_return(self, nodes: list[str]) -> None:
+        super().complete_return(nodes)
+        self.nodes.annotate(nodes, {SHARED_ROUTES: None})
+
+    def _sharing(self, shares: bool) -> list[str]:
+        return [
+            name
+            for name, node in self.nodes.by_name.items()
+            if bool(annotation(node, SHARED_ROUTES)) == shares
+        ]

@@ -1,0 +1,81 @@
+"""The Nodes of a migration: their stages and their cordons."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
+
+from antctl.install.kube import Kube, Object, annotation, name_of
+from antctl.install.migration import stage_of
+from antctl.install.pods import is_unreachable
+from apis.antrea.migration import LABEL, Stage
+
+_CORDONED = "node.antrea.io/migration-cordon"  # an annotation: the cordon is antctl's, so antctl removes it
+
+
+class Nodes:
+    """A copy of the Linux Nodes that includes this run's own changes."""
+
+    def __init__(self, kube: Kube) -> None:
+        self._kube = kube
+        self.by_name: dict[str, Object] = {}
+        self.refresh()
+
+    def refresh(self) -> None:
+        self.by_name = {name_of(node): node for node in self._kube.linux_nodes()}
+
+    def reread(self, names: Iterable[str]) -> list[str]:
+        """Update the copies of some Nodes, and return the names of those that still exist."""
+        for name in (names := list(names)):
+            if node := self._kube.get(f"/api/v1/nodes/{name}"):
+                self.by_name[name] = node
+            else:
+                del self.by_name[name]
+        return [name for name in names if name in self.by_name]
+
+    def reachable(self) -> list[str]:
+        return [name for name, node in self.by_name.items() if not is_unreachable(node)]
+
+    def at(self, *stages: str, among: Iterable[str] | None = None) -> list[str]:
+        """Return the names of the Nodes in these stages. The stage of an untouched Node is empty."""
+        return [
+            name
+            for name in (self.by_name if among is None else among)
+            if stage_of(self.by_name[name]) in stages
+        ]
+
+    def in_transit(self) -> list[str]:
+        return self.at(*(stage for stage in Stage if stage is not Stage.MOVED))
+
+    def patch(self, names: Iterable[str], patch: Object) -> None:
+        for name in names:
+            self.by_name[name] = self._kube.patch(f"/api/v1/nodes/{name}", patch)
+
+    def enter(self, names: Iterable[str], stage: Stage | None) -> None:
+        self.patch(names, {"metadata": {"labels": {LABEL: stage}}})
+
+    def annotate(self, names: Iterable[str], annotations: Object) -> None:
+        self.patch(names, {"metadata": {"annotations": annotations}})
+
+    def cordon(self, name: str) -> None:
+        if not self._kube.get(f"/api/v1/nodes/{name}").get("spec", {}).get("unschedulable"):
+            self.patch(
+                [name], {"metadata": {"annotations": {_CORDONED: "true"}}, "spec": {"unschedulable": True}}
+            )
+
+    def uncordon(self, names: Iterable[str]) -> None:
+        cordoned = [name for name in names if annotation(self.by_name[name], _CORDONED)]
+        self.patch(
+            cordoned, {"metadata": {"annotations": {_CORDONED: None}}, "spec": {"unschedulable": None}}
+        )
+
+    def pod_ranges(self) -> list[str]:
+        """Return the Nodes' Pod CIDRs, with adjacent ones joined."""
+        cidrs = [
+            ip_network(cidr, strict=False)
+            for node in self.by_name.values()
+            for cidr in node["spec"].get("podCIDRs", ())
+        ]
+        ipv4 = collapse_addresses(cidr for cidr in cidrs if isinstance(cidr, IPv4Network))
+        ipv6 = collapse_addresses(cidr for cidr in cidrs if isinstance(cidr, IPv6Network))
+        return [*map(str, ipv4), *map(str, ipv6)]

@@ -1,0 +1,52 @@
+"""The plan that ``antctl migrate`` prints before it changes anything."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+
+from antctl.install.kube import Object
+from antctl.migrate.objects import qualified
+from antctl.output.terminal import wrapped
+from antctl.output.text import visible
+
+
+@dataclass(slots=True)
+class Plan:
+    title: str
+    steps: list[str] = field(default_factory=list)
+    pods: list[str] = field(default_factory=list)
+    disruptions: list[str] = field(default_factory=list)
+    closed_connections: str = ""  # a table
+    notes: list[str] = field(default_factory=list)
+    losses: list[str] = field(default_factory=list)  # the user must confirm these
+    obstacles: list[str] = field(default_factory=list)  # the user must remove these
+
+    def add_pods(self, pods: Iterable[Object], is_evicted: Callable[[Object], bool]) -> None:
+        names = defaultdict(list)
+        for pod in pods:
+            how = "evicted" if is_evicted(pod) else "restarted in place"
+            if how != "evicted" and pod["spec"].get("restartPolicy") == "Never":
+                how = "stopped for good, because their restartPolicy is Never"
+            names[pod["spec"]["nodeName"], how].append(qualified(pod))
+        self.pods += [f"{node}, {how}: {', '.join(some)}" for (node, how), some in sorted(names.items())]
+
+    def to_text(self) -> str:
+        sections = {
+            "Steps": _items(f"{number}. {step}" for number, step in enumerate(self.steps, 1)),
+            "Pods that are recreated": _items(self.pods or ["None."]),
+            "What cannot move live": _items(f"- {each}" for each in self.disruptions),
+            "Connections that the stored NetworkPolicies will close": [
+                f"  {line}".rstrip() for line in self.closed_connections.splitlines()
+            ],
+            "Notes": _items(f"- {each}" for each in self.notes),
+            "Needs your confirmation": _items(f"- {each}" for each in self.losses),
+            "Must be resolved first": _items(f"- {each}" for each in self.obstacles),
+        }
+        blocks = ["\n".join([f"{heading}:", *lines]) for heading, lines in sections.items() if lines]
+        return visible("\n\n".join([wrapped(self.title, 0), *blocks])) + "\n"
+
+
+def _items(texts: Iterable[str]) -> list[str]:
+    return [wrapped(f"  {text}") for text in texts]

@@ -1,0 +1,77 @@
+"""What a migration means for the policies of a cluster that does not run Antrea."""
+
+from __future__ import annotations
+
+from antctl.errors import CommandError
+from antctl.install.kube import Kube, Object, Progress, annotation, name_of
+from antctl.migrate import objects
+from antctl.migrate.plan import Plan
+from antctl.whatif import printing, state
+from antctl.whatif.kinds import WORDS
+from antctl.whatif.preview import compare
+from apis.kubernetes.enforcement import ANNOTATION, AUDIT
+from client.resources import CUSTOM_RESOURCE_DEFINITIONS, NETWORK_POLICIES
+
+_STAGED_BY = "policy.antrea.io/staged-by"  # so that a rollback unstages only these
+_FOREIGN_KINDS = {
+    "Calico": (
+        "networkpolicies.crd.projectcalico.org",
+        "globalnetworkpolicies.crd.projectcalico.org",
+        "networkpolicies.projectcalico.org",
+        "globalnetworkpolicies.projectcalico.org",
+    ),
+    "Cilium": ("ciliumnetworkpolicies.cilium.io", "ciliumclusterwidenetworkpolicies.cilium.io"),
+}
+
+
+def describe_ignored(kube: Kube, plan: Plan) -> None:
+    """Add the connections that NetworkPolicies will close, which the previous plugin has ignored."""
+    if not _enforced(kube):
+        return
+    try:
+        after = state.of_cluster(kube.session)
+        before = after.copy()
+        before.objects = {key: value for key, value in after.objects.items() if key[0] is not WORDS["netpol"]}
+        found = compare(before, after)
+        plan.closed_connections = printing.changes_table(found.changes, found.pods, hint=False)
+    except CommandError as error:
+        plan.closed_connections = f"Not known: {error}."
+
+
+def stage(kube: Kube, progress: Progress) -> None:
+    if enforced := _enforced(kube):
+        progress(
+            f"Staging {len(enforced)} NetworkPolicies; docs/staged-policies.md shows how to enforce them"
+        )
+    for policy in enforced:
+        _annotate(kube, policy, {ANNOTATION: AUDIT, _STAGED_BY: "antctl-migrate"})
+
+
+def unstage(kube: Kube) -> None:
+    for policy in kube.items(NETWORK_POLICIES.path()):
+        if annotation(policy, _STAGED_BY):
+            _annotate(kube, policy, {ANNOTATION: None, _STAGED_BY: None})
+
+
+def describe_foreign(kube: Kube, plan: Plan) -> None:
+    for plugin, kinds in _FOREIGN_KINDS.items():
+        crds = (crd for name in kinds if (crd := kube.get(CUSTOM_RESOURCE_DEFINITIONS.path(name))))
+        found = [
+            f"{each['kind']} {objects.qualified(each)}"
+            for crd in crds
+            for each in objects.instances(kube, crd)
+        ]
+        if found:
+            plan.losses.append(
+                f"{plugin}'s own policies are not converted, and will no longer be enforced: "
+                f"{', '.join(found)}."
+            )
+
+
+def _enforced(kube: Kube) -> list[Object]:
+    return [each for each in kube.items(NETWORK_POLICIES.path()) if annotation(each, ANNOTATION) != AUDIT]
+
+
+def _annotate(kube: Kube, policy: Object, annotations: Object) -> None:
+    path = NETWORK_POLICIES.path(name_of(policy), policy["metadata"]["namespace"])
+    kube.patch(path, {"metadata": {"annotations": annotations}})

@@ -1,0 +1,100 @@
+"""Replace a plugin other than Antrea. Its Pods cannot be adopted, so each gets a new sandbox."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from antctl.install import installer, preflight
+from antctl.install.installer import Prepared
+from antctl.install.kube import AGENT, Object, abbreviate, name_of, path_of
+from antctl.install.uninstaller import TRANSIENT, Uninstaller
+from antctl.migrate import daemonsets, objects, policies
+from antctl.migrate.method import Method
+from antctl.migrate.plan import Plan
+
+
+class Replacement(Method):
+    """What the migrations from Flannel and from any other plugin have in common."""
+
+    def previous(self, kind: str = "DaemonSet") -> list[Object]:
+        return [obj for obj in self.record.saved.values() if obj["kind"] == kind]
+
+    def describe(self, plan: Plan, nodes: Sequence[str]) -> None:
+        if not self.record.installed:
+            plan.steps.append("Install antrea-py's controller.")
+        settings = installer.settings_for(self.options, self.installed())
+        if settings.chained:
+            plan.obstacles.append("networkPolicyOnly keeps the installed plugin: use antctl install instead.")
+        without_cidr = [name for name, node in self.nodes.by_name.items() if not node["spec"].get("podCIDR")]
+        if without_cidr and not settings.allocates_pod_cidrs:
+            plan.obstacles.append(
+                f"These Nodes have no Pod CIDR: {abbreviate(without_cidr)}. Run kube-controller-manager with "
+                "--allocate-node-cidrs and --cluster-cidr, or use NodeIPAM (docs/node-ipam.md)."
+            )
+        known = {*self.record.saved, AGENT}
+        others = [
+            each
+            for each in _cni_daemon_sets(self.kube.items("/apis/apps/v1/daemonsets"))
+            if path_of(each) not in known
+        ]
+        if multus := [objects.qualified(each) for each in others if "multus" in name_of(each)]:
+            plan.obstacles.append(
+                f"Multus ({abbreviate(multus)}) would keep calling {self.record.plugin}. "
+                "Remove it first, and install it again afterwards."
+            )
+        elif others:
+            plan.notes.append(
+                f"These DaemonSets can write CNI configurations, and keep running: "
+                f"{', '.join(map(objects.qualified, others))}. If one is the plugin, name it with "
+                "--daemon-set."
+            )
+
+    def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
+        plan.notes.append("Antrea's own policies stop being enforced. Their objects and CRDs are kept.")
+
+    def prepare(self) -> Prepared:
+        return installer.prepare(self.kube, self.options, self.installed(), self.progress, self.check_reports)
+
+    def check_reports(self, reports: preflight.Reports) -> None:
+        preflight.require_known_runtimes(reports)
+
+    def retire_previous(self) -> None:
+        for deployment in self.previous("Deployment"):  # first, because an operator would restore the rest
+            if self.kube.get(path_of(deployment)):
+                self.kube.patch(path_of(deployment), {"spec": {"replicas": 0}})
+        nodes = self.nodes.reachable()
+        daemonsets.wait_until_gone(self.kube, self.previous("Deployment"), nodes, self.timeout)
+        for daemon_set in self.previous():
+            self.kube.delete(path_of(daemon_set))
+        daemonsets.wait_until_gone(self.kube, self.previous(), nodes, self.timeout)
+
+    def revive_previous(self) -> None:
+        for daemon_set in self.previous():
+            objects.ensure(self.kube, daemon_set)
+        for deployment in self.previous("Deployment"):
+            if self.kube.get(path_of(deployment)):
+                self.kube.patch(path_of(deployment), {"spec": {"replicas": deployment["spec"]["replicas"]}})
+
+    def prepare_for_previous(self, nodes: list[str]) -> None:
+        self.commands.clean(nodes)
+
+    def complete_return(self, nodes: list[str]) -> None:
+        if self.previous():
+            daemonsets.wait_until_ready(self.kube, self.previous(), nodes, self.timeout)
+        self.commands.steps(nodes, "restore-plugin", "start-pods")
+
+    def restore(self) -> None:
+        self.revive_previous()
+        policies.unstage(self.kube)
+        crds = [crd for crd in self.own_crds() if crd["spec"]["names"]["plural"] not in TRANSIENT]
+        unused = not any(objects.instances(self.kube, crd) for crd in crds)
+        Uninstaller(self.kube, "", unused, self.timeout, self.progress).run(clean_nodes=False)
+
+
+def _cni_daemon_sets(daemon_sets: list[Object]) -> Iterable[Object]:
+    for each in daemon_sets:
+        volumes = each["spec"]["template"]["spec"].get("volumes", ())
+        if any(
+            volume.get("hostPath", {}).get("path", "").rstrip("/").endswith("cni/net.d") for volume in volumes
+        ):
+            yield each | {"apiVersion": "apps/v1", "kind": "DaemonSet"}

@@ -1,0 +1,144 @@
+"""The lock and the plans of antctl migrate, on a real kube-apiserver. tests/cluster/migration moves Nodes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+
+import pytest
+
+from antctl.controller import CONTROLLER_INFO
+from antctl.errors import CommandError
+from antctl.install.kube import CORE, Kube
+from antctl.install.migration import RECORD
+from antctl.main import run
+from antctl.migrate import lock
+from antctl.mode import current
+from antctl.session import Session
+from tests.cluster.migration import upstream_objects
+from tests.kubernetes.cluster import Cluster
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
+
+Plan = Callable[..., str]
+FLANNEL = {"flannel.alpha.coreos.com/backend-type": "vxlan"}
+
+
+@pytest.fixture
+def kube(cluster: Cluster) -> Kube:
+    return Kube(Session(current(), str(cluster.kubeconfig)))
+
+
+@pytest.fixture
+def plan(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Plan:
+    def call(*arguments: str, fails: bool = False) -> str:
+        status = run(["antctl", "-k", str(cluster.kubeconfig), "migrate", "--dry-run", *arguments])
+        output = "".join(capsys.readouterr())
+        assert status == int(fails), output
+        return output
+
+    return call
+
+
+def add_node(kube: Kube, name: str, annotations: dict = {}, cidr: str = "", system: str = "linux") -> None:  # noqa: B006
+    metadata = {"name": name, "annotations": annotations, "labels": {"kubernetes.io/os": system}}
+    status = {"conditions": [{"type": "Ready", "status": "True"}]}
+    kube.create("/api/v1/nodes", {"metadata": metadata, "spec": {"podCIDR": cidr}, "status": status})
+
+
+def add_daemon_set(kube: Kube, name: str) -> None:
+    pod = {
+        "containers": [{"name": "a", "image": "a"}],
+        "volumes": [{"name": "a", "hostPath": {"path": "/etc/cni/net.d"}}],
+    }
+    spec = {
+        "selector": {"matchLabels": {"app": name}},
+        "template": {"metadata": {"labels": {"app": name}}, "spec": pod},
+    }
+    kube.create("/apis/apps/v1/namespaces/kube-system/daemonsets", {"metadata": {"name": name}, "spec": spec})
+
+
+def test_second_run_is_refused_while_the_first_renews_the_lease(
+    kube: Kube, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lock, "DURATION", 300)
+    refused = pytest.raises(CommandError, match="another antctl migrate is running")
+    with lock.held(kube, print), refused, lock.held(kube, print):
+        pass
+    assert not kube.get(lock.LEASE)
+
+
+def test_run_that_was_suspended_writes_nothing_after_a_takeover(
+    kube: Kube, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lock, "DURATION", 1)
+    monkeypatch.setattr(lock, "RENEWAL", 3600)
+    with lock.held(kube, print) as first, lock.held(kube, print) as second:
+        with pytest.raises(CommandError, match="has taken over"):
+            first.create(f"{CORE}/configmaps", {"metadata": {"name": "written"}})
+        second.create(f"{CORE}/configmaps", {"metadata": {"name": "written"}})
+
+
+def test_plan_depends_on_the_installed_plugin(kube: Kube, plan: Plan) -> None:
+    assert "use antctl install" in plan(fails=True)
+    assert "no migration to roll back" in plan("--rollback", fails=True)
+    add_node(kube, "a", FLANNEL, "10.0.0.0/24")
+    add_daemon_set(kube, "own-network")
+    assert "keep running: kube-system/own-network" in plan()
+    assert "Stop another CNI plugin (kube-system/own-network)" in plan("--daemon-set=kube-system/own-network")
+    assert "there is no DaemonSet own-network" in plan("--daemon-set=own-network", fails=True)
+    add_daemon_set(kube, "kube-flannel-ds")
+    assert "Move a, one at a time" in plan()
+    assert "turn on encryption afterwards" in plan("--set=trafficEncryptionMode=wireGuard", fails=True)
+    add_node(kube, "b", dict.fromkeys(FLANNEL, "host-gw"))
+    add_daemon_set(kube, "kube-multus-ds")
+    output = plan(fails=True)
+    assert "All Pod traffic pauses" in output
+    assert "These Nodes have no Pod CIDR: b." in output
+    assert "Multus (kube-system/kube-multus-ds)" in output
+    add_daemon_set(kube, "cilium")
+    assert "several network plugins (Cilium, Flannel)" in plan(fails=True)
+
+
+def test_plan_names_upstreams_features_that_cannot_move_live(
+    cluster: Cluster, kube: Kube, plan: Plan
+) -> None:
+    kinds = ("ClusterRole", "ClusterRoleBinding", "ConfigMap", "DaemonSet", "Deployment")
+    installed = [each for each in upstream_objects.build() if each["kind"] in kinds]
+    cluster.kubectl("apply", "-f", "-", input="\n".join(map(json.dumps, installed)))
+    info = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "AntreaControllerInfo", "version": "v1.15.2"}
+    kube.create(CONTROLLER_INFO.rpartition("/")[0], info | {"metadata": {"name": "antrea-controller"}})
+    assert "reports the version v1.15.2" in plan(fails=True)
+    kube.patch(CONTROLLER_INFO, {"version": "v2.4.1"})
+    settings = "trafficEncryptionMode: wireGuard\nnodePortLocal: {enable: true}"
+    kube.patch(f"{CORE}/configmaps/antrea-config", {"data": {"antrea-agent.conf": settings}})
+    add_node(kube, "linux", cidr="10.0.0.0/24")
+    add_node(kube, "windows", system="windows")
+    rule = {"action": "Drop", "to": [{"fqdn": "*.example.com"}]}
+    spec = {"priority": 1, "appliedTo": [{"podSelector": {}}], "egress": [rule]}
+    policy = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "ClusterNetworkPolicy", "spec": spec}
+    kube.create(
+        "/apis/crd.antrea.io/v1beta1/clusternetworkpolicies", policy | {"metadata": {"name": "sites"}}
+    )
+    output = plan("--set=noSNAT=true", fails=True)
+    rest, _, obstacles = output.partition("Must be resolved first")
+    rest, _, losses = rest.partition("Needs your confirmation")
+    assert "Found upstream Antrea v2.4.1." in rest
+    assert "NodePortLocal" in rest
+    assert "deny or pass it in sites" in losses
+    for obstacle in (
+        "wireguard tunnels",
+        "no agent for Windows: windows",
+        "linux has none",
+        "--set afterwards",
+    ):
+        assert obstacle in obstacles
+
+
+@pytest.mark.parametrize("state", ["", '{"version": 2, "method": "flannel", "plugin": "Flannel"}'])
+def test_unreadable_state_is_named_and_kept(kube: Kube, plan: Plan, state: str) -> None:
+    kube.create(
+        f"{CORE}/configmaps", {"metadata": {"name": "antrea-migration"}, "data": {"state.json": state}}
+    )
+    assert "cannot read the migration's state in the ConfigMap" in plan(fails=True)
+    assert kube.get(RECORD)
