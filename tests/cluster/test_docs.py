@@ -89,9 +89,10 @@ def test_upgrade(reader: Reader) -> None:
 
 
 def test_migration(reader: Reader) -> None:
+    """The tests in migration/ follow the rest of the page."""
     reader.run(KUBE_PROXY)
     instead = {"rollout restart": SKIP, "apply -k": SKIP, "delete validating": DRY, "delete deployment": DRY}
-    reader.follow("migrate.md", instead)
+    reader.follow("migrate.md", instead, only=["Migrate by hand", "Replace kube-proxy"])
     assert "kube-proxy" not in reader.run("kubectl -n kube-system get daemonsets,configmaps")
 
 

@@ -1,0 +1,82 @@
+"""antctl migrate from a plugin that cannot run beside antrea-py, and back. The tests run in order."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.cluster.cluster import Cluster, bare
+from tests.cluster.migration import plugins
+from tests.cluster.migration.antctl import IMAGE, get, migrate
+from tests.cluster.migration.probes import POLICY, Probes
+from tests.support import periods
+
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(3600)]
+
+START = [IMAGE, "--set=ovsDatapathType=netdev", *(f"--set={each}" for each in periods.ASSIGNMENTS)]
+OBJECTS = """
+apiVersion: crd.projectcalico.org/v1
+kind: GlobalNetworkPolicy
+metadata: {name: default.deny-all}
+---
+apiVersion: crd.projectcalico.org/v1
+kind: IPPool
+metadata: {name: default}
+spec: {cidr: 10.10.0.0/16}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: apps}
+spec: {minAvailable: 1, selector: {matchLabels: {role: app}}}
+"""
+CALICO_IS_DOWN = '{"status": {"conditions": [{"type": "NetworkUnavailable", "status": "True"}]}}'
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Cluster]:
+    with bare(nodes=2, kube_proxy=True) as started:
+        plugins.install_calico(started)
+        started.kubectl("apply", "-f", "-", input=f"{POLICY}---{OBJECTS}")
+        yield started
+
+
+@pytest.fixture(scope="module")
+def probes(cluster: Cluster) -> Probes:
+    return Probes(cluster)
+
+
+def uids(cluster: Cluster) -> list[str]:
+    return [pod["metadata"]["uid"] for pod in get(cluster, "pods")]
+
+
+def test_it_lists_the_plugins_own_policies_and_stops(cluster: Cluster, probes: Probes) -> None:
+    output = migrate(cluster, *START, fails=True, answer="n\n")
+    assert "All Pod traffic pauses" in output
+    assert "will no longer be enforced: GlobalNetworkPolicy default.deny-all" in output
+    assert "PodDisruptionBudgets: default/apps" in output
+    assert "all Nodes move at once" in migrate(cluster, *START, "--yes", "--nodes=node-1", fails=True)
+    assert "antrea" not in cluster.kubectl("get", "configmaps,crds,leases", "-A")
+
+
+def test_cut_over_restarts_the_sandboxes_of_the_same_pods(cluster: Cluster, probes: Probes) -> None:
+    pods = uids(cluster)
+    cluster.kubectl("patch", "node/node-2", "--subresource=status", "-p", CALICO_IS_DOWN)
+    assert "They reached each other" in migrate(cluster, *START, answer="y\n")
+    assert probes.intruded() == set()
+    assert uids(cluster) == pods
+    assert [node["spec"].get("taints") for node in get(cluster, "nodes")] == [None, None]
+    assert "calico-node" not in cluster.kubectl("-n", "kube-system", "get", "daemonsets,pods")
+    for node in cluster.nodes:
+        state = node.machine.shell("ip route; iptables-save")
+        assert "bird" not in state
+        assert "cali-" not in state
+
+
+def test_rollback_restores_the_plugin(cluster: Cluster, probes: Probes) -> None:
+    migrate(cluster, "--rollback", "--yes")
+    probes.wait_until_connected()
+    assert [address.rpartition(".")[0] for address in probes.addresses().values()] == ["10.10.0"] * 2
+    assert "antrea" not in cluster.kubectl("get", "configmaps,crds,daemonsets,leases", "-A")
+    for node in cluster.nodes:
+        assert node.machine.shell("ls /etc/cni/net.d").split() == ["10-calico.conflist"]

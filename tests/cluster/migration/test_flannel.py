@@ -1,0 +1,173 @@
+"""antctl migrate from Flannel and back, on three Nodes with real kubelets. The tests run in order."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+
+import pytest
+
+from tests.cluster import images
+from tests.cluster.cluster import Cluster, bare
+from tests.cluster.migration import plugins
+from tests.cluster.migration.antctl import IMAGE, UNCHECKED, get, killed_after, migrate, release_lock, stages
+from tests.cluster.migration.probes import POLICY, Probes
+from tests.support import periods
+
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(3600)]
+
+NODES = ["node-1", "node-2", "node-3"]
+START = [IMAGE, "--set=ovsDatapathType=netdev", *(f"--set={each}" for each in periods.ASSIGNMENTS)]
+WEB = f"""
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{name: web}}
+spec:
+  replicas: 2
+  selector: {{matchLabels: {{app: web}}}}
+  template:
+    metadata: {{labels: {{app: web}}}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers: [{{name: web, image: "{images.PAUSE}"}}]
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference: {{matchFields: [{{key: metadata.name, operator: In, values: [node-1]}}]}}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{name: web}}
+spec: {{minAvailable: 2, selector: {{matchLabels: {{app: web}}}}}}
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Cluster]:
+    with bare(nodes=3, kube_proxy=True) as started:
+        plugins.install_flannel(started)
+        started.kubectl("apply", "-f", "-", input=f"{POLICY}---{WEB}")
+        started.kubectl("rollout", "status", "--timeout=300s", "deployment/web")
+        yield started
+
+
+@pytest.fixture(scope="module")
+def probes(cluster: Cluster) -> Probes:
+    return Probes(cluster)
+
+
+def host_state(cluster: Cluster) -> str:
+    script = "ls /etc/cni/net.d /opt/cni/bin; ip -brief link; ip route; iptables-save; nft list tables"
+    return "".join(node.machine.shell(script) for node in cluster.nodes)
+
+
+def assert_only_flannel_is_left(cluster: Cluster) -> None:
+    assert "antrea" not in host_state(cluster).lower()
+    kinds = "crds,apiservices,clusterroles,configmaps,daemonsets,deployments,leases,secrets,services"
+    assert "antrea" not in cluster.kubectl("get", kinds, "-A", "-o", "name")
+    assert "antrea.io" not in cluster.kubectl("get", "nodes,networkpolicies", "-o", "yaml")
+    assert not any(node["spec"].get("unschedulable") for node in get(cluster, "nodes"))
+
+
+def test_plan_names_the_pods_and_the_connections_that_will_close(cluster: Cluster, probes: Probes) -> None:
+    plan = migrate(cluster, "--dry-run")
+    assert "Found Flannel." in plan
+    assert "node-1, evicted: default/web-" in plan
+    assert "node-2, restarted in place: default/app-node-2, default/intruder-node-2" in plan
+    assert "closes: default/intruder-node-1, default/intruder-node-2, default/intruder-node-3" in plan
+    assert "stand-in" in plan
+    assert "--network-policies=stage" in migrate(cluster, *START, fails=True)
+    assert_only_flannel_is_left(cluster)
+
+
+def test_disruption_budget_stops_the_migration_before_the_node_changes(
+    cluster: Cluster, probes: Probes
+) -> None:
+    pods = cluster.kubectl("get", "pods", "-o", "name")
+    migrate(cluster, *START, UNCHECKED, "--nodes=node-9", fails=True)
+    with probes.recording() as recording:
+        flags = [*START, UNCHECKED, "--network-policies=stage"]
+        assert killed_after(cluster, "unschedulable", cluster.directory / "start", *flags)
+        assert "0/3 Nodes moved" in cluster.antctl("status", check=False).stdout
+        assert "is in progress" in cluster.antctl("install", check=False).stderr
+        assert "disruption budget" in migrate(cluster, "--wait=5s", fails=True)
+    assert recording.of("pod", "service", "long").failures() == []
+    assert cluster.kubectl("get", "pods", "-o", "name") == pods
+    cluster.kubectl("patch", "pdb/web", "-p", '{"spec": {"minAvailable": 1}}')
+
+
+@pytest.mark.parametrize("node", NODES[:2])
+def test_other_nodes_keep_their_connections_while_one_moves(
+    cluster: Cluster, probes: Probes, node: str
+) -> None:
+    with probes.recording() as recording:
+        output = migrate(cluster, f"--nodes={node}")
+    assert "They reached each other" in output
+    assert stages(cluster)[node] == "moved"
+    traffic = recording.of("pod", "service", "long")
+    assert traffic.without(node).failures() == []
+    assert [each for each in traffic if each.result.startswith("source=")] == []
+    assert all(pod["spec"]["nodeName"] != node for pod in get(cluster, "pods", "-l", "app=web"))
+
+
+def test_staged_policies_close_nothing_until_they_are_enforced(cluster: Cluster, probes: Probes) -> None:
+    probes.wait_for_intrusions()
+    cluster.kubectl("annotate", "networkpolicy/apps", "policy.antrea.io/enforcement-")
+    status = cluster.antctl("status", "--wait=2m").stdout
+    assert "in progress, from Flannel: 2/3 Nodes moved" in status
+    assert "1 not confirmed by Nodes that have not moved" in status
+    assert probes.intruded() == {"node-3"}
+
+
+def test_last_node_completes_the_migration_and_removes_flannel(cluster: Cluster, probes: Probes) -> None:
+    agents = cluster.kubectl("-n", "kube-system", "get", "pods", "-l", "app=antrea", "-o", "name").split()
+    with probes.recording() as recording:
+        assert "All Nodes run antrea-py" in migrate(cluster, UNCHECKED)
+    assert recording.of("pod", "service", "long").without("node-3").failures() == []
+    assert probes.intruded() == set()
+    assert stages(cluster) == {}
+    assert set(agents) < set(cluster.kubectl("-n", "kube-system", "get", "pods", "-o", "name").split())
+    state = host_state(cluster).lower()
+    assert [name for name in ("flannel.1", "flannel-", "cni0", "/25", "migration") if name in state] == []
+    assert "Migration" not in cluster.antctl("status", "--wait=2m").stdout
+
+
+def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Probes) -> None:
+    with probes.recording() as recording:
+        migrate(cluster, "--rollback", "--nodes=node-2")
+    assert recording.of("pod", "service", "long").without("node-2").failures() == []
+    with probes.recording() as recording:
+        migrate(cluster, "--rollback", UNCHECKED)
+    assert [each for each in recording if each.result.startswith("source=")] == []
+    assert_only_flannel_is_left(cluster)
+
+
+@pytest.mark.soak
+def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, probes: Probes) -> None:
+    while killed_after(
+        cluster, 1, cluster.directory / "forward", *START, UNCHECKED, "--network-policies=enforce"
+    ):
+        pass
+    assert probes.intruded() == set()
+    while killed_after(cluster, 1, cluster.directory / "back", "--rollback", UNCHECKED):
+        if "antrea-migration" not in cluster.kubectl("-n", "kube-system", "get", "configmaps"):
+            break
+    release_lock(cluster)
+    probes.wait_until_connected()
+    assert_only_flannel_is_left(cluster)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(7200)
+def test_killed_at_each_step_it_rolls_back(cluster: Cluster, probes: Probes) -> None:
+    for count in itertools.count(1):
+        steps = cluster.directory / f"steps-{count}"
+        with probes.recording() as recording:
+            if not killed_after(cluster, count, steps, *START, "--network-policies=stage", "--nodes=node-1"):
+                break
+            if "antrea-migration" in cluster.kubectl("-n", "kube-system", "get", "configmaps"):
+                migrate(cluster, "--rollback", UNCHECKED)
+        assert recording.of("pod", "service", "long").without("node-1").failures() == []
+        release_lock(cluster)
+        assert_only_flannel_is_left(cluster)

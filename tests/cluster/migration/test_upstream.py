@@ -1,0 +1,227 @@
+"""antctl migrate from upstream Antrea and back, on three Nodes with real kubelets. The tests run in order."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import datetime
+
+import pytest
+
+from tests.cluster.cluster import Cluster, bare
+from tests.cluster.migration import upstream
+from tests.cluster.migration.antctl import IMAGE, UNCHECKED, get, killed_after, migrate, release_lock, stages
+from tests.cluster.migration.egress_owners import EgressOwners
+from tests.cluster.migration.probes import POLICY, Probes
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(3600)]
+
+EGRESS_IPS = {f"node-{number}": f"172.30.0.{100 + number}" for number in (1, 2, 3)}
+POOL = """
+apiVersion: crd.antrea.io/v1beta1
+kind: ExternalIPPool
+metadata: {name: all}
+spec: {ipRanges: [{start: 172.30.0.101, end: 172.30.0.110}], nodeSelector: {}}
+"""
+EGRESS = """---
+apiVersion: crd.antrea.io/v1beta1
+kind: Egress
+metadata: {{name: {0}}}
+spec: {{appliedTo: {{podSelector: {{matchLabels: {{name: app-{0}}}}}}}, externalIPPool: all, egressIP: {1}}}
+"""
+OUTSIDE = """
+import socket
+server = socket.create_server(("", 8080))
+while True:
+    connection, (client, _) = server.accept()
+    with connection:
+        connection.sendall(client.encode())
+"""
+KINDS = (
+    "crds,apiservices,clusterroles,clusterrolebindings,roles,rolebindings,serviceaccounts,services,daemonsets,"
+    "deployments,mutatingwebhookconfigurations,validatingwebhookconfigurations,validatingadmissionpolicies,"
+    "validatingadmissionpolicybindings,externalippools,nodes,configmaps,secrets,leases"
+)
+
+
+@dataclass
+class Bed:
+    cluster: Cluster
+    probes: Probes
+    owners: EgressOwners
+    original: dict | None = None
+
+    def state(self) -> dict:
+        """Describe the Nodes and the cluster's objects, without what changes when upstream restarts."""
+        nodes = {node.name: upstream.state(node) for node in self.cluster.nodes}
+        return nodes | dict(map(_essence, get(self.cluster, KINDS, "-A")))
+
+    def agents(self) -> dict[str, dict]:
+        pods = get(
+            self.cluster,
+            "pods",
+            "-n",
+            "kube-system",
+            "-l",
+            "component in (antrea-agent,antrea-agent-previous)",
+        )
+        return {pod["spec"]["nodeName"]: pod["metadata"] for pod in pods}
+
+    def wait_for_egresses(self) -> None:
+        def source_of(node):
+            connection = f"socket.create_connection(('{self.cluster.plane.address}', 8080), 2)"
+            script = f"import socket; print({connection}.recv(99).decode())"
+            return self.cluster.kubectl(
+                "exec", f"app-{node}", "--", "python3", "-c", script, check=False
+            ).strip()
+
+        wait_until(lambda: {node: source_of(node) for node in EGRESS_IPS}, equals=EGRESS_IPS)
+
+    @contextmanager
+    def guarantees(self, *moving: str) -> Iterator[None]:
+        """Check what must hold while these Nodes move in either direction."""
+        began, addresses = time.time(), self.probes.addresses()
+        with self.probes.recording() as recording:
+            yield
+        print(f"longest pause: {recording.of('long').longest_pause():.1f} s")
+        assert recording.of("intrusion") == []
+        assert recording.of("long").failures() == []
+        assert recording.of("pod", "service").without(*moving).failures() == []
+        assert self.probes.addresses() == addresses
+        # Only two agents of antrea-py may share an address, while they hand its connections over.
+        ours = get(self.cluster, "pods", "-n", "kube-system", "-l", "component=antrea-ovs")
+        since = {
+            pod["spec"]["nodeName"]: datetime.fromisoformat(pod["status"]["startTime"]).timestamp()
+            for pod in ours
+        }
+        overlaps = self.owners.overlaps(began)
+        assert [
+            (at, *nodes) for at, *nodes in overlaps if any(at < since.get(node, at + 1) for node in nodes)
+        ] == []
+        self.wait_for_egresses()
+
+    def wait_until_restored(self) -> None:
+        wait_until(lambda: _differences(self.original, self.state()), equals={})
+
+
+def _essence(obj: dict) -> tuple[str, object]:
+    metadata = obj["metadata"]
+    name = "/".join(filter(None, (obj["kind"], metadata.get("namespace"), metadata["name"])))
+    if obj["kind"] in ("Lease", "Secret") or metadata["name"] == "antrea-ca":
+        return name, None
+    annotations = {
+        k: v for k, v in metadata.get("annotations", {}).items() if not k.endswith(("generation", "revision"))
+    }
+    content = {key: value for key, value in obj.items() if key not in ("metadata", "status")}
+    kept = content | {"labels": metadata.get("labels"), "annotations": annotations}
+    return name, json.loads(json.dumps(kept), object_hook=lambda each: each | {"caBundle": None})
+
+
+def _differences(before, after, path=""):
+    if not (isinstance(before, dict) and isinstance(after, dict)):
+        return {} if before == after else {path: (before, after)}
+    pairs = ((before.get(key, "absent"), after.get(key, "absent"), f"{path}/{key}") for key in before | after)
+    return {key: value for pair in pairs for key, value in _differences(*pair).items()}
+
+
+@pytest.fixture(scope="module")
+def bed() -> Iterator[Bed]:
+    with bare(nodes=3, kube_proxy=True) as cluster:
+        upstream.install(cluster)
+        cluster.plane.machine.spawn("outside", sys.executable, "-c", OUTSIDE)
+        made = Bed(cluster, Probes(cluster), EgressOwners(cluster))
+        egresses = "".join(EGRESS.format(*each) for each in EGRESS_IPS.items())
+        cluster.kubectl("apply", "-f", "-", input=f"{POLICY}---{POOL}{egresses}")
+        made.wait_for_egresses()
+        wait_until(made.probes.intruded, equals=set())
+        made.original = made.state()
+        yield made
+
+
+def test_dry_run_prints_the_plan_and_changes_nothing(bed: Bed) -> None:
+    plan = migrate(bed.cluster, "--dry-run")
+    assert "Found upstream Antrea v2.7.0." in plan
+    assert "Pods that are recreated:\n  None." in plan
+    assert "Egress (all)" in plan
+    assert "stand-in" in plan
+    assert bed.state() == bed.original
+
+
+def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) -> None:
+    before, node = bed.agents(), bed.owners.current()[EGRESS_IPS["node-1"]]
+    with bed.guarantees(node):
+        assert killed_after(
+            bed.cluster, '"starting"', bed.cluster.directory / "first", IMAGE, f"--nodes={node}"
+        )
+        assert f"{node}: its agent is starting" in bed.cluster.antctl("status", check=False).stdout
+        output = migrate(bed.cluster, f"--nodes={node}")
+    assert "and a NetworkPolicy closed their other port" in output
+    assert stages(bed.cluster) == {node: "moved"}
+    assert [name for name, pod in bed.agents().items() if pod["uid"] != before[name]["uid"]] == [node]
+    assert node not in bed.owners.current().values()
+    assert "1/3 Nodes moved" in bed.cluster.antctl("status", "--wait=2m").stdout
+
+
+def test_completion_leaves_an_ordinary_installation(bed: Bed) -> None:
+    [first] = stages(bed.cluster)
+    agent = bed.agents()[first]["uid"]
+    with bed.guarantees(*EGRESS_IPS):
+        assert "All Nodes run antrea-py" in migrate(bed.cluster, UNCHECKED)
+    for node in bed.cluster.nodes:
+        assert "ANTREA" not in node.machine.shell("iptables-save; ip6tables-save; ipset list -name")
+    names = bed.cluster.kubectl("get", KINDS, "-A", "-o", "name")
+    assert "previous" not in names
+    assert "antrea-agent-own-node" in names
+    assert get(bed.cluster, "externalippools")[0]["spec"]["nodeSelector"] == {}
+    bed.cluster.antctl("install", "--skip-node-checks", "--no-wait")
+    bed.cluster.antctl("status", "--wait=2m")
+    assert bed.agents()[first]["uid"] == agent
+
+
+def test_rollback_refuses_to_enforce_a_staged_policy(bed: Bed) -> None:
+    staged = POLICY.replace("name: apps", "name: staged, annotations: {policy.antrea.io/enforcement: audit}")
+    bed.cluster.kubectl("apply", "-f", "-", input=staged)
+    assert "would enforce these staged policies: default/staged" in migrate(
+        bed.cluster, "--rollback", fails=True
+    )
+    bed.cluster.kubectl("delete", "networkpolicy/staged")
+
+
+def test_rollback_leaves_nothing_of_antrea_py(bed: Bed) -> None:
+    with bed.guarantees(*EGRESS_IPS):
+        migrate(bed.cluster, "--rollback", UNCHECKED)
+    bed.wait_until_restored()
+
+
+@pytest.mark.soak
+def test_killed_at_each_step_it_resumes_in_both_directions(bed: Bed) -> None:
+    with bed.guarantees(*EGRESS_IPS):
+        while killed_after(bed.cluster, 1, bed.cluster.directory / "forward", IMAGE, UNCHECKED):
+            pass
+    with bed.guarantees(*EGRESS_IPS):
+        while "antrea-migration" in bed.cluster.kubectl("-n", "kube-system", "get", "configmaps"):
+            killed_after(bed.cluster, 1, bed.cluster.directory / "back", "--rollback", UNCHECKED)
+    release_lock(bed.cluster)
+    bed.wait_until_restored()
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(14400)
+def test_killed_at_each_step_it_rolls_back(bed: Bed) -> None:
+    for count in itertools.count(1):
+        with bed.guarantees(*EGRESS_IPS):
+            is_killed = killed_after(
+                bed.cluster, count, bed.cluster.directory / f"steps-{count}", IMAGE, UNCHECKED
+            )
+            release_lock(bed.cluster)
+            if "antrea-migration" in bed.cluster.kubectl("-n", "kube-system", "get", "configmaps"):
+                migrate(bed.cluster, "--rollback", UNCHECKED)
+        bed.wait_until_restored()
+        if not is_killed:
+            break
