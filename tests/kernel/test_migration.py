@@ -22,19 +22,20 @@ from agent.datapath.pipeline.registers import L7_EGRESS_MARK
 from agent.host import conntrack
 from agent.host.netlink_framing import attribute
 from agent.net.frame import frame
+from lab.addressing import OUTSIDE
 from lab.apply import Applier
 from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.agent.hostnetwork.network import connects
 from tests.agent.upstream.state import DENIED_NODE_PORT
-from tests.kernel.upstream import OFCTL, PODS, PORT, Node
+from tests.kernel.upstream import EGRESS_IP, OFCTL, PODS, PORT, Node
 from tests.support.lab import agent_get, running_lab
 from tests.support.podnet import inside, udp_socket
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(900)]
 
-SERVICE_IP, NODE_IP, EGRESS_IP, OTHER_EGRESS_IP = "10.96.7.7", "172.31.0.1", "172.31.0.100", "172.31.0.101"
+SERVICE_IP, NODE_IP, OTHER_EGRESS_IP = "10.96.7.7", "172.31.0.1", "172.31.0.101"
 DEVICES = ("antrea-gw0", "br-int")
 UDP_HEADER = bytes.fromhex("0001000200080000")
 INTERVAL = 0.1  # seconds between messages
@@ -84,17 +85,24 @@ class Traffic:
         self._ends: dict[socket.socket, str] = {}
         self._denied: dict[socket.socket, tuple[socket.socket, str]] = {}  # by receiver
         servers = {}
-        for name in ("web-0", "oth-1"):
-            with inside(pods[name].netns):
+        outside = f"/run/netns/{node.lab.directory.control_netns}"
+        for name, netns in (*((pod, pods[pod].netns) for pod in ("web-0", "oth-1")), ("outside", outside)):
+            with inside(netns):
                 servers[self._stack.enter_context(socket.create_server(("", PORT)))] = name
         web = pods["web-0"].ips[0]
-        for client, address, count in (("cli-0", web, 1), ("cli-1", web, 1), ("cli-0", SERVICE_IP, 2)):
+        for client, address, count in (
+            ("cli-0", web, 1),
+            ("cli-1", web, 1),
+            ("cli-0", SERVICE_IP, 2),
+            ("web-0", OUTSIDE[4], 1),
+        ):
             reached: set[str] = set()
             while len(reached) < count:  # until the Service has chosen both endpoints
                 with inside(pods[client].netns):
                     end = self._stack.enter_context(socket.create_connection((address, PORT), 60))
                 (server,), _, _ = select.select(list(servers), [], [], 60)
                 other = self._stack.enter_context(server.accept()[0])
+                assert other.getpeername()[0] == (EGRESS_IP if client == "web-0" else pods[client].ips[0])
                 if servers[server] not in reached:
                     reached.add(servers[server])
                     name = f"{client} to {servers[server]} at {address}"
@@ -124,14 +132,13 @@ class Traffic:
                 except OSError as error:
                     self.errors.append(f"{name}: {error}")
 
-    def assert_flows(self, moment: str) -> None:
+    def assert_flows(self, moment: str, *, egress: bool = True) -> None:
         """Wait until every connection has carried more data, and check that nothing has gone wrong."""
+        names = [name for name in self._ends.values() if egress or "outside" not in name]
         for _ in range(2):  # the first data may have been queued
             before = self.received.copy()
             wait_until(
-                lambda b=before: (
-                    self.errors[:3] or [n for n in self._ends.values() if self.received[n] == b[n]]
-                ),
+                lambda b=before: self.errors[:3] or [n for n in names if self.received[n] == b[n]],
                 f"all connections work {moment}",
                 equals=[],
             )
@@ -245,15 +252,16 @@ def test_takeover_and_hand_back_keep_connections_and_policies(lab: Lab, tmp_path
             node.stop_ovs()
             upstream.prepare_hand_back(node.host, DEVICES)
             assert inspected_connections() == 0
+        assert EGRESS_IP not in node.shell("ip address")
         node.start_ovs(node.newer_schema)
-        traffic.assert_flows("before upstream's agent starts")
+        traffic.assert_flows("before upstream's agent starts", egress=False)
         node.install_upstream(pods, SERVICE_IP)
         with inside(node.netns):
             upstream.finish_hand_back(node.host, DEVICES)
         traffic.assert_flows("after the hand-back")
         assert opens_connections(True)
         state = node.shell("nft list tables; ip address; ip route show table all; ovs-vsctl list Port")
-        own = ("inet antrea", "netdev antrea", "antrea-egress0", "group 24942", "proto 9", "pod-uid")
+        own = ("inet antrea", "netdev antrea", "group 24942", "proto 9", "pod-uid")
         assert [word for word in own if word in state] == []
         assert node.shell("sysctl -n net.ipv4.conf.antrea-gw0.route_localnet") == "0\n"
         assert sorted(path.name for path in node.paths.run.iterdir()) == ["networkpolicy", "openvswitch"]

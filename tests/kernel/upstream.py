@@ -22,6 +22,7 @@ from tests.support.ovs import SCHEMA
 from tests.support.waiting import wait_until
 
 PORT = 9000  # replaces port 80, on which the lab's Pods already listen
+EGRESS_IP = "172.31.0.100"
 OFCTL = "ovs-ofctl -OOpenFlow15"
 # The recorded addresses of the Pods.
 PODS = {"web-0": "10.77.1.3", "cli-0": "10.77.1.4", "cli-1": "10.77.2.2", "oth-1": "10.77.2.3"}
@@ -72,13 +73,15 @@ class Node:
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
 
     def install_upstream(self, pods: Mapping[str, LabPod], service_ip: str) -> None:
-        """Do what upstream's agent does at its start, with a Service and a policy for web-0."""
+        """Do what upstream's agent does at its start. web-0 has a Service, a policy and an Egress."""
         recorded = DATA / "flows"
         service, policy = (
             (recorded / f"{name}.node1.flows").read_text().splitlines()
             for name in ("12-service-clusterip", "02-knp-ingress-label-port")
         )
-        flows = "\n".join(service + [flow for flow in policy if "table=Ingress" in flow])
+        egress = (recorded / "16-egress-pool.node2.flows").read_text().replace("cli-1-e740db", "web-0-6156c2")
+        marking = [flow for flow in egress.splitlines() if "table=EgressMark" in flow and "in_port" in flow]
+        flows = "\n".join(service + [flow for flow in policy if "table=Ingress" in flow] + marking)
         for number, table in enumerate(dict.fromkeys(re.findall(r" table=(\w+)", flows))):
             flows = re.sub(rf"(table[=:]|resubmit\(,){table}\b", rf"\g<1>{number}", flows)
         flows = flows.replace("reason=no_match,", "")
@@ -92,6 +95,8 @@ class Node:
         self.shell(f"""
             ipset restore -exist <<END\n{ipsets}END
             {restore_command("iptables-nft", rules + NODE_POLICY)}
+            ip link show antrea-egress0 || ip link add antrea-egress0 type dummy
+            ip address replace {EGRESS_IP}/32 dev antrea-egress0
             ip route replace 10.10.2.0/24 via 10.10.2.1 dev antrea-gw0 onlink
             for id in 256 257 258; do {OFCTL} add-meter br-int meter=$id,pktps,bands=type=drop,rate=5000; done
             {OFCTL} add-groups br-int {self._directory}/groups
