@@ -156,8 +156,8 @@ class Daemons:
     def _secure_bridge(self) -> None:
         """Set fail_mode=secure on a bridge that upstream Antrea has created, before vswitchd starts.
 
-        Otherwise vswitchd would forward everything on the userspace datapath. On the kernel datapath it would
-        delete the cached flows, which carry established connections until the agent has installed its own.
+        Otherwise the userspace datapath, which has no flow-restore-wait, would forward everything until the
+        agent starts.
         """
         vsctl = self._vsctl()
         find = [*vsctl, "--bare", "--columns=name", "find"]
