@@ -1,7 +1,7 @@
 """Return OVS's database to the form in which upstream Antrea's agent expects it.
 
-br-int keeps fail_mode=secure, which upstream neither reads nor sets. Without it, a vswitchd that starts without
-flow-restore-wait would forward everything. Resetting it later would delete upstream's flows.
+br-int keeps fail_mode=secure, which upstream neither reads nor sets. Without it, a vswitchd that starts
+without flow-restore-wait would forward everything. Resetting it later would delete upstream's flows.
 """
 
 from __future__ import annotations
