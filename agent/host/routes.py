@@ -87,7 +87,8 @@ def reconcile_routes(
     surplus += [(route, PROTOCOL) for route in ours - wanted]
     lacking = wanted - ours
     if lacking:
-        lacking -= _present()  # an identical route from another process is sufficient
+        # An identical route from another process is sufficient, but upstream's must become the agent's own.
+        lacking -= _present() - _present(_BOOT)
     # The host route to an IPv6 gateway comes before the routes that go through it.
     missing = sorted(lacking, key=lambda route: route.via is not None)
     refusal = None

@@ -20,6 +20,7 @@ from agent.datapath.pipeline.programmer import FlowProgrammer, ProgrammerError
 from agent.host import nft
 from agent.host.netlink import Netlink
 from agent.net.model import NodeConfig, TrafficMode
+from apis.antrea import migration
 from runtime import metrics
 from tests.agent.pipeline.nodes import DUAL, NODE1, network
 from tests.support.ovs import Namespace, unique
@@ -48,10 +49,10 @@ def host(monkeypatch: pytest.MonkeyPatch) -> Iterator[Namespace]:
         yield made
 
 
-def node(number: int, *cidrs: str) -> msgspec.Raw:
+def node(number: int, *cidrs: str, **metadata: dict[str, str]) -> msgspec.Raw:
     addresses = [{"type": "InternalIP", "address": f"{net}{number}"} for net in ("192.0.2.", "2001:db8::")]
     made = {
-        "metadata": {"name": f"n{number}"},
+        "metadata": {"name": f"n{number}", **metadata},
         "spec": {"podCIDRs": cidrs},
         "status": {"addresses": addresses},
     }
@@ -145,6 +146,35 @@ async def test_stale_tunnel_routes_of_upstreams_agent_are_removed(host: Namespac
     assert "fd00:77:9:" not in remaining
     assert "10.77.2.0/24" in remaining
     assert "198.51.100.0/24" in remaining
+
+
+async def test_direct_routes_of_upstreams_agent_are_adopted(host: Namespace, tmp_path: Path) -> None:
+    """Otherwise the route would stay when its Node is deleted."""
+    host.run("ip", "route", "add", "10.77.2.0/24", "via", "192.0.2.2", "proto", "boot")
+    async with following(ROUTED, [node(2, "10.77.2.0/24")], tmp_path):
+        assert routes(host) == {"10.77.2.0/24"}
+        assert host.run("ip", "route", "show", "proto", "boot") == ""
+
+
+async def test_during_a_migration_only_moved_peers_leave_the_previous_plugins_routes(
+    host: Namespace, tmp_path: Path
+) -> None:
+    shared = {migration.SHARED_ROUTES: ""}
+    stages = {1: migration.Stage.MOVED, 2: migration.Stage.CHECKING, 3: migration.Stage.STARTING}
+    peers = [
+        node(n, f"10.77.{n}.0/24", f"fd00:77:{n}::/64", annotations=shared, labels={migration.LABEL: stage})
+        for n, stage in stages.items()
+    ]
+    for n in (2, 3):
+        host.run("ip", "route", "add", f"10.77.{n}.0/24", "dev", "eth0")
+    async with following(replace(DUAL, name="n1"), peers, tmp_path):
+        assert routes(host) == {
+            *("10.77.2.0/25", "10.77.2.128/25"),
+            *("fd00:77:2::/65", "fd00:77:2:0:8000::/65", "fd00:77:2::1"),
+        }
+        assert "antrea-gw0" in host.run("ip", "route", "get", "10.77.2.200")
+        assert "eth0" in host.run("ip", "route", "get", "10.77.3.200")
+        assert "10.77.2.0/24 dev eth0" in host.run("ip", "route")
 
 
 async def test_rules_that_could_not_be_set_are_tried_again(
