@@ -140,6 +140,7 @@ spec:
                   - TrafficEncrypted
                   - SecondaryBridgeReady
                   - HostNetworkReady
+                  - UpstreamStateRemoved
                 status:
                   description: Status of the condition.
                   type: string

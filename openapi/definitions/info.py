@@ -5,6 +5,7 @@ All fields are top-level; there is no spec or status.
 
 from __future__ import annotations
 
+from apis.antrea.agentinfos import AgentCondition
 from openapi.definitions.resource import Column, Definition, Version
 from openapi.definitions.schema import Schema, int32, items, mapping, record, string, strings
 from openapi.definitions.shapes import heartbeats, object_reference, policy_counts, port_number
@@ -34,17 +35,7 @@ def _agent() -> Schema:
             "ovsInfo": record("State of Open vSwitch.", ovs),
             "networkPolicyControllerInfo": policy_counts(),
             "localPodNum": int32("Pods on the Node."),
-            "agentConditions": heartbeats(
-                "agent",
-                "AgentHealthy",
-                "ControllerConnectionUp",
-                "OVSDBConnectionUp",
-                "OpenflowConnectionUp",
-                "CNIPluginReady",
-                "TrafficEncrypted",
-                "SecondaryBridgeReady",
-                "HostNetworkReady",
-            ),
+            "agentConditions": heartbeats("agent", *map(str, AgentCondition)),
             "apiPort": port_number("Port of the agent's API."),
             "apiCABundle": string("CA certificates of the agent's API.", format="byte"),
             "nodePortLocalPortRange": string("Ports for NodePortLocal."),

@@ -10,12 +10,13 @@ from pathlib import Path
 
 from agent.host.containerruntime import CNIDirectories, ContainerRuntime, RuntimeQueryError
 from agent.host.files import resolve_in_root
+from apis.antrea.agentinfos import AgentCondition
 from apis.cni import network_problem
 from runtime import log, userfiles
 
 logger = log.get(__name__)
 
-CONDITION = "CNIPluginReady"
+CONDITION = AgentCondition.CNI_PLUGIN
 PERIOD = 5.0  # seconds
 _UNREADABLE = "an unreadable configuration"
 

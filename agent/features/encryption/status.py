@@ -8,11 +8,12 @@ from typing import NamedTuple
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from apis.antrea.agentinfos import AgentCondition
 from runtime import log
 
 logger = log.get(__name__)
 
-CONDITION = "TrafficEncrypted"
+CONDITION = AgentCondition.ENCRYPTED
 NAMED = 10  # nodes in one sentence, and sentences in one message; the metrics have all
 
 

@@ -14,6 +14,7 @@ from agent.features.hostnetwork.hostports import HostPorts
 from agent.host import containerruntime
 from agent.host.firewall import nftables
 from agent.host.nft import Table
+from apis.antrea.agentinfos import AgentCondition
 from runtime import log
 from runtime.tasks import Supervisor
 
@@ -52,7 +53,7 @@ class HostNetwork(Feature):
     def _condition(self) -> dict[str, str]:
         message = " ".join(problem for problems in self._problems.values() for problem in problems)
         failure = {"status": "False", "reason": "HostRules", "message": message} if message else {}
-        return {"type": "HostNetworkReady", "status": "True", **failure}
+        return {"type": AgentCondition.HOST_NETWORK, "status": "True", **failure}
 
 
 async def _remove_marks() -> None:

@@ -15,6 +15,7 @@ from agent.core.providers import PathMTUProvider
 from agent.host.localaddresses import LocalAddresses
 from agent.net.model import NodeConfig
 from apis.antrea import packetpath, pathmtu, sourcenat
+from apis.antrea.agentinfos import AgentCondition
 from client.overwrite import keep_updated, overwrite
 from client.resources import AGENT_INFOS
 from client.rest import RestClient
@@ -88,10 +89,10 @@ class AgentInfo:
         s = self._sources
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         states = {
-            "AgentHealthy": True,
-            "ControllerConnectionUp": s.policies.connected,
-            "OVSDBConnectionUp": bool(s.ovs_version()),
-            "OpenflowConnectionUp": s.openflow_connected(),
+            AgentCondition.HEALTHY: True,
+            AgentCondition.CONTROLLER: s.policies.connected,
+            AgentCondition.OVSDB: bool(s.ovs_version()),
+            AgentCondition.OPENFLOW: s.openflow_connected(),
         }
         by_type = {name: {"type": name, "status": str(bool(up))} for name, up in states.items()}
         by_type |= {each["type"]: each for each in (condition() for condition in s.conditions) if each}

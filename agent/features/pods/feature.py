@@ -22,6 +22,7 @@ from agent.core.providers import BridgingProvider, IPAMPluginProvider
 from agent.features.pods.deleted import DeletedPods
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, CONFLIST
+from apis.antrea.agentinfos import AgentCondition
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.pool_metrics import PoolCollector
@@ -93,7 +94,7 @@ class Pods(Feature):
         return self.agent.own_node.problem if self.agent.own_node else None
 
     def _health(self) -> dict[str, str]:
-        condition = {"type": "AgentHealthy", "status": "False"}
+        condition = {"type": AgentCondition.HEALTHY, "status": "False"}
         if problem := self._node_problem():
             return condition | {"reason": "NodeChanged", "message": problem}
         if pods := sorted("/".join(each.key) for each in self._attacher.disconnected):

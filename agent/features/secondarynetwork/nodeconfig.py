@@ -19,6 +19,7 @@ from agent.host.arp_probe import answers_arp
 from agent.host.localaddresses import Role, local_addresses
 from agent.host.nft import NftError
 from agent.net.model import IPAddress
+from apis.antrea.agentinfos import AgentCondition
 from apis.labels import LabelSelector, Selector, literal_selector
 from client.reflector import Reflector
 from client.table import Table
@@ -84,7 +85,7 @@ class BridgeController:
         self._loop = ReconcileLoop("secondary-bridge", self._reconcile, expected=BRIDGE_ERRORS, resync=RESYNC)
         self._bridge.subscription.on_change = self._loop.trigger
         self._status = {"status": "Unknown", "reason": "Starting"}
-        agent.conditions.append(lambda: {"type": "SecondaryBridgeReady", **self._status})
+        agent.conditions.append(lambda: {"type": AgentCondition.SECONDARY_BRIDGE, **self._status})
 
     def start(self, supervisor: Supervisor) -> None:
         agent = self._agent

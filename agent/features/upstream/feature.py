@@ -14,6 +14,7 @@ from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.host.firewall import nftables
 from agent.host.upstream import find_leftovers
+from apis.antrea.agentinfos import AgentCondition
 from runtime import log
 from runtime.tasks import OnCrash, Supervisor
 from runtime.workqueue import ReconcileLoop
@@ -60,7 +61,7 @@ class UpstreamLeftovers(Feature):
         return max(POLL, (time.monotonic() - began) / POLL_SHARE)
 
     def _condition(self) -> dict[str, str]:
-        condition = {"type": "UpstreamStateRemoved", "status": "False", "reason": "Leftovers"}
+        condition = {"type": AgentCondition.UPSTREAM_REMOVED, "status": "False", "reason": "Leftovers"}
         return condition | {"message": self._message} if self._message else {}
 
     async def _serve(self) -> None:
