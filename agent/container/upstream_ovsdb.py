@@ -1,8 +1,4 @@
-"""Return OVS's database to the form in which upstream Antrea's agent expects it.
-
-br-int keeps fail_mode=secure, which upstream neither reads nor sets. Without it, a vswitchd that starts
-without flow-restore-wait would forward everything. Resetting it later would delete upstream's flows.
-"""
+"""Return OVS's database to the form in which upstream Antrea's agent expects it."""
 
 from __future__ import annotations
 
@@ -10,7 +6,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from agent.container.ovsdb_file import Operation, Row, elements, select, transact, update
-from agent.datapath.ovs.ports import CONTAINER, LAYER7_PREFIX, SECONDARY, TRAFFIC_CONTROL, TYPE, UNFLOODED
+from agent.datapath.ovs.ports import (
+    CONTAINER,
+    GATEWAY,
+    LAYER7_PREFIX,
+    SECONDARY,
+    TRAFFIC_CONTROL,
+    TYPE,
+    UNFLOODED,
+)
 from agent.host.hostrules import UNDERLAY
 
 _OWN_PORT_KEYS = ("pod-uid", "pool-gateway", "pool-vlan")
@@ -29,12 +33,17 @@ def hand_back(path: Path) -> set[str]:
 
 def _changes(path: Path) -> Iterator[Operation]:
     interfaces = {row["name"]: row for row in select(path, "Interface")}
+    ports = select(path, "Port")
+    gateways = {port["_uuid"][1] for port in ports if _type(port) == GATEWAY}
     for bridge in select(path, "Bridge"):
         if bridge["name"] == UNDERLAY or _type(bridge) == SECONDARY:
             yield _delete("Open_vSwitch", "bridges", bridge["_uuid"])
+        elif not gateways.isdisjoint(uuid for _, uuid in elements(bridge["ports"])):
+            # Upstream's vswitchd starts with flow-restore-wait, so it forwards nothing without flows.
+            yield update("Bridge", bridge, fail_mode=["set", []])
     yield _delete("Bridge", "external_ids", TRAFFIC_CONTROL)
     yield _delete("Port", "external_ids", *_OWN_PORT_KEYS)
-    for port in select(path, "Port"):
+    for port in ports:
         name, kind = port["name"], _type(port)
         if not kind or name not in interfaces:  # the administrator's
             continue
