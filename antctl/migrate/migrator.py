@@ -11,7 +11,7 @@ from antctl.errors import CommandError
 from antctl.install import installer, leftovers, preflight, status
 from antctl.install.installer import Options
 from antctl.install.kube import Kube, Progress, abbreviate, name_of
-from antctl.install.migration import RECORD, Phase, Record
+from antctl.install.migration import NAME, RECORD, Phase, Record
 from antctl.migrate import detection, lock
 from antctl.migrate.cutover import CutOver
 from antctl.migrate.flannel import Flannel
@@ -21,11 +21,11 @@ from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
 from antctl.migrate.upstream import Upstream
 from antctl.session import Session
+from apis.antrea.agentinfos import AgentCondition
 from apis.antrea.migration import Stage
 from runtime.interrupts import ending_in_order
 
 _METHODS: dict[str, type[Method]] = {"upstream": Upstream, "flannel": Flannel, "cut-over": CutOver}
-_LEFTOVERS = "UpstreamStateRemoved"  # a condition of AntreaAgentInfos
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +54,11 @@ def migrate(session: Session, request: Request, terminal: Terminal) -> None:
         preflight.check_access(kube)
     with ending_in_order(), nullcontext(kube) if dry_run else lock.held(kube, terminal.progress) as kube:
         record = Record.read(kube)
+        if record is None and (marked := Nodes(kube).at(*Stage)):
+            raise CommandError(
+                f"a migration has labelled {abbreviate(marked)}, but its ConfigMap {NAME} is gone. "
+                "Restore the ConfigMap from a backup, or migrate by hand (docs/migrate.md)"
+            )
         if request.rollback:
             _roll_back(kube, record, request, terminal)
         elif record and record.phase is not Phase.COMPLETE:
@@ -75,16 +80,15 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
         f"Found {record.plugin}." if is_new else f"Resuming the migration from {record.plugin}: {moved}."
     )
     if is_new:
-        plan.steps.append(f"Save what a rollback needs in the ConfigMap {RECORD.rpartition('/')[2]}.")
+        plan.steps.append(f"Save what a rollback needs in the ConfigMap {NAME}.")
     method.describe(plan, nodes)
     if not _present(plan, request, terminal, asks=is_new):
         return
     if is_new and plan.closed_connections:
         record.stages_policies = _stages_policies(request, terminal)
     leftovers.delete(kube, terminal.progress)
-    changes_settings = options.image or options.assignments or options.cni_bin_dirs or options.cni_conf_dir
     prepared = None
-    if record.phase is Phase.MOVING and (changes_settings or not record.installed):
+    if record.phase is Phase.MOVING and (not record.installed or _has_new_flags(options, record)):
         prepared = method.prepare()
         record.image, record.assignments = prepared.image, list(options.assignments)
         record.cni_bin_dirs, record.cni_conf_dir = list(options.cni_bin_dirs), options.cni_conf_dir
@@ -92,7 +96,7 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
         kube.delete(RECORD)  # of a migration whose installation has been removed by hand
         record.create(kube)
         terminal.progress(f"Saved {record.plugin}'s objects")
-    with _resumable("antctl migrate, or undo the migration with antctl migrate --rollback"):
+    with _resumable("antctl migrate, or go back with antctl migrate --rollback", terminal):
         if prepared:
             method.install(prepared)
         if record.phase is Phase.MOVING:
@@ -121,7 +125,7 @@ def _roll_back(kube: Kube, record: Record | None, request: Request, terminal: Te
     if not _present(plan, request, terminal, asks=not method.nodes.in_transit()):
         return
     leftovers.delete(kube, terminal.progress)
-    with _resumable("antctl migrate --rollback"):
+    with _resumable("antctl migrate --rollback", terminal):
         if is_finished:
             method.reopen()
         if nodes:
@@ -144,7 +148,7 @@ def _remove_leftovers(kube: Kube, options: Options, terminal: Terminal) -> None:
         name_of(info)
         for info in kube.items(INFOS)
         if any(
-            each["type"] == _LEFTOVERS and each["status"] != "True"
+            each["type"] == AgentCondition.UPSTREAM_REMOVED and each["status"] != "True"
             for each in info.get("agentConditions") or ()
         )
     ]
@@ -161,10 +165,24 @@ def _with_first_flags(options: Options, record: Record) -> Options:
     return replace(
         options,
         image=options.image or record.image,
-        assignments=[*record.assignments, *options.assignments],
+        assignments=[
+            *(each for each in record.assignments if each not in options.assignments),
+            *options.assignments,
+        ],
         cni_bin_dirs=options.cni_bin_dirs or record.cni_bin_dirs,
         cni_conf_dir=options.cni_conf_dir or record.cni_conf_dir,
     )
+
+
+def _has_new_flags(options: Options, record: Record) -> bool:
+    """Whether the installation must change. Repeating the first run's command changes nothing."""
+    pairs = (
+        (options.image, record.image),
+        (list(options.assignments), record.assignments),
+        (list(options.cni_bin_dirs), record.cni_bin_dirs),
+        (options.cni_conf_dir, record.cni_conf_dir),
+    )
+    return any(given and given != recorded for given, recorded in pairs)
 
 
 def _pending(method: Method, request: Request) -> list[str]:
@@ -205,10 +223,13 @@ def _stages_policies(request: Request, terminal: Terminal) -> bool:
 
 
 @contextmanager
-def _resumable(command: str) -> Iterator[None]:
+def _resumable(command: str, terminal: Terminal) -> Iterator[None]:
     try:
         yield
     except CommandError as error:
         raise CommandError(
             f"{str(error).rstrip('.')}.\nStopped. Resume with {command}.", error.output
         ) from error
+    except KeyboardInterrupt:
+        terminal.progress(f"Interrupted. Resume with {command}.")
+        raise

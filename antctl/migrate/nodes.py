@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
 
-from antctl.install.kube import Kube, Object, annotation, name_of
+from antctl.errors import CommandError
+from antctl.install.kube import Kube, Object, abbreviate, annotation, name_of
 from antctl.install.migration import stage_of
 from antctl.install.pods import is_unreachable
 from apis.antrea.migration import LABEL, Stage
@@ -23,6 +24,10 @@ class Nodes:
 
     def refresh(self) -> None:
         self.by_name = {name_of(node): node for node in self._kube.linux_nodes()}
+        if invalid := sorted(self.by_name.keys() - self.at("", *Stage)):
+            raise CommandError(
+                f"the label {LABEL} of {abbreviate(invalid)} is not antctl's: undo your change of it"
+            )
 
     def reread(self, names: Iterable[str]) -> list[str]:
         """Update the copies of some Nodes, and return the names of those that still exist."""
@@ -38,11 +43,8 @@ class Nodes:
 
     def at(self, *stages: str, among: Iterable[str] | None = None) -> list[str]:
         """Return the names of the Nodes in these stages. The stage of an untouched Node is empty."""
-        return [
-            name
-            for name in (self.by_name if among is None else among)
-            if stage_of(self.by_name[name]) in stages
-        ]
+        names = self.by_name if among is None else filter(self.by_name.__contains__, among)
+        return [name for name in names if stage_of(self.by_name[name]) in stages]
 
     def in_transit(self) -> list[str]:
         return self.at(*(stage for stage in Stage if stage is not Stage.MOVED))

@@ -292,8 +292,10 @@ class Upstream(Method):
 
     def _vacate(self, node: str, forward: bool) -> None:
         """Move away the Pods and the Egress IPs that the other implementation cannot take over."""
+        stage = Stage.PREVIOUS if forward else Stage.CHECKING
         if self._recreation.is_needed:
-            self.drain(node, self._is_recreated, Stage.PREVIOUS if forward else Stage.CHECKING)
+            self.drain(node, self._is_recreated, stage)
+        self.nodes.enter(self.nodes.at("", Stage.MOVED, among=[node]), stage)
         self._pools.vacate([node], forward)
         if self._recreation.is_needed:
             self.commands.steps([node], "stop-pods", *self._recreation.flags)

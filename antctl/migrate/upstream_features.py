@@ -93,6 +93,13 @@ def describe(kube: Kube, settings: Settings, plan: Plan) -> None:
         plan.disruptions.append(
             f"Layer 7 rules ({abbreviate(names)}): the connections that they inspect break."
         )
+    if names := sorted(
+        {name for name, rule in rules if rule["action"] == "Allow" and _applies_to_nodes(rule)}
+    ):
+        plan.losses.append(
+            f"The Allow rules for Nodes in {', '.join(names)} open a host's own firewall only with upstream. "
+            "If that firewall drops by default, open the same ports in it first."
+        )
     by_name = [(name, rule) for name, rule in rules if any(peer.get("fqdn") for peer in rule.get("to") or ())]
     if names := sorted({name for name, rule in by_name if rule["action"] == "Allow"}):
         plan.disruptions.append(
@@ -108,9 +115,18 @@ def describe(kube: Kube, settings: Settings, plan: Plan) -> None:
 
 
 def _rules(kube: Kube) -> Iterator[tuple[str, Object]]:
+    """Yield each rule with its policy's name. A rule without ``appliedTo`` gets its policy's."""
     for policy in (policy for kind in _POLICIES for policy in kube.items(kind.path())):
-        for direction in ("ingress", "egress"):
-            yield from ((objects.qualified(policy), rule) for rule in policy["spec"].get(direction) or ())
+        spec = policy["spec"]
+        for rule in (*(spec.get("ingress") or ()), *(spec.get("egress") or ())):
+            yield (
+                objects.qualified(policy),
+                rule | {"appliedTo": rule.get("appliedTo") or spec.get("appliedTo")},
+            )
+
+
+def _applies_to_nodes(rule: Object) -> bool:
+    return any("nodeSelector" in each for each in rule["appliedTo"] or ())
 
 
 def describe_installation(kube: Kube, saved: Mapping[str, Object], nodes: Nodes, plan: Plan) -> None:
@@ -143,7 +159,7 @@ def describe_installation(kube: Kube, saved: Mapping[str, Object], nodes: Nodes,
         )
     if kube.get(AGGREGATOR):
         plan.notes.append(
-            "The flow aggregator stays. To replace it, run antctl install --take-ownership afterwards."
+            "The flow aggregator stays. Uninstall it before you upgrade; antctl install --flows replaces it."
         )
 
 

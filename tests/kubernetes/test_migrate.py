@@ -15,6 +15,7 @@ from antctl.main import run
 from antctl.migrate import lock
 from antctl.mode import current
 from antctl.session import Session
+from apis.antrea.migration import LABEL
 from tests.cluster.migration import upstream_objects
 from tests.kubernetes.cluster import Cluster
 
@@ -96,6 +97,11 @@ def test_plan_depends_on_the_installed_plugin(kube: Kube, plan: Plan) -> None:
     assert "All Pod traffic pauses" in output
     assert "These Nodes have no Pod CIDR: b." in output
     assert "Multus (kube-system/kube-multus-ds)" in output
+    kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: "moved"}}})
+    assert "its ConfigMap antrea-migration is gone" in plan(fails=True)
+    kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: "done"}}})
+    assert "is not antctl's" in plan(fails=True)
+    kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: None}}})
     add_daemon_set(kube, "cilium")
     assert "several network plugins (Cilium, Flannel)" in plan(fails=True)
 
