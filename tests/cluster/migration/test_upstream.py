@@ -13,11 +13,13 @@ from datetime import datetime
 
 import pytest
 
+from tests.cluster import images
 from tests.cluster.cluster import Cluster, bare
 from tests.cluster.migration import upstream
 from tests.cluster.migration.antctl import IMAGE, UNCHECKED, get, killed_after, migrate, release_lock, stages
 from tests.cluster.migration.egress_owners import EgressOwners
 from tests.cluster.migration.probes import POLICY, Probes
+from tests.docs.reader import Reader
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(3600)]
@@ -34,6 +36,30 @@ apiVersion: crd.antrea.io/v1beta1
 kind: Egress
 metadata: {{name: {0}}}
 spec: {{appliedTo: {{podSelector: {{matchLabels: {{name: app-{0}}}}}}}, externalIPPool: all, egressIP: {1}}}
+"""
+POOL_POD = """
+apiVersion: crd.antrea.io/v1beta1
+kind: IPPool
+metadata: {{name: pods}}
+spec: {{ipRanges: [{{cidr: 192.0.2.0/28}}], subnetInfo: {{gateway: 192.0.2.1, prefixLength: 24, vlan: 7}}}}
+---
+apiVersion: v1
+kind: Namespace
+metadata: {{name: pool, annotations: {{ipam.antrea.io/ippools: pods}}}}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{name: own, namespace: pool}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {{name: pooled, namespace: pool}}
+spec: {{nodeName: {node}, serviceAccountName: own, containers: [{{name: main, image: "{image}"}}]}}
+"""
+HELM_RELEASE = """
+apiVersion: v1
+kind: Secret
+metadata: {name: sh.helm.release.v1.antrea.v1, namespace: kube-system, labels: {owner: helm, name: antrea}}
 """
 OUTSIDE = """
 import socket
@@ -114,7 +140,7 @@ def _essence(obj: dict) -> tuple[str, object]:
     metadata = obj["metadata"]
     name = "/".join(filter(None, (obj["kind"], metadata.get("namespace"), metadata["name"])))
     if obj["kind"] in ("Lease", "Secret") or metadata["name"] == "antrea-ca":
-        return name, None
+        return name, metadata.get("labels", {}).get("owner")
     annotations = {
         k: v for k, v in metadata.get("annotations", {}).items() if not k.endswith(("generation", "revision"))
     }
@@ -125,15 +151,26 @@ def _essence(obj: dict) -> tuple[str, object]:
 
 def _differences(before, after, path=""):
     if not (isinstance(before, dict) and isinstance(after, dict)):
-        return {} if before == after else {path: (before, after)}
+        return {} if before == after else {path: _without_common_items(before, after)}
     pairs = ((before.get(key, "absent"), after.get(key, "absent"), f"{path}/{key}") for key in before | after)
     return {key: value for pair in pairs for key, value in _differences(*pair).items()}
+
+
+def _without_common_items(before, after):
+    if isinstance(before, list) and isinstance(after, list):
+        return [each for each in before if each not in after], [each for each in after if each not in before]
+    return before, after
 
 
 @pytest.fixture(scope="module")
 def bed() -> Iterator[Bed]:
     with bare(nodes=3, kube_proxy=True) as cluster:
-        upstream.install(cluster)
+        upstream.install(cluster, gates={"AntreaIPAM": True})
+        cluster.kubectl("apply", "-f", "-", input=HELM_RELEASE)
+        release = ("meta.helm.sh/release-name=antrea", "meta.helm.sh/release-namespace=kube-system")
+        cluster.kubectl(
+            "-n", "kube-system", "annotate", "daemonset/antrea-agent", "cm/antrea-config", *release
+        )
         cluster.plane.machine.spawn("outside", sys.executable, "-c", OUTSIDE)
         made = Bed(cluster, Probes(cluster), EgressOwners(cluster))
         egresses = "".join(EGRESS.format(*each) for each in EGRESS_IPS.items())
@@ -155,12 +192,21 @@ def test_dry_run_prints_the_plan_and_changes_nothing(bed: Bed) -> None:
 
 def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) -> None:
     before, node = bed.agents(), bed.owners.current()[EGRESS_IPS["node-1"]]
+    pool_pod = POOL_POD.format(node=node, image=images.PAUSE)
+    bed.cluster.kubectl("apply", "-f", "-", input=pool_pod)
+    bed.cluster.kubectl("-n", "pool", "wait", "--for=condition=Ready", "--timeout=300s", "pod/pooled")
+    assert f"{node}, restarted in place: pool/pooled\n" in migrate(bed.cluster, "--dry-run")
     with bed.guarantees(node):
         assert killed_after(
             bed.cluster, '"starting"', bed.cluster.directory / "first", IMAGE, f"--nodes={node}"
         )
         assert f"{node}: its agent is starting" in bed.cluster.antctl("status", check=False).stdout
+        bed.cluster.kubectl(
+            "-n", "pool", "wait", "--for=condition=Ready=false", "--timeout=60s", "pod/pooled"
+        )
         output = migrate(bed.cluster, f"--nodes={node}")
+    assert f"{node} reaches its 3 ready Pod(s)" in output
+    bed.cluster.kubectl("delete", "-f", "-", input=pool_pod)  # the webhook refuses a pool that is in use
     assert "and a NetworkPolicy closed their other port" in output
     assert stages(bed.cluster) == {node: "moved"}
     assert [name for name, pod in bed.agents().items() if pod["uid"] != before[name]["uid"]] == [node]
@@ -178,10 +224,22 @@ def test_completion_leaves_an_ordinary_installation(bed: Bed) -> None:
     names = bed.cluster.kubectl("get", KINDS, "-A", "-o", "name")
     assert "previous" not in names
     assert "antrea-agent-own-node" in names
+    assert get(bed.cluster, "secrets", "-A", "-l", "owner=helm") == []
     assert get(bed.cluster, "externalippools")[0]["spec"]["nodeSelector"] == {}
     bed.cluster.antctl("install", "--skip-node-checks", "--no-wait")
     bed.cluster.antctl("status", "--wait=2m")
     assert bed.agents()[first]["uid"] == agent
+
+
+def test_leftovers_of_a_migration_by_hand_are_reported_and_removed(bed: Bed) -> None:
+    node = bed.cluster.nodes[0]
+    node.machine.shell("iptables -t nat -N ANTREA-NODE-PORT-LOCAL; ipset create ANTREA-POD-IP hash:net")
+    bed.cluster.kubectl("-n", "kube-system", "delete", "pod", bed.agents()[node.name]["name"])
+    wait_until(
+        lambda: "IP sets ANTREA-POD-IP" in bed.cluster.antctl("status", check=False).stdout, interval=1
+    )
+    assert "They are removed" in migrate(bed.cluster)
+    bed.cluster.antctl("status", "--wait=2m")
 
 
 def test_rollback_refuses_to_enforce_a_staged_policy(bed: Bed) -> None:
@@ -196,6 +254,16 @@ def test_rollback_refuses_to_enforce_a_staged_policy(bed: Bed) -> None:
 def test_rollback_leaves_nothing_of_antrea_py(bed: Bed) -> None:
     with bed.guarantees(*EGRESS_IPS):
         migrate(bed.cluster, "--rollback", UNCHECKED)
+    bed.wait_until_restored()
+
+
+@pytest.mark.soak
+def test_commands_of_the_manual(bed: Bed) -> None:
+    cluster = bed.cluster
+    reader = Reader(cluster.directory / "reader", cluster.plane.admin, [], cluster.plane.machine.run)
+    for heading in ("Migrate", "Go back"):
+        with bed.guarantees(*EGRESS_IPS):
+            reader.follow("migrate.md", only=[heading])
     bed.wait_until_restored()
 
 

@@ -34,6 +34,8 @@ IMAGES = {
     "DaemonSet": "antrea/antrea-agent-ubuntu:v2.7.0",
     "Deployment": "antrea/antrea-controller-ubuntu:v2.7.0",
 }
+# Upstream's agent keeps its policies in these, and the stand-in does not.
+UPSTREAM_POLICY_FILES = re.compile(r"networkpolicy(/(network-policies|address-groups|applied-to-groups).*)?")
 VOLUME = "stand-in"  # the only volume that upstream's Pods do not have
 
 
@@ -166,6 +168,7 @@ def state(node: Node) -> dict[str, Any]:
         "run files": sorted(
             re.sub(r"\.\d+\.ctl$", ".PID.ctl", line)
             for line in lines("find /var/run/antrea -mindepth 1 -printf '%P\\n'")
+            if not UPSTREAM_POLICY_FILES.fullmatch(line)
         ),
         "cni files": {path: digest[:12] for digest, path in map(str.split, digests)},
     }

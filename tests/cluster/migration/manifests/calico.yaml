@@ -53,6 +53,9 @@ spec:
               if iptables -N cali-FORWARD; then
                 iptables -A cali-FORWARD -i antrea-gw0 -j DROP
                 iptables -I FORWARD -j cali-FORWARD
+                iptables -t nat -N cali-nat-outgoing
+                iptables -t nat -A cali-nat-outgoing -s 10.10.0.0/16 ! -d 10.10.0.0/16 -j MASQUERADE
+                iptables -t nat -I POSTROUTING -j cali-nat-outgoing
               fi
               cat >/host/etc/cni/net.d/10-calico.conflist <<END
               {"name": "k8s-pod-network", "cniVersion": "0.3.1", "plugins": [{"type": "ptp", "ipam":
