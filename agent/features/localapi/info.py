@@ -88,7 +88,7 @@ class AgentInfo:
     def conditions(self) -> list[dict[str, str]]:
         s = self._sources
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        states = {
+        states: dict[str, object] = {
             AgentCondition.HEALTHY: True,
             AgentCondition.CONTROLLER: s.policies.connected,
             AgentCondition.OVSDB: bool(s.ovs_version()),
