@@ -58,7 +58,7 @@ def connect(kind, peer, target):
         try:
             with socket.create_connection((address_of(target), PORT), TIMEOUT) as connection:
                 seen = connection.recv(100).decode()
-            log(kind, peer, "ok" if seen == os.environ["POD_IP"] else f"source={seen}")
+            log(kind, peer, {os.environ["POD_IP"]: "ok", "": "closed"}.get(seen, f"source={seen}"))
         except OSError as error:
             log(kind, peer, type(error).__name__)
         time.sleep(0.1)
