@@ -162,7 +162,9 @@ def _connect(
                 f"Not checked: connections, because your policies restrict the test Pods "
                 f"({abbreviate(policies)}): a Pod on {node} cannot reach {' or '.join(denied)}."
             )
-    denial = ", and a NetworkPolicy closed their other port" if enforcing else ""
+    denial = (
+        f", and a NetworkPolicy closed their other port on {abbreviate(list(enforcing))}" if enforcing else ""
+    )
     return unchecked or f"They reached each other and the Kubernetes API{denial}."
 
 

@@ -75,7 +75,10 @@ def install(session: Session, options: Options, progress: Progress) -> str:
     current = existing.read(kube)
     if not options.take_ownership:
         existing.require_managed(current)
-    image, settings, objects, _ = prepare(kube, options, current, progress)
+    try:
+        image, settings, objects, _ = prepare(kube, options, current, progress)
+    except preflight.NodeCheckFailed as error:
+        raise CommandError(f"{error}\nTo omit the check, add --skip-node-checks.") from error
     if options.dry_run:
         return manifests.to_yaml(objects.values())
 

@@ -41,6 +41,7 @@ class Record(msgspec.Struct, rename="camel", kw_only=True):
     cni_conf_dir: str = ""
     stages_policies: bool = False
     kept: list[str] = []  # the API paths of the objects that upstream's controller had created
+    needed: list[str] = []  # the API paths of the objects without which the previous plugin cannot restart
     saved: dict[str, Object] = {}  # the objects that a rollback restores, by API path
 
     @classmethod

@@ -59,6 +59,10 @@ class _Report(_EarlierReport, total=False):
     unchecked: list[str]
 
 
+class NodeCheckFailed(CommandError):
+    """The check of the Nodes could not run, or has found a requirement missing."""
+
+
 def parse_report(text: str) -> Object:
     try:
         return {"unchecked": ["CNI directories, kernel and ports"], **msgspec.json.decode(text, type=_Report)}
@@ -150,8 +154,8 @@ def check_requirements(reports: Reports, progress: Progress) -> None:
     for message, nodes in _by_message(reports, "unchecked").items():
         progress(f"Not checked on {abbreviate(nodes)}: {message}")
     if missing := _by_message(reports, "missing"):
-        raise CommandError(
-            "Nodes lack what the agent needs. Nothing was changed; --skip-node-checks installs anyway."
+        raise NodeCheckFailed(
+            "Nodes lack what the agent needs. Nothing was changed."
             + "".join(f"\n  {abbreviate(nodes)}: {message}" for message, nodes in missing.items())
         )
 
@@ -219,11 +223,10 @@ def inspect_nodes(
         except CommandError as error:
             results.errors[node] = str(error)
     if results.errors:
-        raise CommandError(
+        raise NodeCheckFailed(
             f"the check failed on {abbreviate(list(results.errors))}: {next(iter(results.errors.values()))}. "
             "Nothing was changed. Use an image of this antctl's version that the Nodes can pull. "
-            "For other causes, run kubectl -n kube-system get events. To omit the check, "
-            "add --skip-node-checks."
+            "For other causes, run kubectl -n kube-system get events."
         )
     return reports
 

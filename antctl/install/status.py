@@ -103,7 +103,7 @@ def _migration(record: migration.Record, stages: dict[str, str]) -> Component:
         problems.append(Problem(record.plugin, "it is being removed", resume))
     elif not record.installed:
         problems.append(Problem("antrea-controller", "it is being installed", resume))
-    return Component(summary, problems, complete=False)
+    return Component(summary, problems)
 
 
 def is_healthy(report: Report) -> bool:

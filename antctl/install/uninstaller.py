@@ -186,7 +186,10 @@ class Uninstaller:
             if CONFIG in self._existing and self._settings.effective(key, "controller"):
                 self._kube.delete(f"{CORE}/secrets/{secret}")
         if kept:
-            self._progress(f"Kept {', '.join(sorted(kept))} and their CRDs; --delete-policies deletes them.")
+            self._progress(
+                f"Kept {', '.join(sorted(kept))} and their CRDs; antctl uninstall --delete-policies deletes "
+                "them."
+            )
 
     def _keeps(self, path: str) -> bool:
         """Whether a CRD stays, because deleting it would delete the user's objects."""

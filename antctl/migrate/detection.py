@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from antctl.controller import CONTROLLER_INFO
 from antctl.errors import CommandError
@@ -53,8 +53,25 @@ def detect(kube: Kube, named: Sequence[str]) -> Record | None:
     backends = {backend for node in nodes if (backend := annotation(node, _BACKEND))}
     is_live = names == ["Flannel"] and backends == {"vxlan"}
     return Record(
-        method="flannel" if is_live else "cut-over", plugin=names[0] if names else UNKNOWN, saved=saved
+        method="flannel" if is_live else "cut-over",
+        plugin=names[0] if names else UNKNOWN,
+        needed=sorted({path for each in own for path in _dependencies(kube, each) if kube.get(path)}),
+        saved=saved,
     )
+
+
+def _dependencies(kube: Kube, daemon_set: Object) -> Iterator[str]:
+    """Yield the API paths of a DaemonSet's Namespace, account, roles and mounted ConfigMaps."""
+    namespace, pod = daemon_set["metadata"]["namespace"], daemon_set["spec"]["template"]["spec"]
+    core, account = f"/api/v1/namespaces/{namespace}", pod.get("serviceAccountName", "default")
+    yield from (core, f"{core}/serviceaccounts/{account}")
+    for volume in pod.get("volumes", ()):
+        if "configMap" in volume:
+            yield f"{core}/configmaps/{volume['configMap']['name']}"
+    for binding in kube.items(f"{upstream.RBAC}/clusterrolebindings"):
+        if {"kind": "ServiceAccount", "name": account, "namespace": namespace} in binding.get("subjects", ()):
+            yield f"{upstream.RBAC}/clusterrolebindings/{name_of(binding)}"
+            yield f"{upstream.RBAC}/clusterroles/{binding['roleRef']['name']}"
 
 
 def _antrea(kube: Kube, agent: Object) -> Record | None:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from antctl.install import installer
-from antctl.install.kube import abbreviate, annotation
-from antctl.migrate import daemonsets, drain, policies
+from antctl.install.kube import annotation
+from antctl.migrate import daemonsets, policies
 from antctl.migrate.plan import Plan
 from antctl.migrate.replacement import Replacement
 from apis.antrea.migration import SHARED_ROUTES, Stage
@@ -19,19 +19,20 @@ from apis.antrea.migration import SHARED_ROUTES, Stage
 class Flannel(Replacement):
     def describe(self, plan: Plan, nodes: Sequence[str]) -> None:
         super().describe(plan, nodes)
-        plan.steps += [
-            f"Move {abbreviate(list(nodes))}, one at a time: cordon and drain the Node, replace Flannel's "
-            "bridge with the agent, check with real packets, and uncordon it.",
-            "When all Nodes have moved, remove Flannel's DaemonSet, devices and iptables rules.",
-        ]
-        self._describe_pods(plan, nodes)
+        plan.add_node_step(
+            "Move", nodes, "cordon and drain the Node, replace Flannel's bridge with the agent"
+        )
+        plan.steps.append(
+            "When all Nodes have moved, remove Flannel's DaemonSet, devices and iptables rules."
+        )
+        self.describe_drain(plan, nodes, lambda _: True)
         plan.disruptions.append(
             "Open connections from a Node to other Nodes' Pods, such as those through a NodePort, can "
             "break when Flannel is removed, because their source is the address of flannel.1."
         )
         if installer.settings_for(self.options, self.installed()).encryption != "none":
             plan.obstacles.append("Flannel's Nodes cannot decrypt traffic: turn on encryption afterwards.")
-        if not self.record.installed:
+        if nodes:
             policies.describe_ignored(self.kube, plan)
         plan.notes.append(
             "antrea-py's tests run this migration against a stand-in for flanneld, with the real bridge and "
@@ -40,18 +41,10 @@ class Flannel(Replacement):
 
     def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
         super().describe_rollback(plan, nodes)
-        plan.steps += [
-            f"Return {abbreviate(list(nodes)) or 'no Node'}, one at a time: cordon and drain the Node, "
-            "remove the agent, check with real packets, and uncordon it.",
-            "When all Nodes have returned, uninstall antrea-py.",
-        ]
-        self._describe_pods(plan, nodes)
+        plan.add_node_step("Return", nodes, "cordon and drain the Node, remove the agent")
+        plan.steps.append("When all Nodes have returned, uninstall antrea-py.")
+        self.describe_drain(plan, nodes, lambda _: True)
         plan.notes.append("Flannel does not enforce NetworkPolicies.")
-
-    def _describe_pods(self, plan: Plan, nodes: Sequence[str]) -> None:
-        names = set(nodes)
-        pods = [pod for pod in drain.pod_network_pods(self.kube) if pod["spec"]["nodeName"] in names]
-        plan.add_pods(pods, drain.is_evicted)
 
     def make_room(self) -> None:
         if self.record.stages_policies and not self.record.installed:

@@ -293,6 +293,18 @@ class Method(ABC):
     def own_daemon_sets(self) -> list[Object]:
         return [obj for path, obj in self.installed().items() if path in DAEMON_SETS]
 
+    def describe_drain(self, plan: Plan, nodes: Sequence[str], is_selected: Callable[[Object], bool]) -> None:
+        names, all_pods = set(nodes), drain.pod_network_pods(self.kube)
+        pods = [pod for pod in all_pods if pod["spec"]["nodeName"] in names and is_selected(pod)]
+        plan.add_pods(pods, drain.is_evicted)
+        budgets = self.kube.items(drain.BUDGETS)
+        exhausted = [each for each in budgets if not each.get("status", {}).get("disruptionsAllowed")]
+        if blocking := drain.exceeded_budgets(exhausted, pods):
+            plan.notes.append(
+                f"These PodDisruptionBudgets allow no disruption now, so antctl will wait for them: "
+                f"{', '.join(blocking)}."
+            )
+
     def drain(self, node: str, is_selected: Callable[[Object], bool], stage: Stage) -> None:
         """Cordon and drain a Node. ``stage`` marks it as halfway, unless it is already."""
         settled = self.nodes.at("", Stage.MOVED, among=[node])

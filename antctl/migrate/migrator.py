@@ -12,7 +12,7 @@ from antctl.install import installer, leftovers, preflight, status
 from antctl.install.installer import Options
 from antctl.install.kube import Kube, Progress, abbreviate, name_of
 from antctl.install.migration import NAME, RECORD, Phase, Record
-from antctl.migrate import detection, lock
+from antctl.migrate import detection, lock, policies
 from antctl.migrate.cutover import CutOver
 from antctl.migrate.flannel import Flannel
 from antctl.migrate.method import Method, Run
@@ -73,6 +73,9 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
     if record.phase is Phase.RESTORING:
         raise CommandError("a rollback has nearly finished: run antctl migrate --rollback first")
     options = request.options if record.installed else _with_first_flags(request.options, record)
+    if is_new and not options.dry_run:
+        installer.check_image(options.image)
+    _check_policy_flag(request.network_policies, record, is_new)
     method = _METHODS[record.method](Run(kube, record, options, terminal.progress))
     nodes = _pending(method, request) if record.phase is Phase.MOVING else []
     moved = f"{len(method.nodes.at(Stage.MOVED))} of {len(method.nodes.by_name)} Nodes have moved"
@@ -82,9 +85,9 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
     if is_new:
         plan.steps.append(f"Save what a rollback needs in the ConfigMap {NAME}.")
     method.describe(plan, nodes)
-    if not _present(plan, request, terminal, asks=is_new):
+    if not _present(plan, request, terminal, asks=_has_settled(method, nodes)):
         return
-    if is_new and plan.closed_connections:
+    if is_new and (plan.closed_connections or request.network_policies):
         record.stages_policies = _stages_policies(request, terminal)
     leftovers.delete(kube, terminal.progress)
     prepared = None
@@ -106,9 +109,8 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
                 return
         method.complete()
     report = status.wait(kube, installer.POLICY_TIMEOUT, terminal.progress)
-    terminal.show(
-        f"\n{status.to_text(report)}\nAll Nodes run antrea-py. To go back, run: antctl migrate --rollback\n"
-    )
+    terminal.show(f"\n{status.to_text(report)}\n{policies.reminder(kube)}")
+    terminal.show("All Nodes run antrea-py. To go back, run: antctl migrate --rollback\n")
 
 
 def _roll_back(kube: Kube, record: Record | None, request: Request, terminal: Terminal) -> None:
@@ -122,10 +124,10 @@ def _roll_back(kube: Kube, record: Record | None, request: Request, terminal: Te
     plan = Plan(f"Rolling back to {record.plugin}.")
     if record.phase is not Phase.RESTORING:
         method.describe_rollback(plan, nodes)
-    if not _present(plan, request, terminal, asks=not method.nodes.in_transit()):
+    if not _present(plan, request, terminal, asks=_has_settled(method, nodes)):
         return
     leftovers.delete(kube, terminal.progress)
-    with _resumable("antctl migrate --rollback", terminal):
+    with _resumable("antctl migrate --rollback, or move the Nodes again with antctl migrate", terminal):
         if is_finished:
             method.reopen()
         if nodes:
@@ -193,6 +195,21 @@ def _pending(method: Method, request: Request) -> list[str]:
             f"--nodes: Pods of {method.record.plugin} could not reach moved ones, so all Nodes move at once"
         )
     return method.pending(request.nodes, forward=not request.rollback)
+
+
+def _has_settled(method: Method, nodes: list[str]) -> bool:
+    """Whether the run disturbs further Nodes. The losses on a Node that is halfway have been confirmed."""
+    return bool(method.nodes.at("", Stage.MOVED, among=nodes))
+
+
+def _check_policy_flag(choice: str, record: Record, is_new: bool) -> None:
+    if choice and record.method != "flannel":
+        raise CommandError("--network-policies is only for a migration from Flannel with VXLAN: omit it")
+    if choice and not is_new and (choice == "stage") != record.stages_policies:
+        raise CommandError(
+            "--network-policies cannot change the first run's answer: annotate the policies instead "
+            "(docs/staged-policies.md)"
+        )
 
 
 def _present(plan: Plan, request: Request, terminal: Terminal, asks: bool) -> bool:

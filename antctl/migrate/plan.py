@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from antctl.install.kube import Object
+from antctl.install.kube import Object, abbreviate
 from antctl.migrate.objects import qualified
 from antctl.output.terminal import wrapped
 from antctl.output.text import visible
@@ -23,14 +23,26 @@ class Plan:
     losses: list[str] = field(default_factory=list)  # the user must confirm these
     obstacles: list[str] = field(default_factory=list)  # the user must remove these
 
+    def add_node_step(self, verb: str, nodes: Sequence[str], actions: str) -> None:
+        if nodes:
+            self.steps.append(
+                f"{verb} {abbreviate(list(nodes))}, one at a time: {actions}, and check with real packets."
+            )
+
     def add_pods(self, pods: Iterable[Object], is_evicted: Callable[[Object], bool]) -> None:
-        names = defaultdict(list)
+        names, ended = defaultdict(list), []
         for pod in pods:
-            how = "evicted" if is_evicted(pod) else "restarted in place"
-            if how != "evicted" and pod["spec"].get("restartPolicy") == "Never":
-                how = "stopped for good, because their restartPolicy is Never"
-            names[pod["spec"]["nodeName"], how].append(qualified(pod))
+            if pod["spec"].get("restartPolicy", "Always") == "Always":
+                how = "evicted" if is_evicted(pod) else "restarted in place"
+                names[pod["spec"]["nodeName"], how].append(qualified(pod))
+            else:
+                ended.append(qualified(pod))
         self.pods += [f"{node}, {how}: {', '.join(some)}" for (node, how), some in sorted(names.items())]
+        if ended:
+            self.losses.append(
+                "These Pods are stopped before they complete. They run again only if their restartPolicy or "
+                f"their Job's backoffLimit allows it: {', '.join(ended)}."
+            )
 
     def to_text(self) -> str:
         sections = {

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object, Progress, annotation, name_of
+from antctl.install.kube import Kube, Object, Progress, abbreviate, annotation, name_of
 from antctl.migrate import objects
 from antctl.migrate.plan import Plan
 from antctl.whatif import printing, state
@@ -45,6 +45,17 @@ def stage(kube: Kube, progress: Progress) -> None:
         )
     for policy in enforced:
         _annotate(kube, policy, {ANNOTATION: AUDIT, _STAGED_BY: "antctl-migrate"})
+
+
+def reminder(kube: Kube) -> str:
+    """Return a line about the policies that are still staged, or an empty string."""
+    found = kube.items(NETWORK_POLICIES.path())
+    if staged := [each for each in found if annotation(each, _STAGED_BY) and annotation(each, ANNOTATION)]:
+        return (
+            f"These NetworkPolicies are staged, and close nothing until you enforce them (docs/migrate.md): "
+            f"{abbreviate(list(map(objects.qualified, staged)))}.\n"
+        )
+    return ""
 
 
 def unstage(kube: Kube) -> None:

@@ -11,6 +11,7 @@ from antctl.install.uninstaller import TRANSIENT, Uninstaller
 from antctl.migrate import daemonsets, objects, policies
 from antctl.migrate.method import Method
 from antctl.migrate.plan import Plan
+from client.resources import AGENT_INFOS
 
 
 class Replacement(Method):
@@ -51,6 +52,12 @@ class Replacement(Method):
 
     def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
         plan.notes.append("Antrea's own policies stop being enforced. Their objects and CRDs are kept.")
+        if missing := [path for path in self.record.needed if not self.kube.get(path)]:
+            names = ", ".join("/".join(path.split("/")[-2:]) for path in missing)
+            plan.obstacles.append(
+                f"{self.record.plugin} cannot start without {names}. Apply them again from its manifest, "
+                "without the DaemonSet."
+            )
 
     def prepare(self) -> Prepared:
         return installer.prepare(self.kube, self.options, self.installed(), self.progress, self.check_reports)
@@ -77,6 +84,9 @@ class Replacement(Method):
 
     def prepare_for_previous(self, nodes: list[str]) -> None:
         self.commands.clean(nodes)
+        for name in nodes:  # its last report would look healthy for minutes
+            if info := self.kube.get(AGENT_INFOS.path(name)):
+                self.kube.replace({key: info[key] for key in ("apiVersion", "kind", "metadata")})
 
     def complete_return(self, nodes: list[str]) -> None:
         if self.previous():

@@ -23,7 +23,6 @@ from antctl.install.kube import (
     OVS,
     Kube,
     Object,
-    abbreviate,
     containers,
     name_of,
     path_of,
@@ -31,7 +30,7 @@ from antctl.install.kube import (
 )
 from antctl.install.migration import RECORD
 from antctl.install.uninstaller import CREATED_BY_CONTROLLER
-from antctl.migrate import daemonsets, drain, objects, upstream_features
+from antctl.migrate import daemonsets, objects, upstream_features
 from antctl.migrate.egress import EgressPools
 from antctl.migrate.method import Method, Run
 from antctl.migrate.plan import Plan
@@ -39,8 +38,8 @@ from apis.antrea.migration import WITH_AGENT, Stage
 from client.resources import AGENT_INFOS
 
 PREVIOUS = "antrea-agent-previous"  # the name of upstream's DaemonSet, role and binding during the migration
-_RBAC = "/apis/rbac.authorization.k8s.io/v1"
-ROLES = (f"{_RBAC}/clusterroles/antrea-agent", f"{_RBAC}/clusterrolebindings/antrea-agent")
+RBAC = "/apis/rbac.authorization.k8s.io/v1"
+ROLES = (f"{RBAC}/clusterroles/antrea-agent", f"{RBAC}/clusterrolebindings/antrea-agent")
 _TOKEN = f"{CORE}/secrets/antrea-agent-service-account-token"  # it names no Node, so it could act for any
 _HIDDEN = "antctl-migrate"  # replaces "helm" as the owner of a release's records
 _NODE_ANNOTATIONS = ("node.antrea.io/refused-egress-ips", "node.antrea.io/honors-load-balancer-exclusion")
@@ -70,11 +69,12 @@ class Upstream(Method):
             plan.steps.append(
                 "Replace the controller, CRDs, roles and webhooks. Upstream's agents keep running."
             )
-        plan.steps += [
-            f"Move {abbreviate(list(nodes))}, one at a time: replace the agent and Open vSwitch, remove "
-            "upstream's iptables rules and ipsets, and check with real packets.",
-            "When all Nodes have moved, delete upstream's DaemonSet, and limit each agent to its own Node.",
-        ]
+        plan.add_node_step(
+            "Move", nodes, "replace the agent and Open vSwitch, remove upstream's iptables rules and ipsets"
+        )
+        plan.steps.append(
+            "When all Nodes have moved, delete upstream's DaemonSet, and limit each agent to its own Node."
+        )
         self._describe_features(plan, nodes)
         if self.options.assignments:
             plan.obstacles.append(
@@ -89,11 +89,10 @@ class Upstream(Method):
         )
 
     def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
-        plan.steps += [
-            f"Return {abbreviate(list(nodes)) or 'no Node'}, one at a time: remove the agent's state, start "
-            "upstream's agent, and check with real packets.",
-            "When all Nodes have returned, restore upstream's controller, CRDs, roles and webhooks.",
-        ]
+        plan.add_node_step("Return", nodes, "remove the agent's state, start upstream's agent")
+        plan.steps.append(
+            "When all Nodes have returned, restore upstream's controller, CRDs, roles and webhooks."
+        )
         self._describe_features(plan, nodes)
         upstream_features.describe_rollback(
             self.kube, self._saved, self.own_crds(), self.commands.settings(), plan
@@ -117,9 +116,7 @@ class Upstream(Method):
                 "with a Node's address."
             )
         if self._recreation.is_needed:
-            names, pods = set(nodes), drain.pod_network_pods(self.kube)
-            chosen = [pod for pod in pods if pod["spec"]["nodeName"] in names and self._is_recreated(pod)]
-            plan.add_pods(chosen, drain.is_evicted)
+            self.describe_drain(plan, nodes, self._is_recreated)
 
     def order(self, nodes: Sequence[str]) -> list[str]:
         """The owners of Egress IPs come last, so that an address usually changes Nodes once."""
@@ -251,7 +248,7 @@ class Upstream(Method):
 
     def _delete_previous_role(self) -> None:
         for kind in ("clusterrolebindings", "clusterroles"):
-            self.kube.delete(f"{_RBAC}/{kind}/{PREVIOUS}")
+            self.kube.delete(f"{RBAC}/{kind}/{PREVIOUS}")
 
     def _set_helm_owner(self, old: str, new: str) -> None:
         if release := existing.helm_release(self._saved[AGENT]):

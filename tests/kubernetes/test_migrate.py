@@ -10,13 +10,13 @@ import pytest
 from antctl.controller import CONTROLLER_INFO
 from antctl.errors import CommandError
 from antctl.install.kube import CORE, Kube
-from antctl.install.migration import RECORD
+from antctl.install.migration import RECORD, Phase
 from antctl.main import run
-from antctl.migrate import lock
+from antctl.migrate import detection, lock
 from antctl.mode import current
 from antctl.session import Session
 from apis.antrea.migration import LABEL
-from tests.cluster.migration import upstream_objects
+from tests.cluster.migration import plugins, upstream_objects
 from tests.kubernetes.cluster import Cluster
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
@@ -104,6 +104,30 @@ def test_plan_depends_on_the_installed_plugin(kube: Kube, plan: Plan) -> None:
     kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: None}}})
     add_daemon_set(kube, "cilium")
     assert "several network plugins (Cilium, Flannel)" in plan(fails=True)
+
+
+def test_pod_that_runs_to_completion_needs_a_confirmation(cluster: Cluster, kube: Kube, plan: Plan) -> None:
+    add_node(kube, "a", FLANNEL, "10.0.0.0/24")
+    add_daemon_set(kube, "kube-flannel-ds")
+    cluster.kubectl("create", "serviceaccount", "jobs")
+    for name, policy in {"server": "Always", "job": "Never"}.items():
+        spec = {"nodeName": "a", "restartPolicy": policy, "serviceAccountName": "jobs"}
+        spec["containers"] = [{"name": "a", "image": "a"}]
+        kube.create("/api/v1/namespaces/default/pods", {"metadata": {"name": name}, "spec": spec})
+    rest, _, losses = plan().partition("Needs your confirmation")
+    assert "a, restarted in place: default/server\n" in rest
+    assert "default/job" in losses
+
+
+def test_rollback_names_the_deleted_objects_of_the_plugin(cluster: Cluster, kube: Kube, plan: Plan) -> None:
+    add_node(kube, "a", FLANNEL, "10.0.0.0/24")
+    cluster.kubectl("apply", "-f", "-", input=plugins.manifest("flannel.yaml", programs="/", command="[a]"))
+    record = detection.detect(kube, ())
+    record.phase = Phase.COMPLETE
+    record.create(kube)
+    assert "Return a, one at a time" in plan("--rollback")
+    cluster.kubectl("-n", "kube-flannel", "delete", "configmap/kube-flannel-cfg", "clusterrole/flannel")
+    assert "without configmaps/kube-flannel-cfg, clusterroles/flannel." in plan("--rollback", fails=True)
 
 
 def test_plan_names_upstreams_features_that_cannot_move_live(

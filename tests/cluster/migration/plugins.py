@@ -32,12 +32,15 @@ def install_calico(cluster: Cluster) -> None:
     )
 
 
+def manifest(name: str, **values: object) -> str:
+    return Template((MANIFESTS / name).read_text()).safe_substitute(image=NAME, **values)
+
+
 def _install(cluster: Cluster, name: str, **values: object) -> None:
     for node in cluster.nodes:
         node.machine.shell(
             "mkdir -p /opt/cni/bin; cd /usr/lib/cni; cp bridge ptp host-local loopback portmap /opt/cni/bin"
         )
-    manifest = Template((MANIFESTS / name).read_text()).safe_substitute(image=NAME, **values)
-    cluster.kubectl("apply", "-f", "-", input=manifest)
+    cluster.kubectl("apply", "-f", "-", input=manifest(name, **values))
     cluster.kubectl("wait", "--for=condition=Ready", "--timeout=300s", "nodes", "--all")
     cluster.plane.machine.wait_for_success(*cluster.plane.command("get", "serviceaccount/default"))

@@ -76,6 +76,7 @@ def test_plan_names_the_pods_and_the_connections_that_will_close(cluster: Cluste
     assert "node-1, evicted: default/web-" in plan
     assert "node-2, restarted in place: default/app-node-2, default/intruder-node-2" in plan
     assert "closes: default/intruder-node-1, default/intruder-node-2, default/intruder-node-3" in plan
+    assert "allow no disruption now, so antctl will wait for them: default/web" in plan
     assert "stand-in" in plan
     assert "--network-policies=stage" in migrate(cluster, *START, fails=True)
     assert_only_flannel_is_left(cluster)
@@ -113,6 +114,7 @@ def test_other_nodes_keep_their_connections_while_one_moves(
 
 def test_staged_policies_close_nothing_until_they_are_enforced(cluster: Cluster, probes: Probes) -> None:
     probes.wait_for_intrusions()
+    assert "first run's answer" in migrate(cluster, "--network-policies=enforce", fails=True)
     cluster.kubectl("annotate", "networkpolicy/apps", "policy.antrea.io/enforcement-")
     status = cluster.antctl("status", "--wait=2m").stdout
     assert "in progress, from Flannel: 2/3 Nodes moved" in status

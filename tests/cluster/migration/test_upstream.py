@@ -207,7 +207,7 @@ def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) ->
         output = migrate(bed.cluster, f"--nodes={node}")
     assert f"{node} reaches its 3 ready Pod(s)" in output
     bed.cluster.kubectl("delete", "-f", "-", input=pool_pod)  # the webhook refuses a pool that is in use
-    assert "and a NetworkPolicy closed their other port" in output
+    assert "and a NetworkPolicy closed their other port on node-" in output
     assert stages(bed.cluster) == {node: "moved"}
     assert [name for name, pod in bed.agents().items() if pod["uid"] != before[name]["uid"]] == [node]
     assert node not in bed.owners.current().values()
