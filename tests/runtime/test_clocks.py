@@ -62,6 +62,7 @@ TOLD = {
     "agent/features/packetcapture/capture.py": "the times of conditions",
     "agent/features/packetcapture/recorder.py": "the time of a pcapng statistics block",
     "antctl/conditions.py": "the age of a heartbeat",
+    "antctl/migrate/lock.py": "the times in a Lease",
     "antctl/multicluster/gateways.py": "the age of a gateway's report",
     "controller/features/packetcapture/local.py": "the age of an object",
     "controller/features/statistics/latency.py": "the age of a deletion that another replica recorded",
