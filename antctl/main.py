@@ -23,6 +23,9 @@ ABOUT = "antctl is the command line tool for Antrea"
 
 def main() -> None:
     garbage.collect_rarely()
+    # Python has no stream for a descriptor that the caller has closed.
+    sys.stdin = sys.stdin or io.StringIO()
+    sys.stdout = sys.stdout or io.StringIO()
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
         sys.stdout.reconfigure(errors="backslashreplace")  # not every encoding has an arrow
     status = run(sys.argv)
