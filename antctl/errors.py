@@ -15,5 +15,9 @@ class Forbidden(CommandError):
     """The server responded with 403."""
 
 
+class ServerFailure(CommandError):
+    """The server responded with 5xx, for example because a webhook is down."""
+
+
 class Conflict(CommandError):
     """The server responded with 409: the object exists already, or has changed."""

@@ -112,7 +112,9 @@ def prepare_hand_back(host: Path, devices: Collection[str]) -> None:
     try:
         ports = upstream_ovsdb.hand_back(host / OVS_RUN_DIR / "conf.db")
     except ConfigurationError as error:
-        raise OSError(f"cannot change OVS's database, which needs OVS to be stopped: {error}") from error
+        raise OSError(
+            f"cannot change OVS's database: {error}. That needs OVS to be stopped, and free space"
+        ) from error
     links = list_links()
     gateways = [links[name]["ifindex"] for name in devices if name in links and is_ovs_port(name, links)]
     # Upstream would adopt an Egress IP without renewing its lifetime, so the Egress links go too.

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
-from antctl.errors import CommandError, Conflict, Forbidden
+from antctl.errors import CommandError, Conflict, Forbidden, ServerFailure
 from antctl.output import decode
 from antctl.session import Session, status_message
 from apis.kubernetes import webhooks
@@ -161,6 +161,12 @@ class Kube:
         if response.status == 403:
             raise Forbidden(status_message(response))
         if response.status >= 400:
-            error = Conflict if response.status == 409 else CommandError
+            error = (
+                ServerFailure
+                if response.status >= 500
+                else Conflict
+                if response.status == 409
+                else CommandError
+            )
             raise error(f"{method} {path} failed: {status_message(response)}")
         return dict(decode(response.body))

@@ -11,11 +11,14 @@ from typing import Literal
 import msgspec
 
 from antctl.errors import CommandError
-from antctl.install.kube import CORE, NAMESPACE, Kube, Object
+from antctl.install.kube import CORE, NAMESPACE, Kube, Object, annotation, name_of
 from apis.antrea.migration import LABEL
+from client.resources import EXTERNAL_IP_POOLS
 
 NAME = "antrea-migration"
 RECORD = f"{CORE}/configmaps/{NAME}"
+# An annotation of an ExternalIPPool: the requirement that antctl has added to its node selector.
+POOL_REQUIREMENT = "antrea.io/migration-requirement"
 _STATE, _SAVED = "state.json", "saved.json.gz"
 
 
@@ -40,6 +43,7 @@ class Record(msgspec.Struct, rename="camel", kw_only=True):
     cni_bin_dirs: list[str] = []
     cni_conf_dir: str = ""
     stages_policies: bool = False
+    moved: list[str] = []  # Nodes whose label says so, unless they have lost it
     kept: list[str] = []  # the API paths of the objects that upstream's controller had created
     needed: list[str] = []  # the API paths of the objects without which the previous plugin cannot restart
     saved: dict[str, Object] = {}  # the objects that a rollback restores, by API path
@@ -86,6 +90,12 @@ def require_none(kube: Kube) -> None:
             f"a migration from {record.plugin} is in progress. "
             "Complete it with antctl migrate, or undo it with antctl migrate --rollback."
         )
+
+
+def emptied_pools(kube: Kube) -> list[str]:
+    """Return the ExternalIPPools that select no Node, because their addresses are changing Nodes."""
+    pools = kube.items(EXTERNAL_IP_POOLS.path())
+    return [name_of(pool) for pool in pools if "DoesNotExist" in annotation(pool, POOL_REQUIREMENT)]
 
 
 def stage_of(node: Object) -> str:

@@ -112,7 +112,8 @@ class NodeCommand:
                 results.outputs[node] = message
                 del results.errors[node]
             else:
-                results.errors[node] = message or diagnose(pod)[0]
+                waited = "" if _is_finished(pod) else f" after {timeout:g} s"
+                results.errors[node] = message or diagnose(pod)[0] + waited
         return results
 
     def _spec(self, node: str) -> Object:

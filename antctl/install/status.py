@@ -70,7 +70,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
         checks["Path MTU"] = pathmtu.between_nodes
         checks["Policies"] = partial(health.policies, unmoved=unmoved)
         checks["Feature gates"] = health.feature_gates
-    report = {"Migration": _migration(record, stages)} if record and policies else {}
+    report = {"Migration": _migration(kube, record, stages)} if record and policies else {}
     for name, check in checks.items():
         try:
             if component := check(kube):
@@ -85,7 +85,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
     return report
 
 
-def _migration(record: migration.Record, stages: dict[str, str]) -> Component:
+def _migration(kube: Kube, record: migration.Record, stages: dict[str, str]) -> Component:
     """A migration may rest between Nodes, but not on one, or in its first or last steps."""
     resume = "Unless antctl migrate is running, resume with it, or go back with antctl migrate --rollback."
     moved = sum(stage == Stage.MOVED for stage in stages.values())
@@ -95,6 +95,11 @@ def _migration(record: migration.Record, stages: dict[str, str]) -> Component:
         for node, stage in stages.items()
         if stage not in ("", Stage.MOVED)
     ]
+    with suppress(Forbidden):
+        problems += [
+            Problem(f"ExternalIPPool {pool}", "it selects no Node, so its Egresses are not in effect", resume)
+            for pool in migration.emptied_pools(kube)
+        ]
     if record.phase is migration.Phase.RESTORING:
         summary = f"rolling back to {record.plugin}"
         problems.append(Problem("antrea-py", "it is being removed", "antctl migrate --rollback"))

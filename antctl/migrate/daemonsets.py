@@ -30,6 +30,10 @@ def restrict(daemon_set: Object, operator: str, stages: Sequence[str]) -> None:
         term.setdefault("matchExpressions", []).append(requirement)
 
 
+def is_restricted(daemon_set: Object) -> bool:
+    return LABEL in json.dumps(daemon_set.get("spec", {}).get("template", {}).get("spec", {}).get("affinity"))
+
+
 def unrestrict(daemon_set: Object) -> None:
     pod = daemon_set["spec"]["template"]["spec"]
     affinity = pod.get("affinity", {}).get("nodeAffinity", {})
@@ -119,7 +123,8 @@ def wait_until_ready(kube: Kube, daemon_sets: Sequence[Object], nodes: Sequence[
             if condition(pod, "Ready").get("status") == "True":
                 problems.pop(pod["spec"]["nodeName"], None)
             else:
-                problems[pod["spec"]["nodeName"]] = "{}. Next: {}".format(*diagnose(pod))
+                reason, remedy = diagnose(pod)
+                problems[pod["spec"]["nodeName"]] = f"{reason.rstrip('.')}. Next: {remedy}"
                 has_failed |= any(map(_keeps_failing, container_statuses(pod)))
         return has_failed or not problems
 

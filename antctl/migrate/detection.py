@@ -37,6 +37,8 @@ def detect(kube: Kube, named: Sequence[str]) -> Record | None:
     """
     daemon_sets = _workloads(kube, "DaemonSet")
     if agent := next((each for each in daemon_sets if name_of(each) == "antrea-agent"), None):
+        if named:
+            raise CommandError("--daemon-set: the cluster runs Antrea, so omit the flag")
         return _antrea(kube, agent)
     nodes = kube.linux_nodes()
     preflight.check_k3s_flannel(nodes)

@@ -10,34 +10,42 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence, Set
+from contextlib import suppress
 from dataclasses import dataclass
 
 import msgspec
 
-from antctl.errors import CommandError
+from antctl.errors import CommandError, ServerFailure
 from antctl.install.kube import Kube, Object, Progress, abbreviate, annotation, name_of, poll
-from antctl.install.pods import is_unreachable
+from antctl.install.migration import POOL_REQUIREMENT
 from antctl.migrate.nodes import Nodes
 from apis.antrea.migration import Stage
 from apis.labels import LabelSelector, literal_selector
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS
 
-_ADDED = (
-    "antrea.io/migration-requirement"  # an annotation: the requirement that antctl has added to a selector
-)
 _HOSTNAME = "kubernetes.io/hostname"
-_ASSIGNMENT_TIMEOUT = 60.0  # seconds
+TIMEOUT = 120.0  # seconds for each step during which Egresses may have no Node
 
 
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """An ExternalIPPool that Egresses use. The sets hold names of reachable Nodes."""
+    """An ExternalIPPool that Egresses use. The sets hold names of Nodes."""
 
     name: str
-    members: Set[str]  # those that the user's selector matches
+    members: Set[str]  # the reachable ones that the user's selector matches
     allowed: Set[str]  # the members that the migration's requirement matches too
     owners: Set[str]
     addresses: Sequence[str]
+    unreachable: Set[str] = frozenset()  # those that would be allowed, and cannot see a change
+
+    def obstacle(self) -> str:
+        """Return why the pool's selector cannot change, or an empty string."""
+        if not self.unreachable:
+            return ""
+        return (
+            f"The Node {abbreviate(sorted(self.unreachable))} is unreachable, and may hold addresses of the "
+            f"ExternalIPPool {self.name}. Bring it back, or power it off and delete it."
+        )
 
 
 def choose(pool: Pool, moving: Set[str], arrived: Set[str], forward: bool) -> Set[str]:
@@ -68,13 +76,15 @@ class EgressPools:
         egresses = defaultdict(list)
         for egress in self._kube.items(EGRESSES.path()):
             egresses[egress["spec"].get("externalIPPool")].append(egress)
+        reachable = set(self._nodes.reachable())
         return [
             Pool(
                 name_of(pool),
-                self._matching(_own_selector(pool)),
-                self._matching(pool["spec"].get("nodeSelector") or {}),
+                self._matching(_own_selector(pool)) & reachable,
+                (selected := self._matching(pool["spec"].get("nodeSelector") or {})) & reachable,
                 {node for each in used if (node := each.get("status", {}).get("egressNode"))},
                 [address for each in used if (address := each["spec"].get("egressIP"))],
+                selected - reachable,
             )
             for pool in self._kube.items(EXTERNAL_IP_POOLS.path())
             if (used := egresses[name_of(pool)])
@@ -82,6 +92,8 @@ class EgressPools:
 
     def vacate(self, moving: Iterable[str], forward: bool) -> None:
         """Limit the pools for the move of these Nodes."""
+        if self.in_use():
+            self._nodes.refresh()  # one may have become unreachable
         arrived = set(self._nodes.at(Stage.MOVED if forward else ""))
         self._change([(pool, choose(pool, set(moving), arrived, forward)) for pool in self.in_use()])
 
@@ -89,12 +101,14 @@ class EgressPools:
         """Remove the limits. All Nodes must run the same implementation."""
         self._change([(pool, pool.members) for pool in self.in_use()])
         for pool in self._kube.items(EXTERNAL_IP_POOLS.path()):
-            if annotation(pool, _ADDED):
+            if annotation(pool, POOL_REQUIREMENT):
                 self._limit(name_of(pool), None)
 
     def _change(self, choices: list[tuple[Pool, Set[str]]]) -> None:
         moved = set(self._nodes.at(Stage.MOVED))
         changes = [(pool, chosen) for pool, chosen in choices if chosen != pool.allowed]
+        if obstacles := [text for pool, _ in changes if (text := pool.obstacle())]:
+            raise CommandError(obstacles[0])
         if unsafe := [pool for pool, chosen in changes if not moves_safely(pool, chosen, moved)]:
             self._unassign(unsafe)
         for pool, chosen in changes:
@@ -106,7 +120,7 @@ class EgressPools:
             pools = (pool for pool in self.in_use() if pool.name in waiting)
             return [pool.name for pool in pools if not (pool.owners and pool.owners <= waiting[pool.name])]
 
-        if waiting and not poll(lambda: not pending(), _ASSIGNMENT_TIMEOUT, interval=0.5):
+        if waiting and not poll(lambda: not pending(), TIMEOUT, interval=0.5):
             raise CommandError(
                 f"the Egresses of the ExternalIPPool {abbreviate(pending())} have no new Node. "
                 "See kubectl get egresses, and the agents' logs"
@@ -139,23 +153,31 @@ class EgressPools:
                 {"operator": "In", "values": labels} if labels else {"operator": "DoesNotExist"}
             )
             requirements.append(added)
-        metadata = {"annotations": {_ADDED: added and json.dumps(added)}}
-        self._kube.patch(
-            path, {"metadata": metadata, "spec": {"nodeSelector": {"matchExpressions": requirements or None}}}
-        )
+        metadata = {"annotations": {POOL_REQUIREMENT: added and json.dumps(added)}}
+        patch = {"metadata": metadata, "spec": {"nodeSelector": {"matchExpressions": requirements or None}}}
+
+        def is_written() -> bool:
+            with suppress(ServerFailure):  # the controller, which admits the change, may be restarting
+                return bool(self._kube.patch(path, patch))
+            return False
+
+        if not poll(is_written, TIMEOUT, interval=1.0):
+            self._kube.patch(path, patch)
 
     def _matching(self, selector: Object) -> set[str]:
         matches = literal_selector(msgspec.convert(selector, LabelSelector)).matches
         nodes = self._nodes.by_name.items()
-        return {
-            name
-            for name, node in nodes
-            if matches(node["metadata"].get("labels")) and not is_unreachable(node)
-        }
+        return {name for name, node in nodes if matches(node["metadata"].get("labels"))}
 
 
 def _own_selector(pool: Object) -> Object:
     """Return a pool's node selector without the migration's requirement."""
-    selector, added = pool["spec"].get("nodeSelector") or {}, annotation(pool, _ADDED)
-    own = [each for each in selector.get("matchExpressions", ()) if not added or each != json.loads(added)]
+    selector, added = pool["spec"].get("nodeSelector") or {}, annotation(pool, POOL_REQUIREMENT)
+    try:
+        own = [each for each in selector.get("matchExpressions", ()) if each != json.loads(added or "null")]
+    except ValueError as error:
+        raise CommandError(
+            f"the annotation {POOL_REQUIREMENT} of the ExternalIPPool {name_of(pool)} is not antctl's: undo "
+            "your change of it"
+        ) from error
     return {**selector, "matchExpressions": own}

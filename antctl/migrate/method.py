@@ -150,6 +150,9 @@ class Method(ABC):
 
     def _move(self, batch: list[str]) -> None:
         at = functools.partial(self.nodes.at, among=batch)
+        if nodes := at(""):  # the agent must be able to start before the previous plugin stops
+            self._require_controller()
+            self.commands.steps(nodes, "check-space")
         if nodes := at("", Stage.PREVIOUS):
             self.leave_previous(nodes)
             self.nodes.enter(at("", Stage.PREVIOUS), Stage.STOPPED)
@@ -163,6 +166,7 @@ class Method(ABC):
         self._require_healthy_agents(batch)
         self._check(batch)
         self.nodes.uncordon(batch)
+        self._record_moved({*self.record.moved, *batch})
         self.nodes.enter(batch, Stage.MOVED)
 
     def _return(self, batch: list[str]) -> None:
@@ -179,7 +183,12 @@ class Method(ABC):
         self.complete_return(batch)
         self._check(batch)
         self.nodes.uncordon(batch)
+        self._record_moved(set(self.record.moved) - set(batch))
         self.nodes.enter(batch, None)
+
+    def _record_moved(self, nodes: set[str]) -> None:
+        self.record.moved = sorted(nodes)
+        self.record.update(self.kube)
 
     def complete(self) -> None:
         """Leave an ordinary installation, once all Nodes have moved."""
@@ -212,6 +221,11 @@ class Method(ABC):
         if not status.is_healthy(report):
             raise CommandError(f"antrea-py is not healthy after {self.timeout:g} s", status.to_text(report))
 
+    def _require_controller(self) -> None:
+        poll(lambda: not health.controllers(self.kube).problems, min(self.timeout, _SETTLE_TIMEOUT))
+        if problems := health.controllers(self.kube).problems:
+            raise error_of(problems[0])
+
     def _require_reachable(self, nodes: list[str]) -> None:
         if down := [name for name in nodes if is_unreachable(self.nodes.by_name[name])]:
             raise CommandError(f"the Node {abbreviate(down)} is unreachable. Bring it back, or delete it")
@@ -224,7 +238,7 @@ class Method(ABC):
             return not problems
 
         if not poll(are_healthy, min(self.timeout, _SETTLE_TIMEOUT), interval=1.0):
-            raise CommandError(f"{problems[0].subject}: {problems[0].reason} Next: {problems[0].remedy}")
+            raise error_of(problems[0])
 
     def _check(self, nodes: list[str]) -> None:
         """Check the Nodes' running Pods, and the paths to a Node of each plugin."""
@@ -320,3 +334,7 @@ class Method(ABC):
     def own_crds(self) -> list[Object]:
         found = (self.kube.get(path) for path in manifests.own_objects([manifests.CRDS]))
         return [each for each in found if each.get("kind") == "CustomResourceDefinition"]
+
+
+def error_of(problem: health.Problem) -> CommandError:
+    return CommandError(f"{problem.subject}: {problem.reason.rstrip('.')}. Next: {problem.remedy}")

@@ -9,17 +9,18 @@ from dataclasses import dataclass, replace
 from antctl.checks.encryption import INFOS
 from antctl.errors import CommandError
 from antctl.install import installer, leftovers, preflight, status
+from antctl.install.hosts import Hosts
 from antctl.install.installer import Options
-from antctl.install.kube import Kube, Progress, abbreviate, name_of
+from antctl.install.kube import AGENT, Kube, Progress, abbreviate, name_of
 from antctl.install.migration import NAME, RECORD, Phase, Record
-from antctl.migrate import detection, lock, policies
+from antctl.migrate import daemonsets, detection, lock, policies
 from antctl.migrate.cutover import CutOver
 from antctl.migrate.flannel import Flannel
 from antctl.migrate.method import Method, Run
 from antctl.migrate.nodecommands import NodeCommands
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
-from antctl.migrate.upstream import Upstream
+from antctl.migrate.upstream import Upstream, is_renamed
 from antctl.session import Session
 from apis.antrea.agentinfos import AgentCondition
 from apis.antrea.migration import Stage
@@ -54,9 +55,9 @@ def migrate(session: Session, request: Request, terminal: Terminal) -> None:
         preflight.check_access(kube)
     with ending_in_order(), nullcontext(kube) if dry_run else lock.held(kube, terminal.progress) as kube:
         record = Record.read(kube)
-        if record is None and (marked := Nodes(kube).at(*Stage)):
+        if record is None and _has_begun(kube):
             raise CommandError(
-                f"a migration has labelled {abbreviate(marked)}, but its ConfigMap {NAME} is gone. "
+                f"a migration has begun, but its ConfigMap {NAME} is gone. "
                 "Restore the ConfigMap from a backup, or migrate by hand (docs/migrate.md)"
             )
         if request.rollback:
@@ -69,12 +70,18 @@ def migrate(session: Session, request: Request, terminal: Terminal) -> None:
             _remove_leftovers(kube, request.options, terminal)
 
 
+def _has_begun(kube: Kube) -> bool:
+    return bool(Nodes(kube).at(*Stage)) or daemonsets.is_restricted(kube.get(AGENT)) or is_renamed(kube)
+
+
 def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_new: bool) -> None:
     if record.phase is Phase.RESTORING:
         raise CommandError("a rollback has nearly finished: run antctl migrate --rollback first")
-    options = request.options if record.installed else _with_first_flags(request.options, record)
-    if is_new and not options.dry_run:
+    is_installed = record.installed and bool(kube.get(AGENT))
+    options = request.options if is_installed else _with_first_flags(request.options, record)
+    if options.image or (is_new and not options.dry_run):
         installer.check_image(options.image)
+    Hosts().override(options.cni_bin_dirs, options.cni_conf_dir)  # which validates them
     _check_policy_flag(request.network_policies, record, is_new)
     method = _METHODS[record.method](Run(kube, record, options, terminal.progress))
     nodes = _pending(method, request) if record.phase is Phase.MOVING else []
@@ -91,7 +98,9 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
         record.stages_policies = _stages_policies(request, terminal)
     leftovers.delete(kube, terminal.progress)
     prepared = None
-    if record.phase is Phase.MOVING and (not record.installed or _has_new_flags(options, record)):
+    if record.phase is Phase.FINISHING and not is_installed:
+        method.reopen()
+    if record.phase is Phase.MOVING and (not is_installed or _has_new_flags(options, record)):
         prepared = method.prepare()
         record.image, record.assignments = prepared.image, list(options.assignments)
         record.cni_bin_dirs, record.cni_conf_dir = list(options.cni_bin_dirs), options.cni_conf_dir
@@ -124,6 +133,14 @@ def _roll_back(kube: Kube, record: Record | None, request: Request, terminal: Te
     plan = Plan(f"Rolling back to {record.plugin}.")
     if record.phase is not Phase.RESTORING:
         method.describe_rollback(plan, nodes)
+    if nodes and not kube.get(AGENT):
+        command = "install" if record.phase is Phase.COMPLETE else f"migrate --nodes {nodes[0]}"
+        plan.obstacles.append(f"The DaemonSet antrea-agent is missing. Restore it with antctl {command}.")
+    if not is_finished and (unlabelled := method.nodes.at("", among=record.moved)):
+        plan.obstacles.append(
+            f"These Nodes have moved, but have lost their label, so antrea-py's state would stay on them. "
+            f"Move them again first: antctl migrate --nodes {','.join(unlabelled)}"
+        )
     if not _present(plan, request, terminal, asks=_has_settled(method, nodes)):
         return
     leftovers.delete(kube, terminal.progress)
@@ -247,6 +264,6 @@ def _resumable(command: str, terminal: Terminal) -> Iterator[None]:
         raise CommandError(
             f"{str(error).rstrip('.')}.\nStopped. Resume with {command}.", error.output
         ) from error
-    except KeyboardInterrupt:
+    except (KeyboardInterrupt, SystemExit):
         terminal.progress(f"Interrupted. Resume with {command}.")
         raise

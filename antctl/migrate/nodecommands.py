@@ -31,16 +31,16 @@ class NodeCommands:
             f"--bridge={settings.effective('ovsBridge')}",
         ]
         ranges = [] if settings.chained else [f"--pod-cidr={each}" for each in self._nodes.pod_ranges()]
-        return self._run(nodes, ["migrate_node", *names, *ranges, *steps])
+        return self._run(nodes, ["migrate_node", *names, *ranges, *steps], steps[0])
 
     def clean(self, nodes: Sequence[str]) -> None:
-        self._run(nodes, clean_node(self.settings()))
+        self._run(nodes, clean_node(self.settings()), "clean-node")
 
-    def _run(self, nodes: Sequence[str], words: Sequence[str]) -> dict[str, str]:
+    def _run(self, nodes: Sequence[str], words: Sequence[str], step: str) -> dict[str, str]:
         installed = {path: self._kube.get(path) for path in (AGENT, CONFIG)}
         command = privileged_command(existing.image(installed), words, Hosts.read(installed), installed)
         results = command.run(self._kube, nodes, self._timeout)
         if results.errors:
             error = next(iter(results.errors.values())).removeprefix("Error: ")
-            raise CommandError(f"{words[0]} failed on {abbreviate(list(results.errors))}: {error}")
+            raise CommandError(f"the step {step} failed on {abbreviate(list(results.errors))}: {error}")
         return results.outputs

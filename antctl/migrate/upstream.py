@@ -30,9 +30,9 @@ from antctl.install.kube import (
 )
 from antctl.install.migration import RECORD
 from antctl.install.uninstaller import CREATED_BY_CONTROLLER
-from antctl.migrate import daemonsets, objects, upstream_features
-from antctl.migrate.egress import EgressPools
-from antctl.migrate.method import Method, Run
+from antctl.migrate import daemonsets, egress, objects, upstream_features
+from antctl.migrate.method import Method, Run, error_of
+from antctl.migrate.nodecommands import NodeCommands
 from antctl.migrate.plan import Plan
 from apis.antrea.migration import WITH_AGENT, Stage
 from client.resources import AGENT_INFOS
@@ -43,6 +43,11 @@ ROLES = (f"{RBAC}/clusterroles/antrea-agent", f"{RBAC}/clusterrolebindings/antre
 _TOKEN = f"{CORE}/secrets/antrea-agent-service-account-token"  # it names no Node, so it could act for any
 _HIDDEN = "antctl-migrate"  # replaces "helm" as the owner of a release's records
 _NODE_ANNOTATIONS = ("node.antrea.io/refused-egress-ips", "node.antrea.io/honors-load-balancer-exclusion")
+
+
+def is_renamed(kube: Kube) -> bool:
+    """Whether a migration has given upstream's DaemonSet its temporary name."""
+    return bool(kube.get(f"{AGENT.rpartition('/')[0]}/{PREVIOUS}"))
 
 
 def save(kube: Kube) -> dict[str, Object]:
@@ -59,7 +64,7 @@ class Upstream(Method):
         super().__init__(run)
         self._saved = run.record.saved
         self._previous = _renamed(self._saved[AGENT])
-        self._pools = EgressPools(self.kube, self.nodes, self._release_egress_ips, self.progress)
+        self._pools = egress.EgressPools(self.kube, self.nodes, self._release_egress_ips, self.progress)
         self._recreation = upstream_features.Recreation(self.kube, self.commands.settings())
 
     # The plan.
@@ -109,7 +114,9 @@ class Upstream(Method):
         if not nodes:
             return
         upstream_features.describe(self.kube, self.commands.settings(), plan)
-        if pools := [pool.name for pool in self._pools.in_use() if len(pool.members) > 1]:
+        in_use = self._pools.in_use()
+        plan.obstacles += [text for pool in in_use if pool.members and (text := pool.obstacle())]
+        if pools := [pool.name for pool in in_use if len(pool.members) > 1]:
             plan.disruptions.append(
                 f"Egress ({', '.join(pools)}): each pool is limited to Nodes of one implementation. When its "
                 "addresses must change Nodes, their connections break, and for some seconds new ones leave "
@@ -175,9 +182,7 @@ class Upstream(Method):
             if _is_admission_policy(obj):
                 self.kube.delete(path)
         self._set_helm_owner("helm", _HIDDEN)  # helm uninstall would delete antrea-py's objects
-        if not existing.is_managed(self.kube.get(AGENT) or self._saved[AGENT]) and not self.kube.get(
-            path_of(self._previous)
-        ):
+        if not existing.is_managed(self.kube.get(AGENT) or self._saved[AGENT]) and not is_renamed(self.kube):
             daemonsets.release_pods(self.kube, self._saved[AGENT], self._previous, self.timeout)
         objects.ensure(self.kube, self._previous)
 
@@ -244,7 +249,7 @@ class Upstream(Method):
             return not problems
 
         if not poll(is_ready, self.timeout):
-            raise CommandError(f"{problems[0].subject}: {problems[0].reason}. Next: {problems[0].remedy}")
+            raise error_of(problems[0])
 
     def _delete_previous_role(self) -> None:
         for kind in ("clusterrolebindings", "clusterroles"):
@@ -301,7 +306,8 @@ class Upstream(Method):
         return self._recreation.applies_to(pod, self.nodes.by_name[pod["spec"]["nodeName"]])
 
     def _release_egress_ips(self, nodes: list[str], addresses: list[str]) -> None:
-        self.commands.steps(nodes, "release-egress-ips", *(f"--address={each}" for each in addresses))
+        commands = NodeCommands(self.kube, self.nodes, min(self.timeout, egress.TIMEOUT))
+        commands.steps(nodes, "release-egress-ips", *(f"--address={each}" for each in addresses))
 
 
 def _own_objects() -> dict[str, Object]:

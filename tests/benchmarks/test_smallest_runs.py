@@ -100,7 +100,7 @@ RUN_ELSEWHERE = {
     "tests.cluster": "tests/cluster/test_runners.py",
     "tests.cluster.antrea": "tests/cluster/test_runners.py",
     "tests.cluster.mcsapi": "tests/cluster/test_runners.py",
-    "tests.cluster.migration.upstream_agent": "tests/cluster/migration/test_upstream.py",
+    "tests.cluster.migration.upstream_agent": "tests/cluster/migration/upstream.py",
     "tests.cluster.policyapi": "tests/cluster/test_runners.py",
     "tests.cluster.prepare": "tools/setup",
     "tests.compat.names": "tests/compat/test_released_names.py",

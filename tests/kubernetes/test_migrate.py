@@ -9,14 +9,19 @@ import pytest
 
 from antctl.controller import CONTROLLER_INFO
 from antctl.errors import CommandError
+from antctl.install import status
 from antctl.install.kube import CORE, Kube
-from antctl.install.migration import RECORD, Phase
+from antctl.install.migration import RECORD, Phase, Record
 from antctl.main import run
 from antctl.migrate import detection, lock
+from antctl.migrate.egress import EgressPools
+from antctl.migrate.nodes import Nodes
 from antctl.mode import current
 from antctl.session import Session
 from apis.antrea.migration import LABEL
+from client.resources import EGRESSES, EXTERNAL_IP_POOLS
 from tests.cluster.migration import plugins, upstream_objects
+from tests.cluster.migration.egress_owners import EGRESS, POOL
 from tests.kubernetes.cluster import Cluster
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
@@ -33,9 +38,9 @@ def kube(cluster: Cluster) -> Kube:
 @pytest.fixture
 def plan(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Plan:
     def call(*arguments: str, fails: bool = False) -> str:
-        status = run(["antctl", "-k", str(cluster.kubeconfig), "migrate", "--dry-run", *arguments])
+        code = run(["antctl", "-k", str(cluster.kubeconfig), "migrate", "--dry-run", *arguments])
         output = "".join(capsys.readouterr())
-        assert status == int(fails), output
+        assert code == int(fails), output
         return output
 
     return call
@@ -43,8 +48,9 @@ def plan(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Plan:
 
 def add_node(kube: Kube, name: str, annotations: dict = {}, cidr: str = "", system: str = "linux") -> None:  # noqa: B006
     metadata = {"name": name, "annotations": annotations, "labels": {"kubernetes.io/os": system}}
-    status = {"conditions": [{"type": "Ready", "status": "True"}]}
-    kube.create("/api/v1/nodes", {"metadata": metadata, "spec": {"podCIDR": cidr}, "status": status})
+    metadata["labels"]["kubernetes.io/hostname"] = name
+    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+    kube.create("/api/v1/nodes", {"metadata": metadata, "spec": {"podCIDR": cidr}, "status": ready})
 
 
 def add_daemon_set(kube: Kube, name: str) -> None:
@@ -90,6 +96,8 @@ def test_plan_depends_on_the_installed_plugin(kube: Kube, plan: Plan) -> None:
     assert "there is no DaemonSet own-network" in plan("--daemon-set=own-network", fails=True)
     add_daemon_set(kube, "kube-flannel-ds")
     assert "Move a, one at a time" in plan()
+    assert "is not an image name" in plan("--image=a b", fails=True)
+    assert "--cni-conf-dir" in plan("--cni-conf-dir=relative", fails=True)
     assert "turn on encryption afterwards" in plan("--set=trafficEncryptionMode=wireGuard", fails=True)
     add_node(kube, "b", dict.fromkeys(FLANNEL, "host-gw"))
     add_daemon_set(kube, "kube-multus-ds")
@@ -104,6 +112,8 @@ def test_plan_depends_on_the_installed_plugin(kube: Kube, plan: Plan) -> None:
     kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: None}}})
     add_daemon_set(kube, "cilium")
     assert "several network plugins (Cilium, Flannel)" in plan(fails=True)
+    add_daemon_set(kube, "antrea-agent-previous")
+    assert "its ConfigMap antrea-migration is gone" in plan(fails=True)
 
 
 def test_pod_that_runs_to_completion_needs_a_confirmation(cluster: Cluster, kube: Kube, plan: Plan) -> None:
@@ -125,6 +135,8 @@ def test_rollback_names_the_deleted_objects_of_the_plugin(cluster: Cluster, kube
     record = detection.detect(kube, ())
     record.phase = Phase.COMPLETE
     record.create(kube)
+    assert "antrea-agent is missing. Restore it with antctl install." in plan("--rollback", fails=True)
+    add_daemon_set(kube, "antrea-agent")
     assert "Return a, one at a time" in plan("--rollback")
     cluster.kubectl("-n", "kube-flannel", "delete", "configmap/kube-flannel-cfg", "clusterrole/flannel")
     assert "without configmaps/kube-flannel-cfg, clusterroles/flannel." in plan("--rollback", fails=True)
@@ -163,6 +175,37 @@ def test_plan_names_upstreams_features_that_cannot_move_live(
         "--set afterwards",
     ):
         assert obstacle in obstacles
+
+
+def test_pool_is_not_changed_while_one_of_its_nodes_is_unreachable(cluster: Cluster, kube: Kube) -> None:
+    for name in "abc":
+        add_node(kube, name)
+    cluster.kubectl("apply", "-f", "-", input=POOL + EGRESS.format("a", "172.30.0.101"))
+    pools = EgressPools(kube, Nodes(kube), lambda *_: pytest.fail("released"), print)
+    kube.patch("/api/v1/nodes/b/status", {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}})
+    with pytest.raises(
+        CommandError, match="b is unreachable, and may hold addresses of the ExternalIPPool all"
+    ):
+        pools.vacate(["a"], forward=True)
+    assert kube.get(EXTERNAL_IP_POOLS.path("all"))["spec"]["nodeSelector"] == {}
+    kube.delete("/api/v1/nodes/b")
+    pools.vacate(["a"], forward=True)
+    assert pools.in_use()[0].allowed == {"c"}
+
+
+def test_status_names_a_pool_while_it_selects_no_node(cluster: Cluster, kube: Kube) -> None:
+    for name in "ab":
+        add_node(kube, name)
+    cluster.kubectl("apply", "-f", "-", input=POOL + EGRESS.format("a", "172.30.0.101"))
+    kube.patch(f"{EGRESSES.path('a')}/status", {"status": {"egressNode": "a"}})
+    Record(method="upstream", plugin="upstream Antrea", installed=True).create(kube)
+
+    def release(*_):
+        raise CommandError(status.collect(kube)["Migration"].problems[0].subject)
+
+    with pytest.raises(CommandError, match=r"^ExternalIPPool all$"):
+        EgressPools(kube, Nodes(kube), release, print).vacate(["a"], forward=True)
+    assert status.collect(kube)["Migration"].problems == []
 
 
 @pytest.mark.parametrize("state", ["", '{"version": 2, "method": "flannel", "plugin": "Flannel"}'])

@@ -8,6 +8,7 @@ from __future__ import annotations
 import fcntl
 import os
 import shlex
+import shutil
 import subprocess
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
@@ -16,9 +17,10 @@ from pathlib import Path
 import click
 
 from agent.container import upstream
+from agent.container.clean_node import RUN_DIR
 from agent.container.migration import cniconfig, ping, plugins, sandboxes
 from agent.host import containerruntime
-from agent.host.files import CONFIGURATIONS
+from agent.host.files import CONFIGURATIONS, bin_directories
 from agent.net.model import IPNetwork
 
 _SYNC_TIMEOUT = 120.0  # seconds for the agent to put its rules in force
@@ -54,6 +56,18 @@ def main(context: click.Context, host: str, gateway: str, bridge: str, pod_cidrs
     # The command of an antctl that was killed may still run. The lock lasts until this process ends.
     fcntl.flock(os.open(Path(host, CONFIGURATIONS), os.O_RDONLY), fcntl.LOCK_EX)
     context.obj = Node(Path(host), gateway, bridge, [ip_network(each) for each in pod_cidrs])
+
+
+@main.command("check-space")
+@click.pass_obj
+def _check_space(node: Node) -> None:
+    """Fail unless the agent will have room for its files."""
+    needs = [("run", node.host / RUN_DIR, 4), ("CNI configuration", node.host / CONFIGURATIONS, 1)]
+    needs += [("CNI plugin", path, 64) for path in bin_directories(node.host)]
+    for name, path, mebibytes in needs:
+        usage = shutil.disk_usage(path)
+        if usage.total and usage.total - usage.used < mebibytes << 20:  # root may use the reserved blocks
+            raise click.ClickException(f"the {name} directory needs {mebibytes} MiB of free space")
 
 
 @main.command("stop-pods")

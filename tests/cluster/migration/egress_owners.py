@@ -11,6 +11,18 @@ from typing import NamedTuple
 from tests.cluster.cluster import Cluster
 
 _EVENT = re.compile(r"^\[(\S+)\] (Deleted )?\d+: antrea-egress0 +inet ([\d.]+)", re.MULTILINE)
+POOL = """
+apiVersion: crd.antrea.io/v1beta1
+kind: ExternalIPPool
+metadata: {name: all}
+spec: {ipRanges: [{start: 172.30.0.101, end: 172.30.0.110}], nodeSelector: {}}
+"""
+EGRESS = """---
+apiVersion: crd.antrea.io/v1beta1
+kind: Egress
+metadata: {{name: {0}}}
+spec: {{appliedTo: {{podSelector: {{matchLabels: {{name: app-{0}}}}}}}, externalIPPool: all, egressIP: {1}}}
+"""
 
 
 class Tenure(NamedTuple):

@@ -13,11 +13,12 @@ from datetime import datetime
 
 import pytest
 
+from apis.antrea.migration import LABEL
 from tests.cluster import images
 from tests.cluster.cluster import Cluster, bare
 from tests.cluster.migration import upstream
 from tests.cluster.migration.antctl import IMAGE, UNCHECKED, get, killed_after, migrate, release_lock, stages
-from tests.cluster.migration.egress_owners import EgressOwners
+from tests.cluster.migration.egress_owners import EGRESS, POOL, EgressOwners
 from tests.cluster.migration.probes import POLICY, Probes
 from tests.docs.reader import Reader
 from tests.support.waiting import wait_until
@@ -25,18 +26,6 @@ from tests.support.waiting import wait_until
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(3600)]
 
 EGRESS_IPS = {f"node-{number}": f"172.30.0.{100 + number}" for number in (1, 2, 3)}
-POOL = """
-apiVersion: crd.antrea.io/v1beta1
-kind: ExternalIPPool
-metadata: {name: all}
-spec: {ipRanges: [{start: 172.30.0.101, end: 172.30.0.110}], nodeSelector: {}}
-"""
-EGRESS = """---
-apiVersion: crd.antrea.io/v1beta1
-kind: Egress
-metadata: {{name: {0}}}
-spec: {{appliedTo: {{podSelector: {{matchLabels: {{name: app-{0}}}}}}}, externalIPPool: all, egressIP: {1}}}
-"""
 POOL_POD = """
 apiVersion: crd.antrea.io/v1beta1
 kind: IPPool
@@ -214,6 +203,16 @@ def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) ->
     assert "1/3 Nodes moved" in bed.cluster.antctl("status", "--wait=2m").stdout
 
 
+def test_node_stays_with_upstream_if_its_agent_could_not_start(bed: Bed) -> None:
+    cluster, before = bed.cluster, stages(bed.cluster)
+    node = next(each for each in cluster.nodes if each.name not in before)
+    node.machine.shell("mount -t tmpfs -o size=1m full /run/antrea")
+    output = migrate(cluster, f"--nodes={node.name}", fails=True)
+    node.machine.shell("umount /run/antrea")
+    assert f"failed on {node.name}: the run directory needs 4 MiB of free space" in output
+    assert stages(cluster) == before
+
+
 def test_completion_leaves_an_ordinary_installation(bed: Bed) -> None:
     [first] = stages(bed.cluster)
     agent = bed.agents()[first]["uid"]
@@ -264,6 +263,25 @@ def test_commands_of_the_manual(bed: Bed) -> None:
     for heading in ("Migrate", "Go back"):
         with bed.guarantees(*EGRESS_IPS):
             reader.follow("migrate.md", only=[heading])
+    bed.wait_until_restored()
+
+
+@pytest.mark.soak
+def test_it_recovers_from_deleted_and_stopped_parts(bed: Bed) -> None:
+    cluster, moved = bed.cluster, "node-1"
+    migrate(cluster, IMAGE, UNCHECKED, f"--nodes={moved}")
+    cluster.kubectl("-n", "kube-system", "scale", "deployment/antrea-controller", "--replicas=0")
+    assert "Error: antrea-controller" in migrate(cluster, "--wait=5s", fails=True)
+    assert stages(cluster) == {moved: "moved"}
+    cluster.kubectl("-n", "kube-system", "delete", "daemonset/antrea-agent", "--cascade=foreground")
+    cluster.kubectl("-n", "kube-system", "scale", "deployment/antrea-controller", "--replicas=1")
+    assert "The DaemonSet antrea-agent is missing" in migrate(cluster, "--rollback", fails=True)
+    migrate(cluster, f"--nodes={moved}")
+    cluster.antctl("status", "--wait=2m")
+    cluster.kubectl("label", "node", moved, f"{LABEL}-")
+    assert f"antctl migrate --nodes {moved}" in migrate(cluster, "--rollback", fails=True)
+    migrate(cluster, f"--nodes={moved}")
+    migrate(cluster, "--rollback", UNCHECKED)
     bed.wait_until_restored()
 
 
