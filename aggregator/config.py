@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Annotated, Literal
 from urllib.parse import urlsplit
 
@@ -183,9 +184,14 @@ def load(path: str) -> AggregatorConfig:
     return validate(config.load(path, AggregatorConfig, strict=False), path) if path else AggregatorConfig()
 
 
-def parse(text: str, source: str) -> AggregatorConfig:
-    """Validate the text of a file as the aggregator does, on any machine. Raises ConfigurationError."""
-    return validate(config.parse(text, AggregatorConfig, source, strict=False), source)
+def parse(text: str, source: str, *, changed: Container[str] = ()) -> AggregatorConfig:
+    """Validate the text of a file as the aggregator does, on any machine. Raises ConfigurationError.
+
+    The durations and choices among the ``changed`` keys must be valid even if their sink is disabled.
+    """
+    value = validate(config.parse(text, AggregatorConfig, source, strict=False), source)
+    _check(value, source, changed)
+    return value
 
 
 def validate(loaded: config.Loaded[AggregatorConfig], path: str) -> AggregatorConfig:
@@ -210,7 +216,7 @@ def needing_restart(old: AggregatorConfig, new: AggregatorConfig) -> list[str]:
     return [key for key in READ_ONCE if before[key] != now[key]]
 
 
-def _check(value: AggregatorConfig, source: str) -> None:
+def _check(value: AggregatorConfig, source: str, changed: Container[str] = ()) -> None:
     enabled = {  # upstream ignores the settings of a disabled sink
         "flowCollector": value.flow_collector.enable,
         "clickHouse": value.click_house.enable,
@@ -218,8 +224,8 @@ def _check(value: AggregatorConfig, source: str) -> None:
         "flowLogger": value.flow_logger.enable,
     }
 
-    def is_used(key: str) -> bool:
-        return enabled.get(key.partition(".")[0], True)
+    def is_ignored(key: str) -> bool:
+        return key not in changed and not enabled.get(key.partition(".")[0], True)
 
     for key, given, choices in (
         ("mode", value.mode, ("Aggregate", "Proxy")),
@@ -229,7 +235,7 @@ def _check(value: AggregatorConfig, source: str) -> None:
         ("s3Uploader.recordFormat", value.s3_uploader.record_format, ("CSV", "Parquet")),
         ("flowLogger.recordFormat", value.flow_logger.record_format, ("CSV",)),
     ):
-        usable = not given or given in choices or not is_used(key)
+        usable = not given or given in choices or is_ignored(key)
         config.check(usable, key, source, given, f"write {' or '.join(choices)}")
     for key, given, least in (
         ("activeFlowRecordTimeout", value.active_flow_record_timeout, 0),
@@ -245,7 +251,7 @@ def _check(value: AggregatorConfig, source: str) -> None:
         except ValueError:
             usable = False
         remedy = f"write a duration of at least {least}s, such as 90s or 2h"
-        config.check(usable or not is_used(key), key, source, given, remedy)
+        config.check(usable or is_ignored(key), key, source, given, remedy)
 
 
 def _check_listeners(value: AggregatorConfig, source: str) -> None:

@@ -94,7 +94,7 @@ def _update(kube: Kube, path: str, changes: Mapping[str, object]) -> bool:
     try:
         for key, value in changes.items():
             text = yamlediting.with_value(text, key.split("."), value)
-        config.parse(text, FILE)
+        config.parse(text, FILE, changed=changes)
     except YAMLError as error:
         raise CommandError(f"{FILE}: {error}. Change {name} with kubectl edit.") from error
     except ConfigurationError as error:

@@ -18,7 +18,7 @@ from antctl.install.kube import CONFIG
 from antctl.install.settings import FILES, Settings
 from controller import config as controller
 from multicluster import config as multicluster
-from runtime import configkeys, yamltext, yamlwriting
+from runtime import configkeys, yamlediting, yamltext, yamlwriting
 from runtime.config import Section
 from runtime.durations import duration
 from runtime.errors import ConfigurationError
@@ -213,6 +213,25 @@ def test_settings_of_a_sink_are_checked_only_if_it_is_enabled() -> None:
     assert not aggregator.parse("clickHouse: {commitInterval: 0}", AGGREGATOR).click_house.enable
     with pytest.raises(ConfigurationError, match="at least 1s"):
         aggregator.parse("clickHouse: {commitInterval: 0, enable: true}", AGGREGATOR)
+
+
+@pytest.mark.parametrize(
+    "key",
+    [
+        "clickHouse.commitInterval",
+        "flowCollector.recordFormat",
+        "flowCollector.templateRefreshTimeout",
+        "flowCollector.tls.minVersion",
+        "flowLogger.recordFormat",
+        "s3Uploader.recordFormat",
+        "s3Uploader.uploadInterval",
+    ],
+)
+def test_changed_setting_of_a_disabled_sink_is_checked(key: str) -> None:
+    text = yamlediting.with_value("maxFlows: 9\n", key.split("."), "invalid")
+    assert aggregator.parse(text, AGGREGATOR, changed={"maxFlows"}).max_flows == 9
+    with pytest.raises(ConfigurationError, match=key):
+        aggregator.parse(text, AGGREGATOR, changed={key})
 
 
 @pytest.mark.parametrize(
