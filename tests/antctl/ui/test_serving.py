@@ -83,7 +83,8 @@ def ask(ui: Served, path: str, headers: dict[str, str], method: str = "GET") -> 
 @pytest.mark.daemons
 def test_the_wheel_has_all_files_and_serves_all_that_a_page_names(ui: Served, home: Path) -> None:
     for file in (home / "source/antctl").rglob("*"):
-        assert (home / "installed" / file.relative_to(home / "source")).exists()
+        if file.name != "README.md":  # design notes are not installed
+            assert (home / "installed" / file.relative_to(home / "source")).exists(), file
     own = {"Cookie": ask(ui, ui.address, {})[1]}
     named = re.findall(r'(?:src|href)="([^"]+)"', ask(ui, "/what-if", own)[2])
     assert any(path.endswith("display.js") for path in named)
