@@ -203,6 +203,7 @@ def validate(loaded: config.Loaded[AggregatorConfig], path: str) -> AggregatorCo
 
 def checked(value: AggregatorConfig, path: str) -> AggregatorConfig:
     """Validate the configuration and return it. Raises ConfigurationError."""
+    _fill_defaults(value)
     value.aggregator_transport_protocol = value.aggregator_transport_protocol.lower()
     _check(value, path)
     _check_listeners(value, path)
@@ -214,6 +215,16 @@ def needing_restart(old: AggregatorConfig, new: AggregatorConfig) -> list[str]:
     """Return the changed configuration keys that take effect only after a restart."""
     before, now = msgspec.to_builtins(old), msgspec.to_builtins(new)
     return [key for key in READ_ONCE if before[key] != now[key]]
+
+
+def _fill_defaults(section: Section) -> None:
+    """Replace "" and 0 with each key's default in a configuration that was not read from a file."""
+    for key in msgspec.structs.fields(section):
+        value = getattr(section, key.name)
+        if isinstance(value, Section):
+            _fill_defaults(value)
+        elif not value and type(key.default) in (str, int):
+            setattr(section, key.name, key.default)
 
 
 def _check(value: AggregatorConfig, source: str, changed: Container[str] = ()) -> None:

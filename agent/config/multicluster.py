@@ -59,7 +59,7 @@ class Multicluster(FeatureSection):
             check(not self.enable_stretched_network_policy, key, source, "true", remedy)
             return
         encryption, port = self.traffic_encryption_mode, self.wire_guard.port
-        valid = encryption.lower() in ("none", "wireguard")
+        valid = encryption.lower() in ("", "none", "wireguard")
         check(valid, "multicluster.trafficEncryptionMode", source, encryption, "write wireGuard or none")
         check(0 <= port <= 65535, "multicluster.wireGuard.port", source, port, "a port is 1 to 65535")
         valid = not self.namespace or is_dns_label(self.namespace)

@@ -22,7 +22,7 @@ class NodePortLocal(FeatureSection):
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         text = self.port_range
-        usable = not self.enable or bool(_ports(text))
+        usable = not (self.enable and text) or bool(_ports(text))
         check(usable, "nodePortLocal.portRange", source, text, f"write two ports, such as {PORTS}")
 
 

@@ -12,6 +12,9 @@ import msgspec
 import pytest
 
 from agent import config as agent
+from agent.config.multicluster import Multicluster
+from agent.config.nodeportlocal import NodePortLocal
+from agent.net.traffic import TrafficMode
 from aggregator import config as aggregator
 from antctl.install import plan
 from antctl.install.kube import CONFIG
@@ -207,6 +210,19 @@ def test_empty_host_prefix_is_the_default_where_that_is_mounted(
     assert agent.load(str(path)).config.host_proc_path_prefix == ""
     (tmp_path / "proc").mkdir()
     assert agent.load(str(path)).config.host_proc_path_prefix == str(tmp_path)
+
+
+def test_zero_values_select_defaults_in_sections_that_a_program_builds() -> None:
+    built = aggregator.AggregatorConfig(mode="", api_server=aggregator.APIServer(api_port=0))
+    assert aggregator.checked(built, AGGREGATOR) == aggregator.AggregatorConfig()
+
+    settings = agent.parse("featureGates: {Multicluster: true}", AGENT)
+    ports = NodePortLocal(enable=True, port_range="")
+    gateway = Multicluster(enable_gateway=True, traffic_encryption_mode="")
+    for section in (ports, gateway):
+        section.check(AGENT, settings.gates, TrafficMode.ENCAP)
+    assert ports.ports(settings.gates) == range(61000, 62001)
+    assert not gateway.encrypted
 
 
 def test_settings_of_a_sink_are_checked_only_if_it_is_enabled() -> None:
