@@ -189,23 +189,23 @@ def parse(text: str, source: str, *, changed: Container[str] = ()) -> Aggregator
 
     The durations and choices among the ``changed`` keys must be valid even if their sink is disabled.
     """
-    value = validate(config.parse(text, AggregatorConfig, source, strict=False), source)
-    _check(value, source, changed)
-    return value
+    return validate(config.parse(text, AggregatorConfig, source, strict=False), source, changed=changed)
 
 
-def validate(loaded: config.Loaded[AggregatorConfig], path: str) -> AggregatorConfig:
+def validate(
+    loaded: config.Loaded[AggregatorConfig], path: str, *, changed: Container[str] = ()
+) -> AggregatorConfig:
     """Log the file's warnings and return its checked configuration. Raises ConfigurationError."""
     for warning in loaded.warnings:
         logger.warning("%s", warning)
-    return checked(loaded.value, path)
+    return checked(loaded.value, path, changed=changed)
 
 
-def checked(value: AggregatorConfig, path: str) -> AggregatorConfig:
+def checked(value: AggregatorConfig, path: str, *, changed: Container[str] = ()) -> AggregatorConfig:
     """Validate the configuration and return it. Raises ConfigurationError."""
     _fill_defaults(value)
     value.aggregator_transport_protocol = value.aggregator_transport_protocol.lower()
-    _check(value, path)
+    _check(value, path, changed)
     _check_listeners(value, path)
     _check_sinks(value, path)
     return value
@@ -227,7 +227,7 @@ def _fill_defaults(section: Section) -> None:
             setattr(section, key.name, key.default)
 
 
-def _check(value: AggregatorConfig, source: str, changed: Container[str] = ()) -> None:
+def _check(value: AggregatorConfig, source: str, changed: Container[str]) -> None:
     enabled = {  # upstream ignores the settings of a disabled sink
         "flowCollector": value.flow_collector.enable,
         "clickHouse": value.click_house.enable,
