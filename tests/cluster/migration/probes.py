@@ -99,8 +99,7 @@ class Probes:
         def pods():
             return f"connections between these Pods:\n{self._cluster.kubectl('get', 'pods', '-o', 'wide')}"
 
-        # Kubelet delays a Pod that has restarted often by up to five minutes.
-        wait_until(missing, pods, equals=set(), timeout=420, interval=0.5)
+        wait_until(missing, pods, equals=set(), timeout=240, interval=0.5)
 
     def wait_for_intrusions(self) -> None:
         began = time.monotonic()
