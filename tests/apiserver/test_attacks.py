@@ -54,6 +54,15 @@ class Attacked:
         self.process.stdin.write(b"\n")
         return dict(json.loads(await self.process.stdout.readline()))
 
+    async def wait_until_idle(self) -> None:
+        """Wait until no connection is left. The honest client may have been cancelled during a request."""
+
+        async def connections() -> tuple[int, int]:
+            counters = await self.counters()
+            return counters["shaking"], counters["open"]
+
+        await eventually(connections, equals=(0, 0), timeout=30)
+
     async def connect(self, address: str) -> socket.socket:
         """A TCP connection whose other end says nothing of its own accord."""
         made = socket.socket()
@@ -192,8 +201,7 @@ async def test_thousands_of_half_open_handshakes() -> None:
             await asyncio.wait_for(asyncio.gather(*map(gone, server.sockets)), 60)
 
         unharmed(await meanwhile(server, "3000 half-open handshakes", attack))
-        counters = await server.counters()
-        assert (counters["shaking"], counters["open"]) == (0, 0)
+        await server.wait_until_idle()
 
 
 @pytest.mark.daemons
@@ -221,7 +229,7 @@ async def test_slow_heads_bodies_and_silence_after_the_handshake() -> None:
             await asyncio.wait_for(asyncio.gather(*map(drip, range(200))), stretched(60))
 
         unharmed(await meanwhile(server, "200 slow clients", attack))
-        assert (await server.counters())["open"] <= 2
+        await server.wait_until_idle()
 
 
 @pytest.mark.daemons
@@ -284,11 +292,8 @@ async def test_a_client_that_stops_reading_its_watch_is_cut_off() -> None:
                     break
                 await asyncio.sleep(0.1)
 
-        async def open_connections() -> int:
-            return (await server.counters())["open"]
-
         unharmed(await meanwhile(server, "a watch that is not read", attack))
-        await eventually(open_connections, equals=0, timeout=30)
+        await server.wait_until_idle()
 
 
 def dense(path: str, size: int) -> bytes:
