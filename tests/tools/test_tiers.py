@@ -117,6 +117,14 @@ def test_progress_shows_percentage_and_failures_while_tier_runs(checkout, worker
     assert "PASSED" not in output
 
 
+@pytest.mark.parametrize("workers", ["-n0", "-n1"])
+def test_aborted_tier_fails_and_the_summary_says_why(checkout, workers):
+    (checkout / "conftest.py").write_text("def pytest_runtest_makereport(): raise OSError('no report')\n")
+    (checkout / "test_a.py").write_text("def test_a(): pass\n")
+    status, _, summary = run(checkout, "pytest", PYTEST_ARGS=workers)
+    assert (status, summary[:2]) == (1, ["FAILED pytest", "pytest aborted: OSError: no report"])
+
+
 def test_summary_gives_reasons_for_skipped_tier(checkout):
     (checkout / "test_skipped.py").write_text(
         "import pytest\n"
