@@ -16,7 +16,12 @@ from tests.kernel import guest
 from tests.kubernetes import binaries
 from tests.vm import cluster as vm
 
-pytest_plugins = ["tests.support.suricata", "tests.support.tiers", "tests.support.virtualtime"]
+pytest_plugins = [
+    "tests.support.reports",
+    "tests.support.suricata",
+    "tests.support.tiers",
+    "tests.support.virtualtime",
+]
 
 # CI uses fixed examples, so that its result depends only on the change. Other runs try new ones.
 settings.register_profile(
