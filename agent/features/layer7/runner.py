@@ -41,13 +41,14 @@ class Runner:
 
     def __init__(self, socket: Path) -> None:
         self._socket = socket
+        self._server: asyncio.Server | None = None  # uvloop closes a Unix server that has no reference
         self._requests: asyncio.Queue[tuple[StartRequest, asyncio.StreamWriter]] = asyncio.Queue()
 
     async def run(self) -> None:
         """Serve requests until the process exits. Each request replaces the running Suricata."""
         self._socket.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Never closed, which could remove the file. It makes the agent wait for the next runner.
-        await asyncio.start_unix_server(self._receive, str(self._socket))
+        self._server = await asyncio.start_unix_server(self._receive, str(self._socket))
         logger.info("Listening on %s", self._socket)
         request, writer = await self._requests.get()
         while True:
