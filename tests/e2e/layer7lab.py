@@ -21,6 +21,7 @@ from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.e2e.policysets import Manifest
 from tests.support.podnet import inside
+from tests.support.ports import fresh_port
 from tests.support.waiting import eventually
 
 HTTP, HTTPS = 8080, 8443
@@ -77,8 +78,13 @@ def serving(pod: LabPod, keys: ClusterKeys, seen: list[str]) -> Iterator[None]:
 def connect(
     client: LabPod, address: str, port: int = HTTP, timeout: float = PATIENCE, source_port: int = 0
 ) -> socket.socket:
+    """Connect from an unused port by default.
+
+    A test that replaces a rule can leave a half-open socket on the server. A connection from that socket's
+    client port times out, and the kernel may choose that port again.
+    """
     with inside(client.netns):
-        sock = socket.create_connection((address, port), timeout, ("", source_port) if source_port else None)
+        sock = socket.create_connection((address, port), timeout, ("", source_port or fresh_port()))
     if source_port:  # skip TIME_WAIT, so that the port can be used again
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     return sock

@@ -89,14 +89,11 @@ class World:
             return answered(sock, request, host)
 
     def services_work(self) -> bool:
-        """Return whether both Nodes have installed the Services, and no earlier test's policy remains.
-
-        It uses no ephemeral ports, because a Redirect drops some later connections that get the same port.
-        """
+        """Return whether both Nodes have installed the Services, and no earlier test's policy remains."""
         for source, server in ("aa", "ab", "ac", "ba", "ca"):
             for ip in self.services[server]["clusterIPs"]:
                 try:
-                    with connect(self.pods[source], ip, 80, timeout=3, source_port=fresh_port()) as sock:
+                    with connect(self.pods[source], ip, 80, timeout=3) as sock:
                         if not answered(sock, "GET /"):
                             return False
                 except OSError:
