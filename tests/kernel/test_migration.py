@@ -12,7 +12,6 @@ import threading
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 import yaml
@@ -190,9 +189,11 @@ def leftovers(node: Node) -> str:
     return "".join(each["message"] for each in conditions if each["type"] == "UpstreamStateRemoved")
 
 
-def test_takeover_and_hand_back_keep_connections_and_policies(lab: Lab, tmp_path: Path) -> None:
+def test_takeover_and_hand_back_keep_connections_and_policies(
+    lab: Lab, tmp_path_factory: pytest.TempPathFactory
+) -> None:
     pods = asyncio.run(create_objects(lab))
-    node = Node(lab, tmp_path)
+    node = Node(lab, tmp_path_factory.mktemp("node"))  # a socket path is limited to 107 bytes
     agent, (controller,) = f"{node.name}/antrea-agent", lab.controllers()
 
     def opens_connections(expected: bool) -> bool:
