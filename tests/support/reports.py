@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Generator
 
 import pytest
+
+from runtime import garbage
 
 
 @pytest.hookimpl(wrapper=True)
@@ -15,13 +16,8 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
     In Python 3.11.2, ``ast.parse`` raises SystemError if a finalizer calls it too. An abandoned asyncio task
     does that when it logs its exception.
     """
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
+    with garbage.paused():
         return (yield)
-    finally:
-        if was_enabled:
-            gc.enable()
 
 
 @pytest.hookimpl(wrapper=True)
