@@ -194,8 +194,9 @@ def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) ->
             "-n", "pool", "wait", "--for=condition=Ready=false", "--timeout=60s", "pod/pooled"
         )
         output = migrate(bed.cluster, f"--nodes={node}")
-    assert f"{node} reaches its 3 ready Pod(s)" in output
+    pods = get(bed.cluster, "pods", "-A", f"--field-selector=spec.nodeName={node},spec.hostNetwork=false")
     bed.cluster.kubectl("delete", "-f", "-", input=pool_pod)  # the webhook refuses a pool that is in use
+    assert f"{node} reaches its {len(pods)} ready Pod(s)" in output  # CoreDNS may be among them
     assert "and a NetworkPolicy closed their other port on node-" in output
     assert stages(bed.cluster) == {node: "moved"}
     assert [name for name, pod in bed.agents().items() if pod["uid"] != before[name]["uid"]] == [node]
