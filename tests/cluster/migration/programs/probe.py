@@ -4,6 +4,7 @@ An "app" Pod serves, connects to the other apps ten times a second, and keeps on
 An "intruder" Pod sends them datagrams, which a NetworkPolicy denies.
 """
 
+import errno
 import os
 import signal
 import socket
@@ -14,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 PORT = 8080
+FIRST_PORTS = {"pod": 10_000, "service": 20_000}  # below the ephemeral ports of the long connections
 TIMEOUT = 15  # seconds, so that a busy machine does not look like a broken network
 SHARED, NAME = Path("/shared"), sys.argv[1]
 
@@ -53,14 +55,29 @@ def receive():
         log("intrusion", server.recv(100).decode(), "passed")
 
 
+def unused_port(kind):
+    """Return a source port that this probe has not used for 1,000 seconds, even if its Pod has restarted.
+
+    An unanswered attempt leaves a conntrack entry, with kube-proxy too. For up to two minutes, that entry
+    sends another attempt from the same port to the Service's old endpoint.
+    """
+    return FIRST_PORTS[kind] + int(time.monotonic() * 10) % 10_000
+
+
 def connect(kind, peer, target):
     while True:
-        try:
-            with socket.create_connection((address_of(target), PORT), TIMEOUT) as connection:
+        address, port = address_of(target), unused_port(kind)
+        with socket.socket() as connection:
+            connection.settimeout(TIMEOUT)
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # other peers' probes share it
+            try:
+                connection.bind(("", port))
+                connection.connect((address, PORT))
                 seen = connection.recv(100).decode()
-            log(kind, peer, {os.environ["POD_IP"]: "ok", "": "closed"}.get(seen, f"source={seen}"))
-        except OSError as error:
-            log(kind, peer, type(error).__name__)
+                result = {os.environ["POD_IP"]: "ok", "": "closed"}.get(seen, f"source={seen}")
+            except OSError as error:
+                result = f"{errno.errorcode.get(error.errno, 'timeout')},port={port}"
+        log(kind, peer, result)
         time.sleep(0.1)
 
 
