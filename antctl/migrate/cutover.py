@@ -25,8 +25,8 @@ class CutOver(Replacement):
         plan.steps += [
             f"Stop {plugin}{stopped and f' ({stopped})'} and all Pods that use the Pod network.",
             "Remove the plugin's devices, routes and firewall rules, and start the agents.",
-            "Restart the Pods with new addresses, and check with real packets.",
         ]
+        plan.add_checked_step("Restart the Pods with new addresses")
         self._describe_pause(plan, nodes)
         policies.describe_foreign(self.kube, plan)
         if plugin in _USES_EBPF:
@@ -42,11 +42,9 @@ class CutOver(Replacement):
 
     def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
         super().describe_rollback(plan, nodes)
-        plan.steps += [
-            "Stop the agents and all Pods that use the Pod network, and clean up the Nodes.",
-            f"Start {self.record.plugin}, restart the Pods with new addresses, and check with real packets.",
-            "Uninstall antrea-py.",
-        ]
+        plan.steps.append("Stop the agents and all Pods that use the Pod network, and clean up the Nodes.")
+        plan.add_checked_step(f"Start {self.record.plugin}, restart the Pods with new addresses")
+        plan.steps.append("Uninstall antrea-py.")
         self._describe_pause(plan, nodes)
 
     def _describe_pause(self, plan: Plan, nodes: Sequence[str]) -> None:

@@ -87,7 +87,8 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
     nodes = _pending(method, request) if record.phase is Phase.MOVING else []
     moved = f"{len(method.nodes.at(Stage.MOVED))} of {len(method.nodes.by_name)} Nodes have moved"
     plan = Plan(
-        f"Found {record.plugin}." if is_new else f"Resuming the migration from {record.plugin}: {moved}."
+        f"Found {record.plugin}." if is_new else f"Resuming the migration from {record.plugin}: {moved}.",
+        checks_packets=not options.skip_connectivity_check,
     )
     if is_new:
         plan.steps.append(f"Save what a rollback needs in the ConfigMap {NAME}.")
@@ -130,7 +131,9 @@ def _roll_back(kube: Kube, record: Record | None, request: Request, terminal: Te
     nodes = _pending(method, request)
     if is_finished:
         nodes = method.order(request.nodes or list(method.nodes.by_name))
-    plan = Plan(f"Rolling back to {record.plugin}.")
+    plan = Plan(
+        f"Rolling back to {record.plugin}.", checks_packets=not request.options.skip_connectivity_check
+    )
     if record.phase is not Phase.RESTORING:
         method.describe_rollback(plan, nodes)
     if nodes and not kube.get(AGENT):

@@ -15,6 +15,7 @@ from antctl.output.text import visible
 @dataclass(slots=True)
 class Plan:
     title: str
+    checks_packets: bool
     steps: list[str] = field(default_factory=list)
     pods: list[str] = field(default_factory=list)
     disruptions: list[str] = field(default_factory=list)
@@ -23,11 +24,14 @@ class Plan:
     losses: list[str] = field(default_factory=list)  # the user must confirm these
     obstacles: list[str] = field(default_factory=list)  # the user must remove these
 
+    def add_checked_step(self, actions: str) -> None:
+        self.steps.append(
+            f"{actions}, and check with real packets." if self.checks_packets else f"{actions}."
+        )
+
     def add_node_step(self, verb: str, nodes: Sequence[str], actions: str) -> None:
         if nodes:
-            self.steps.append(
-                f"{verb} {abbreviate(list(nodes))}, one at a time: {actions}, and check with real packets."
-            )
+            self.add_checked_step(f"{verb} {abbreviate(list(nodes))}, one at a time: {actions}")
 
     def add_pods(self, pods: Iterable[Object], is_evicted: Callable[[Object], bool]) -> None:
         names, ended = defaultdict(list), []

@@ -96,6 +96,8 @@ def test_plan_depends_on_the_installed_plugin(kube: Kube, plan: Plan) -> None:
     assert "there is no DaemonSet own-network" in plan("--daemon-set=own-network", fails=True)
     add_daemon_set(kube, "kube-flannel-ds")
     assert "Move a, one at a time" in plan()
+    assert "check with real packets" in plan()
+    assert "real packets" not in plan("--skip-connectivity-check")
     assert "is not an image name" in plan("--image=a b", fails=True)
     assert "--cni-conf-dir" in plan("--cni-conf-dir=relative", fails=True)
     assert "turn on encryption afterwards" in plan("--set=trafficEncryptionMode=wireGuard", fails=True)
