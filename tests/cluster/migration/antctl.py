@@ -43,6 +43,32 @@ def killed_after(cluster: Cluster, when: int | str, steps: Path, *arguments: str
     return is_killed
 
 
+def migrate_with_kills(cluster: Cluster, *arguments: str) -> None:
+    """Kill a migration after each step, and resume it."""
+    while killed_after(cluster, 1, cluster.directory / "forward", *arguments):
+        pass
+
+
+def roll_back_with_kills(cluster: Cluster, *arguments: str) -> None:
+    """Kill a rollback after each step, and resume it."""
+    while _has_record(cluster):
+        killed_after(cluster, 1, cluster.directory / "back", "--rollback", UNCHECKED, *arguments)
+    release_lock(cluster)
+
+
+def kill_and_roll_back(cluster: Cluster, count: int, *arguments: str) -> bool:
+    """Kill a new migration after ``count`` steps, and roll it back. Return False if it has fewer steps."""
+    is_killed = killed_after(cluster, count, cluster.directory / f"steps-{count}", *arguments)
+    release_lock(cluster)
+    if _has_record(cluster):
+        migrate(cluster, "--rollback", "--yes", UNCHECKED)
+    return is_killed
+
+
+def _has_record(cluster: Cluster) -> bool:
+    return "antrea-migration" in cluster.kubectl("-n", "kube-system", "get", "configmaps")
+
+
 def release_lock(cluster: Cluster) -> None:
     """Spare the next run the wait for a killed run's Lease."""
     cluster.kubectl("-n", "kube-system", "delete", "lease", "antrea-migration", "--ignore-not-found")

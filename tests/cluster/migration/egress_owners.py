@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import math
 import re
+import time
 from datetime import datetime
 from itertools import combinations
 from typing import NamedTuple
 
 from tests.cluster.cluster import Cluster
 
-_EVENT = re.compile(r"^\[(\S+)\] (Deleted )?\d+: antrea-egress0 +inet ([\d.]+)", re.MULTILINE)
+_EVENT = re.compile(r"^\[(\S+)\] (Deleted )?\d+: antrea-egress0 +inet ([\d.]+)(.*)", re.MULTILINE)
+_HANDOVER_LIMIT = 30  # seconds; the agents give up after 15, and an abandoned address stays for up to 90
 POOL = """
 apiVersion: crd.antrea.io/v1beta1
 kind: ExternalIPPool
@@ -30,6 +32,7 @@ class Tenure(NamedTuple):
     node: str
     start: float  # seconds since the epoch
     end: float
+    expires: bool  # antrea-py gives a lifetime to an address that can move; upstream never does
 
 
 class EgressOwners:
@@ -41,23 +44,30 @@ class EgressOwners:
     def tenures(self) -> list[Tenure]:
         found = []
         for node in self._nodes:
-            starts = {}
-            for text, deleted, address in _EVENT.findall((node.machine.logs / "addresses.log").read_text()):
-                time = datetime.fromisoformat(text).timestamp()
+            assigned, log = {}, (node.machine.logs / "addresses.log").read_text()
+            for text, deleted, address, flags in _EVENT.findall(log):
+                at = datetime.fromisoformat(text).timestamp()
                 if deleted:
-                    found.append(Tenure(address, node.name, starts.pop(address), time))
+                    found.append(assigned.pop(address)._replace(end=at))
                 else:
-                    starts.setdefault(address, time)
-            found += (Tenure(address, node.name, start, math.inf) for address, start in starts.items())
+                    start = assigned[address].start if address in assigned else at
+                    assigned[address] = Tenure(address, node.name, start, math.inf, "dynamic" in flags)
+            found += assigned.values()
         return found
 
     def current(self) -> dict[str, str]:
         return {each.address: each.node for each in self.tenures() if each.end == math.inf}
 
-    def overlaps(self, since: float) -> list[tuple[float, str, str]]:
-        """Return each time at which a Node got an address that another Node had, with the two Nodes."""
+    def overlaps(self, since: float) -> list[tuple[Tenure, Tenure]]:
+        """Return each case in which a Node got an address that another Node had."""
         return [
-            (max(a.start, b.start), a.node, b.node)
+            (a, b)
             for a, b in combinations(self.tenures(), 2)
             if a.address == b.address and since <= max(a.start, b.start) < min(a.end, b.end)
         ]
+
+
+def is_handover(a: Tenure, b: Tenure) -> bool:
+    """Whether two agents of antrea-py shared an address only for as long as a planned move can take."""
+    shared = min(a.end, b.end, time.time()) - max(a.start, b.start)
+    return a.expires and b.expires and shared < _HANDOVER_LIMIT

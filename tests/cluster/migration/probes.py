@@ -48,14 +48,32 @@ class Probes:
         self._apps = [f"app-{node}" for node in self._nodes]
         self._events: list[Event] = []
         self._offsets: dict[Path, int] = defaultdict(int)
-        pods = [self._pod(role, node) for role in ("app", "intruder") for node in self._nodes]
-        items = [*pods, *map(_service, self._apps)]
+        self._pods = [self._pod(role, node) for role in ("app", "intruder") for node in self._nodes]
+        items = [*self._pods, *map(_service, self._apps)]
         cluster.kubectl("create", "-f", "-", input="\n".join(map(json.dumps, items)))
         for app in self._apps:
             address = cluster.kubectl("get", "service", app, "-o", "jsonpath={.spec.clusterIP}")
             (self._shared / f"service-{app}.ip").write_text(address)
         self.wait_until_connected()
         self.wait_for_intrusions()  # so that their absence means something later
+
+    def restarted(self) -> set[str]:
+        """Return the Nodes on which a probe's container has stopped."""
+        pods = json.loads(self._cluster.kubectl("get", "pods", "-l", "role", "-o", "json"))["items"]
+        return {
+            pod["spec"]["nodeName"]
+            for pod in pods
+            for status in pod["status"]["containerStatuses"]
+            if status["restartCount"] or status["lastState"] or "terminated" in status["state"]
+        }
+
+    def recreate_restarted(self) -> None:
+        """Replace the Pods if one has restarted, because kubelet doubles its delay with each restart."""
+        if self.restarted():
+            pods = "\n".join(map(json.dumps, self._pods))
+            self._cluster.kubectl("replace", "--force", "--grace-period=1", "-f", "-", input=pods)
+            self.wait_until_connected()
+            self.wait_for_intrusions()
 
     def _pod(self, role: str, node: str) -> dict:
         name, mounts = f"{role}-{node}", {"shared": self._shared, "programs": PROGRAMS}

@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterator
 
 import pytest
 
 from tests.cluster.cluster import Cluster, bare
 from tests.cluster.migration import plugins
-from tests.cluster.migration.antctl import IMAGE, get, migrate
+from tests.cluster.migration.antctl import (
+    IMAGE,
+    UNCHECKED,
+    get,
+    kill_and_roll_back,
+    migrate,
+    migrate_with_kills,
+    roll_back_with_kills,
+)
 from tests.cluster.migration.probes import POLICY, Probes
 from tests.support import periods
 
@@ -50,6 +59,14 @@ def uids(cluster: Cluster) -> list[str]:
     return [pod["metadata"]["uid"] for pod in get(cluster, "pods")]
 
 
+def assert_only_calico_is_left(cluster: Cluster, probes: Probes) -> None:
+    probes.wait_until_connected()
+    assert [address.rpartition(".")[0] for address in probes.addresses().values()] == ["10.10.0"] * 2
+    assert "antrea" not in cluster.kubectl("get", "configmaps,crds,daemonsets,leases", "-A")
+    for node in cluster.nodes:
+        assert node.machine.shell("ls /etc/cni/net.d").split() == ["10-calico.conflist"]
+
+
 def test_it_lists_the_plugins_own_policies_and_stops(cluster: Cluster, probes: Probes) -> None:
     output = migrate(cluster, *START, fails=True, answer="n\n")
     assert "All Pod traffic pauses" in output
@@ -75,8 +92,24 @@ def test_cut_over_restarts_the_sandboxes_of_the_same_pods(cluster: Cluster, prob
 
 def test_rollback_restores_the_plugin(cluster: Cluster, probes: Probes) -> None:
     migrate(cluster, "--rollback", "--yes")
-    probes.wait_until_connected()
-    assert [address.rpartition(".")[0] for address in probes.addresses().values()] == ["10.10.0"] * 2
-    assert "antrea" not in cluster.kubectl("get", "configmaps,crds,daemonsets,leases", "-A")
-    for node in cluster.nodes:
-        assert node.machine.shell("ls /etc/cni/net.d").split() == ["10-calico.conflist"]
+    assert_only_calico_is_left(cluster, probes)
+
+
+@pytest.mark.soak
+def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, probes: Probes) -> None:
+    probes.recreate_restarted()
+    migrate_with_kills(cluster, *START, UNCHECKED, "--yes")
+    assert probes.intruded() == set()
+    roll_back_with_kills(cluster, "--yes")
+    assert_only_calico_is_left(cluster, probes)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(7200)
+def test_killed_at_each_step_it_rolls_back(cluster: Cluster, probes: Probes) -> None:
+    for count in itertools.count(1):
+        probes.recreate_restarted()
+        is_killed = kill_and_roll_back(cluster, count, *START, UNCHECKED, "--yes")
+        assert_only_calico_is_left(cluster, probes)
+        if not is_killed:
+            break

@@ -10,7 +10,17 @@ import pytest
 from tests.cluster import images
 from tests.cluster.cluster import Cluster, bare
 from tests.cluster.migration import plugins
-from tests.cluster.migration.antctl import IMAGE, UNCHECKED, get, killed_after, migrate, release_lock, stages
+from tests.cluster.migration.antctl import (
+    IMAGE,
+    UNCHECKED,
+    get,
+    kill_and_roll_back,
+    killed_after,
+    migrate,
+    migrate_with_kills,
+    roll_back_with_kills,
+    stages,
+)
 from tests.cluster.migration.probes import POLICY, Probes
 from tests.support import periods
 
@@ -57,6 +67,10 @@ def probes(cluster: Cluster) -> Probes:
     return Probes(cluster)
 
 
+def allow_evictions(cluster: Cluster) -> None:
+    cluster.kubectl("patch", "pdb/web", "-p", '{"spec": {"minAvailable": 1}}')
+
+
 def host_state(cluster: Cluster) -> str:
     script = "ls /etc/cni/net.d /opt/cni/bin; ip -brief link; ip route; iptables-save; nft list tables"
     return "".join(node.machine.shell(script) for node in cluster.nodes)
@@ -95,7 +109,7 @@ def test_disruption_budget_stops_the_migration_before_the_node_changes(
         assert "disruption budget" in migrate(cluster, "--wait=5s", fails=True)
     assert recording.of("pod", "service", "long").failures() == []
     assert cluster.kubectl("get", "pods", "-o", "name") == pods
-    cluster.kubectl("patch", "pdb/web", "-p", '{"spec": {"minAvailable": 1}}')
+    allow_evictions(cluster)
 
 
 @pytest.mark.parametrize("node", NODES[:2])
@@ -147,29 +161,25 @@ def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Pr
 
 @pytest.mark.soak
 def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, probes: Probes) -> None:
-    while killed_after(
-        cluster, 1, cluster.directory / "forward", *START, UNCHECKED, "--network-policies=enforce"
-    ):
-        pass
+    allow_evictions(cluster)
+    probes.recreate_restarted()
+    migrate_with_kills(cluster, *START, UNCHECKED, "--network-policies=enforce")
     assert probes.intruded() == set()
-    while killed_after(cluster, 1, cluster.directory / "back", "--rollback", UNCHECKED):
-        if "antrea-migration" not in cluster.kubectl("-n", "kube-system", "get", "configmaps"):
-            break
-    release_lock(cluster)
+    roll_back_with_kills(cluster)
     probes.wait_until_connected()
     assert_only_flannel_is_left(cluster)
 
 
 @pytest.mark.soak
-@pytest.mark.timeout(7200)
+@pytest.mark.timeout(14400)
 def test_killed_at_each_step_it_rolls_back(cluster: Cluster, probes: Probes) -> None:
+    allow_evictions(cluster)
     for count in itertools.count(1):
-        steps = cluster.directory / f"steps-{count}"
+        probes.recreate_restarted()
         with probes.recording() as recording:
-            if not killed_after(cluster, count, steps, *START, "--network-policies=stage", "--nodes=node-1"):
-                break
-            if "antrea-migration" in cluster.kubectl("-n", "kube-system", "get", "configmaps"):
-                migrate(cluster, "--rollback", UNCHECKED)
-        assert recording.of("pod", "service", "long").without("node-1").failures() == []
-        release_lock(cluster)
+            is_killed = kill_and_roll_back(cluster, count, *START, UNCHECKED, "--network-policies=stage")
+        assert recording.of("pod", "service", "long").without(*probes.restarted()).failures() == []
+        assert [each for each in recording if each.result.startswith("source=")] == []
         assert_only_flannel_is_left(cluster)
+        if not is_killed:
+            break

@@ -9,7 +9,6 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import datetime
 
 import pytest
 
@@ -17,8 +16,18 @@ from apis.antrea.migration import LABEL
 from tests.cluster import images
 from tests.cluster.cluster import Cluster, bare
 from tests.cluster.migration import upstream
-from tests.cluster.migration.antctl import IMAGE, UNCHECKED, get, killed_after, migrate, release_lock, stages
-from tests.cluster.migration.egress_owners import EGRESS, POOL, EgressOwners
+from tests.cluster.migration.antctl import (
+    IMAGE,
+    UNCHECKED,
+    get,
+    kill_and_roll_back,
+    killed_after,
+    migrate,
+    migrate_with_kills,
+    roll_back_with_kills,
+    stages,
+)
+from tests.cluster.migration.egress_owners import EGRESS, POOL, EgressOwners, is_handover
 from tests.cluster.migration.probes import POLICY, Probes
 from tests.docs.reader import Reader
 from tests.support.waiting import wait_until
@@ -109,16 +118,7 @@ class Bed:
         assert recording.of("long").failures() == []
         assert recording.of("pod", "service").without(*moving).failures() == []
         assert self.probes.addresses() == addresses
-        # Only two agents of antrea-py may share an address, while they hand its connections over.
-        ours = get(self.cluster, "pods", "-n", "kube-system", "-l", "component=antrea-ovs")
-        since = {
-            pod["spec"]["nodeName"]: datetime.fromisoformat(pod["status"]["startTime"]).timestamp()
-            for pod in ours
-        }
-        overlaps = self.owners.overlaps(began)
-        assert [
-            (at, *nodes) for at, *nodes in overlaps if any(at < since.get(node, at + 1) for node in nodes)
-        ] == []
+        assert [pair for pair in self.owners.overlaps(began) if not is_handover(*pair)] == []
         self.wait_for_egresses()
 
     def wait_until_restored(self) -> None:
@@ -201,6 +201,7 @@ def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) ->
     assert stages(bed.cluster) == {node: "moved"}
     assert [name for name, pod in bed.agents().items() if pod["uid"] != before[name]["uid"]] == [node]
     assert node not in bed.owners.current().values()
+    assert not any(each.expires for each in bed.owners.tenures())  # only upstream has assigned addresses
     assert "1/3 Nodes moved" in bed.cluster.antctl("status", "--wait=2m").stdout
 
 
@@ -252,8 +253,10 @@ def test_rollback_refuses_to_enforce_a_staged_policy(bed: Bed) -> None:
 
 
 def test_rollback_leaves_nothing_of_antrea_py(bed: Bed) -> None:
+    began = time.time()
     with bed.guarantees(*EGRESS_IPS):
         migrate(bed.cluster, "--rollback", UNCHECKED)
+    assert bed.owners.overlaps(began) == []
     bed.wait_until_restored()
 
 
@@ -289,12 +292,9 @@ def test_it_recovers_from_deleted_and_stopped_parts(bed: Bed) -> None:
 @pytest.mark.soak
 def test_killed_at_each_step_it_resumes_in_both_directions(bed: Bed) -> None:
     with bed.guarantees(*EGRESS_IPS):
-        while killed_after(bed.cluster, 1, bed.cluster.directory / "forward", IMAGE, UNCHECKED):
-            pass
+        migrate_with_kills(bed.cluster, IMAGE, UNCHECKED)
     with bed.guarantees(*EGRESS_IPS):
-        while "antrea-migration" in bed.cluster.kubectl("-n", "kube-system", "get", "configmaps"):
-            killed_after(bed.cluster, 1, bed.cluster.directory / "back", "--rollback", UNCHECKED)
-    release_lock(bed.cluster)
+        roll_back_with_kills(bed.cluster)
     bed.wait_until_restored()
 
 
@@ -303,12 +303,7 @@ def test_killed_at_each_step_it_resumes_in_both_directions(bed: Bed) -> None:
 def test_killed_at_each_step_it_rolls_back(bed: Bed) -> None:
     for count in itertools.count(1):
         with bed.guarantees(*EGRESS_IPS):
-            is_killed = killed_after(
-                bed.cluster, count, bed.cluster.directory / f"steps-{count}", IMAGE, UNCHECKED
-            )
-            release_lock(bed.cluster)
-            if "antrea-migration" in bed.cluster.kubectl("-n", "kube-system", "get", "configmaps"):
-                migrate(bed.cluster, "--rollback", UNCHECKED)
+            is_killed = kill_and_roll_back(bed.cluster, count, IMAGE, UNCHECKED)
         bed.wait_until_restored()
         if not is_killed:
             break
