@@ -35,7 +35,7 @@ CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
 REINSTALL = "Run antctl install again, or reapply your manifests."
 _DELETED_NODE = "Restart its kubelet to register it again, or wait until Kubernetes deletes its Pods."
 _STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
-_COMPUTED = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
+COMPUTED_POLICIES = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
 _NAMED_POLICIES = 20  # each name takes a request
 # Kinds that are admitted even if the agents' feature gate of the same name is off.
 _AGENT_KINDS = {
@@ -224,7 +224,9 @@ def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
         if not state["failures"] and not state["pendingNodes"]:
             continue
         subject = f"Policy {uid}"
-        if len(problems) < _NAMED_POLICIES and (source := kube.get(f"{_COMPUTED}/{uid}").get("sourceRef")):
+        if len(problems) < _NAMED_POLICIES and (
+            source := kube.get(f"{COMPUTED_POLICIES}/{uid}").get("sourceRef")
+        ):
             subject = f"{source['type']} {_qualified_name(source)}"
         if state["failures"]:
             problems[uid] = Problem(

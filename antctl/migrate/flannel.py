@@ -44,7 +44,8 @@ class Flannel(Replacement):
         plan.add_node_step("Return", nodes, "cordon and drain the Node, remove the agent")
         plan.steps.append("When all Nodes have returned, uninstall antrea-py.")
         self.describe_drain(plan, nodes, lambda _: True)
-        plan.notes.append("Flannel does not enforce NetworkPolicies.")
+        if nodes:
+            policies.describe_abandoned(self.kube, plan)
 
     def make_room(self) -> None:
         if self.record.stages_policies and not self.record.installed:
@@ -79,6 +80,7 @@ class Flannel(Replacement):
     def complete_return(self, nodes: list[str]) -> None:
         super().complete_return(nodes)
         self.nodes.annotate(nodes, {SHARED_ROUTES: None})
+        policies.withdraw_reports(self.kube, nodes[0], self.progress)
 
     def _sharing(self, shares: bool) -> list[str]:
         return [

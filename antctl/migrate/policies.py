@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from antctl.errors import CommandError
+from antctl.errors import CommandError, ServerFailure
+from antctl.install.health import COMPUTED_POLICIES
 from antctl.install.kube import Kube, Object, Progress, abbreviate, annotation, name_of
 from antctl.migrate import objects
 from antctl.migrate.plan import Plan
@@ -10,7 +11,13 @@ from antctl.whatif import printing, state
 from antctl.whatif.kinds import WORDS
 from antctl.whatif.preview import compare
 from apis.kubernetes.enforcement import ANNOTATION, AUDIT
-from client.resources import CUSTOM_RESOURCE_DEFINITIONS, NETWORK_POLICIES
+from client.resources import (
+    CLUSTER_POLICIES,
+    CUSTOM_RESOURCE_DEFINITIONS,
+    NETWORK_POLICIES,
+    POLICIES,
+    Resource,
+)
 
 _STAGED_BY = "policy.antrea.io/staged-by"  # so that a rollback unstages only these
 _FOREIGN_KINDS = {
@@ -64,6 +71,27 @@ def unstage(kube: Kube) -> None:
             _annotate(kube, policy, {ANNOTATION: None, _STAGED_BY: None})
 
 
+def describe_abandoned(kube: Kube, plan: Plan) -> None:
+    """Add the policies that nothing enforces after a return to Flannel."""
+    found = (
+        each for kind in (NETWORK_POLICIES, CLUSTER_POLICIES, POLICIES) for each in _enforced(kube, kind)
+    )
+    if names := list(map(objects.qualified, found)):
+        plan.losses.append(
+            f"Flannel enforces no policies, so returned Nodes allow what these deny: {abbreviate(names)}."
+        )
+
+
+def withdraw_reports(kube: Kube, node: str, progress: Progress) -> None:
+    """Tell the controller that a Node enforces no policy. It would otherwise keep the agent's last reports."""
+    try:
+        for name in map(name_of, kube.items(COMPUTED_POLICIES, fieldSelector=f"nodeName={node}")):
+            report = {"metadata": {"name": name}, "nodes": [{"nodeName": node, "generation": 0}]}
+            kube.create(f"{COMPUTED_POLICIES}/{name}/status", report)
+    except ServerFailure as error:  # a broken controller may be the reason for the rollback
+        progress(f"Warning: the controller may still report policies as realized on {node}: {error}")
+
+
 def describe_foreign(kube: Kube, plan: Plan) -> None:
     for plugin, kinds in _FOREIGN_KINDS.items():
         crds = (crd for name in kinds if (crd := kube.get(CUSTOM_RESOURCE_DEFINITIONS.path(name))))
@@ -79,8 +107,8 @@ def describe_foreign(kube: Kube, plan: Plan) -> None:
             )
 
 
-def _enforced(kube: Kube) -> list[Object]:
-    return [each for each in kube.items(NETWORK_POLICIES.path()) if annotation(each, ANNOTATION) != AUDIT]
+def _enforced(kube: Kube, kind: Resource = NETWORK_POLICIES) -> list[Object]:
+    return [each for each in kube.items(kind.path()) if annotation(each, ANNOTATION) != AUDIT]
 
 
 def _annotate(kube: Kube, policy: Object, annotations: Object) -> None:

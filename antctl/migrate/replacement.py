@@ -51,7 +51,9 @@ class Replacement(Method):
             )
 
     def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
-        plan.notes.append("Antrea's own policies stop being enforced. Their objects and CRDs are kept.")
+        plan.notes.append(
+            "Antrea's own policies stop being enforced. If any exist, they and the CRDs are kept."
+        )
         if missing := [path for path in self.record.needed if not self.kube.get(path)]:
             names = ", ".join("/".join(path.split("/")[-2:]) for path in missing)
             plan.obstacles.append(

@@ -150,11 +150,13 @@ def test_last_node_completes_the_migration_and_removes_flannel(cluster: Cluster,
 
 
 def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Probes) -> None:
+    assert "allow what these deny: default/apps" in migrate(cluster, "--rollback", fails=True, answer="n\n")
     with probes.recording() as recording:
-        migrate(cluster, "--rollback", "--nodes=node-2")
+        migrate(cluster, "--rollback", "--nodes=node-2", answer="y\n")
     assert recording.of("pod", "service", "long").without("node-2").failures() == []
+    assert "0/1 realized; 1 not confirmed" in cluster.antctl("status", "--wait=2m").stdout
     with probes.recording() as recording:
-        migrate(cluster, "--rollback", UNCHECKED)
+        migrate(cluster, "--rollback", "--yes", UNCHECKED)
     assert [each for each in recording if each.result.startswith("source=")] == []
     assert_only_flannel_is_left(cluster)
 
@@ -165,7 +167,7 @@ def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, pro
     probes.recreate_restarted()
     migrate_with_kills(cluster, *START, UNCHECKED, "--network-policies=enforce")
     assert probes.intruded() == set()
-    roll_back_with_kills(cluster)
+    roll_back_with_kills(cluster, "--yes")
     probes.wait_until_connected()
     assert_only_flannel_is_left(cluster)
 
