@@ -279,6 +279,8 @@ class Upstream(Method):
             self._pools.vacate((), forward)
 
     def leave_agent(self, nodes: list[str]) -> None:
+        if working := self.nodes.at(Stage.MOVED, among=nodes):  # upstream's agent must be able to start
+            self.commands.steps(working, "check-space")
         self._vacate(nodes[0], forward=False)
 
     def prepare_for_previous(self, nodes: list[str]) -> None:

@@ -205,11 +205,12 @@ def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) ->
     assert "1/3 Nodes moved" in bed.cluster.antctl("status", "--wait=2m").stdout
 
 
-def test_node_stays_with_upstream_if_its_agent_could_not_start(bed: Bed) -> None:
+@pytest.mark.parametrize("flags", [[], ["--rollback"]], ids=["forward", "back"])
+def test_node_keeps_its_agent_if_the_other_could_not_start(bed: Bed, flags: list[str]) -> None:
     cluster, before = bed.cluster, stages(bed.cluster)
-    node = next(each for each in cluster.nodes if each.name not in before)
+    node = next(each for each in cluster.nodes if (each.name in before) == bool(flags))
     node.machine.shell("mount -t tmpfs -o size=1m full /run/antrea")
-    output = migrate(cluster, f"--nodes={node.name}", fails=True)
+    output = migrate(cluster, *flags, f"--nodes={node.name}", fails=True)
     node.machine.shell("umount /run/antrea")
     assert f"failed on {node.name}: the run directory needs 4 MiB of free space" in output
     assert stages(cluster) == before
