@@ -11,14 +11,17 @@ from typing import Literal
 import msgspec
 
 from antctl.errors import CommandError
-from antctl.install.kube import CORE, NAMESPACE, Kube, Object, annotation, name_of
+from antctl.install.kube import AGENT, CONFIG, CONTROLLER, CORE, NAMESPACE, Kube, Object, annotation, name_of
 from apis.antrea.migration import LABEL
 from client.resources import EXTERNAL_IP_POOLS
 
 NAME = "antrea-migration"
 RECORD = f"{CORE}/configmaps/{NAME}"
+PREVIOUS = "antrea-agent-previous"  # the name of upstream's DaemonSet, role and binding during the migration
 # An annotation of an ExternalIPPool: the requirement that antctl has added to its node selector.
 POOL_REQUIREMENT = "antrea.io/migration-requirement"
+LOST = f"its ConfigMap {NAME} is gone or outdated"
+RESTORE = "Restore the ConfigMap from a backup, or undo that and migrate by hand (docs/migrate.md)."
 _STATE, _SAVED = "state.json", "saved.json.gz"
 
 
@@ -56,9 +59,12 @@ class Record(msgspec.Struct, rename="camel", kw_only=True):
             record = msgspec.json.decode(stored["data"][_STATE], type=cls)
             saved = gzip.decompress(base64.b64decode(stored["binaryData"][_SAVED]))
             record.saved = msgspec.json.decode(saved, type=dict[str, Object])
+            if record.method == "upstream" and (missing := {AGENT, CONFIG, CONTROLLER} - record.saved.keys()):
+                raise KeyError(min(missing))
         except (LookupError, ValueError, OSError, EOFError, zlib.error, msgspec.DecodeError) as error:
+            reason = f"{error} is missing" if isinstance(error, KeyError) else error
             raise CommandError(
-                f"cannot read the migration's state in the ConfigMap {NAMESPACE}/{NAME} ({error}). "
+                f"cannot read the migration's state in the ConfigMap {NAMESPACE}/{NAME} ({reason}). "
                 "Use the antctl that started the migration, or undo your edit of the ConfigMap."
             ) from error
         return record
@@ -90,6 +96,27 @@ def require_none(kube: Kube) -> None:
             f"a migration from {record.plugin} is in progress. "
             "Complete it with antctl migrate, or undo it with antctl migrate --rollback."
         )
+    require_no_traces(kube)
+
+
+def require_no_traces(kube: Kube) -> None:
+    """Refuse a cluster that is partly migrated. Call it if no record shows a migration in progress."""
+    if trace := find_trace(kube):
+        raise CommandError(f"a migration has begun, but {LOST}: {trace}. {RESTORE}")
+
+
+def find_trace(kube: Kube) -> str:
+    """Describe something that exists only during a migration, or return an empty string."""
+    if labelled := next(filter(stage_of, kube.linux_nodes()), None):
+        return f"the Node {name_of(labelled)} has the label {LABEL}"
+    if (agent := kube.get(AGENT)) and LABEL in str(agent["spec"]["template"]["spec"].get("affinity")):
+        return f"the DaemonSet antrea-agent selects Nodes by the label {LABEL}"
+    return f"the DaemonSet {PREVIOUS} exists" if is_renamed(kube) else ""
+
+
+def is_renamed(kube: Kube) -> bool:
+    """Whether a migration has given upstream's DaemonSet its temporary name."""
+    return bool(kube.get(f"{AGENT.rpartition('/')[0]}/{PREVIOUS}"))
 
 
 def emptied_pools(kube: Kube) -> list[str]:

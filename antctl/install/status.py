@@ -44,9 +44,10 @@ Report = dict[str, Component]
 
 def collect(kube: Kube, policies: bool = True) -> Report:
     """Raises CommandError if the cluster is unreachable or antrea-py is not installed."""
-    record = None
+    record, trace = None, ""
     with suppress(Forbidden):  # to the roles of earlier releases
         record = migration.in_progress(kube)
+        trace = migration.find_trace(kube) if policies and not record else ""
     stages = {name_of(node): migration.stage_of(node) for node in kube.linux_nodes()} if record else {}
     is_finishing = record is not None and record.phase is migration.Phase.FINISHING
     unmoved = {node for node, stage in stages.items() if stage != Stage.MOVED and not is_finishing}
@@ -71,6 +72,8 @@ def collect(kube: Kube, policies: bool = True) -> Report:
         checks["Policies"] = partial(health.policies, unmoved=unmoved)
         checks["Feature gates"] = health.feature_gates
     report = {"Migration": _migration(kube, record, stages)} if record and policies else {}
+    if trace:
+        report["Migration"] = Component(migration.LOST, [Problem("Migration", trace, migration.RESTORE)])
     for name, check in checks.items():
         try:
             if component := check(kube):

@@ -30,10 +30,6 @@ def restrict(daemon_set: Object, operator: str, stages: Sequence[str]) -> None:
         term.setdefault("matchExpressions", []).append(requirement)
 
 
-def is_restricted(daemon_set: Object) -> bool:
-    return LABEL in json.dumps(daemon_set.get("spec", {}).get("template", {}).get("spec", {}).get("affinity"))
-
-
 def unrestrict(daemon_set: Object) -> None:
     pod = daemon_set["spec"]["template"]["spec"]
     affinity = pod.get("affinity", {}).get("nodeAffinity", {})

@@ -12,15 +12,15 @@ from antctl.install import installer, leftovers, preflight, status
 from antctl.install.hosts import Hosts
 from antctl.install.installer import Options
 from antctl.install.kube import AGENT, Kube, Progress, abbreviate, name_of
-from antctl.install.migration import NAME, RECORD, Phase, Record
-from antctl.migrate import daemonsets, detection, lock, policies
+from antctl.install.migration import NAME, RECORD, Phase, Record, require_no_traces
+from antctl.migrate import detection, lock, policies
 from antctl.migrate.cutover import CutOver
 from antctl.migrate.flannel import Flannel
 from antctl.migrate.method import Method, Run
 from antctl.migrate.nodecommands import NodeCommands
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
-from antctl.migrate.upstream import Upstream, is_renamed
+from antctl.migrate.upstream import Upstream
 from antctl.session import Session
 from apis.antrea.agentinfos import AgentCondition
 from apis.antrea.migration import Stage
@@ -55,11 +55,8 @@ def migrate(session: Session, request: Request, terminal: Terminal) -> None:
         preflight.check_access(kube)
     with ending_in_order(), nullcontext(kube) if dry_run else lock.held(kube, terminal.progress) as kube:
         record = Record.read(kube)
-        if record is None and _has_begun(kube):
-            raise CommandError(
-                f"a migration has begun, but its ConfigMap {NAME} is gone. "
-                "Restore the ConfigMap from a backup, or migrate by hand (docs/migrate.md)"
-            )
+        if record is None or record.phase is Phase.COMPLETE:
+            require_no_traces(kube)
         if request.rollback:
             _roll_back(kube, record, request, terminal)
         elif record and record.phase is not Phase.COMPLETE:
@@ -68,10 +65,6 @@ def migrate(session: Session, request: Request, terminal: Terminal) -> None:
             _move(kube, found, request, terminal, is_new=True)
         else:
             _remove_leftovers(kube, request.options, terminal)
-
-
-def _has_begun(kube: Kube) -> bool:
-    return bool(Nodes(kube).at(*Stage)) or daemonsets.is_restricted(kube.get(AGENT)) or is_renamed(kube)
 
 
 def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_new: bool) -> None:

@@ -28,7 +28,7 @@ from antctl.install.kube import (
     path_of,
     poll,
 )
-from antctl.install.migration import RECORD
+from antctl.install.migration import PREVIOUS, RECORD, is_renamed
 from antctl.install.uninstaller import CREATED_BY_CONTROLLER
 from antctl.migrate import daemonsets, egress, objects, upstream_features
 from antctl.migrate.method import Method, Run, error_of
@@ -37,17 +37,11 @@ from antctl.migrate.plan import Plan
 from apis.antrea.migration import WITH_AGENT, Stage
 from client.resources import AGENT_INFOS
 
-PREVIOUS = "antrea-agent-previous"  # the name of upstream's DaemonSet, role and binding during the migration
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 ROLES = (f"{RBAC}/clusterroles/antrea-agent", f"{RBAC}/clusterrolebindings/antrea-agent")
 _TOKEN = f"{CORE}/secrets/antrea-agent-service-account-token"  # it names no Node, so it could act for any
 _HIDDEN = "antctl-migrate"  # replaces "helm" as the owner of a release's records
 _NODE_ANNOTATIONS = ("node.antrea.io/refused-egress-ips", "node.antrea.io/honors-load-balancer-exclusion")
-
-
-def is_renamed(kube: Kube) -> bool:
-    """Whether a migration has given upstream's DaemonSet its temporary name."""
-    return bool(kube.get(f"{AGENT.rpartition('/')[0]}/{PREVIOUS}"))
 
 
 def save(kube: Kube) -> dict[str, Object]:

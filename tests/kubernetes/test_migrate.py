@@ -10,7 +10,7 @@ import pytest
 from antctl.controller import CONTROLLER_INFO
 from antctl.errors import CommandError
 from antctl.install import status
-from antctl.install.kube import CORE, Kube
+from antctl.install.kube import AGENT, CONFIG, CONTROLLER, CORE, Kube
 from antctl.install.migration import RECORD, Phase, Record
 from antctl.main import run
 from antctl.migrate import detection, lock
@@ -110,7 +110,9 @@ def test_plan_depends_on_the_installed_plugin(kube: Kube, plan: Plan) -> None:
     kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: "moved"}}})
     assert "its ConfigMap antrea-migration is gone" in plan(fails=True)
     kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: "done"}}})
+    detection.detect(kube, ()).create(kube)
     assert "is not antctl's" in plan(fails=True)
+    kube.delete(RECORD)
     kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: None}}})
     add_daemon_set(kube, "cilium")
     assert "several network plugins (Cilium, Flannel)" in plan(fails=True)
@@ -200,7 +202,8 @@ def test_status_names_a_pool_while_it_selects_no_node(cluster: Cluster, kube: Ku
         add_node(kube, name)
     cluster.kubectl("apply", "-f", "-", input=POOL + EGRESS.format("a", "172.30.0.101"))
     kube.patch(f"{EGRESSES.path('a')}/status", {"status": {"egressNode": "a"}})
-    Record(method="upstream", plugin="upstream Antrea", installed=True).create(kube)
+    saved = {path: {} for path in (AGENT, CONFIG, CONTROLLER)}
+    Record(method="upstream", plugin="upstream Antrea", installed=True, saved=saved).create(kube)
 
     def release(*_):
         raise CommandError(status.collect(kube)["Migration"].problems[0].subject)
@@ -208,6 +211,22 @@ def test_status_names_a_pool_while_it_selects_no_node(cluster: Cluster, kube: Ku
     with pytest.raises(CommandError, match=r"^ExternalIPPool all$"):
         EgressPools(kube, Nodes(kube), release, print).vacate(["a"], forward=True)
     assert status.collect(kube)["Migration"].problems == []
+
+
+def test_other_commands_notice_a_migration_without_its_record(
+    cluster: Cluster, kube: Kube, plan: Plan, capsys: pytest.CaptureFixture[str]
+) -> None:
+    add_node(kube, "a")
+    add_daemon_set(kube, "antrea-agent")
+    kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: "moved"}}})
+    for command in (["install", "--image=a/b:1"], ["uninstall"], ["status"]):
+        assert run(["antctl", "-k", str(cluster.kubeconfig), *command]) == 1
+        assert f"the Node a has the label {LABEL}" in "".join(capsys.readouterr())
+    Record(method="flannel", plugin="Flannel", phase=Phase.COMPLETE).create(kube)
+    assert "is gone or outdated" in plan(fails=True)
+    kube.delete(RECORD)
+    Record(method="upstream", plugin="upstream Antrea").create(kube)
+    assert "antrea-config' is missing" in plan(fails=True)
 
 
 @pytest.mark.parametrize("state", ["", '{"version": 2, "method": "flannel", "plugin": "Flannel"}'])
