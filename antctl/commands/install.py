@@ -114,8 +114,12 @@ def _migrate(
         raise CommandError("--nodes: a name is empty. To move all Nodes, omit the flag")
     if options["wait"] <= 0:
         raise CommandError("--wait must be longer than zero")
-    if rollback and (options["image"] or options["assignments"] or network_policies):
-        raise CommandError("--rollback takes no --image, --set or --network-policies")
+    installing = (options[name] for name in ("image", "assignments", "cni_bin_dirs", "cni_conf_dir"))
+    if rollback and (any(installing) or network_policies or daemon_set):
+        raise CommandError(
+            "--rollback takes no --image, --set, --cni-bin-dir, --cni-conf-dir, --network-policies or "
+            "--daemon-set"
+        )
     chosen = Options(flows=False, skip_node_checks=False, take_ownership=True, no_wait=False, **options)
     request = migrator.Request(chosen, names, rollback, yes, network_policies or "", daemon_set)
     migrator.migrate(

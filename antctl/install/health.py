@@ -32,7 +32,7 @@ from apis.antrea.traceflows import NAMESPACE_LABEL
 from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
 
 CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
-REINSTALL = "Run antctl install again, or reapply your manifests."
+REINSTALL = "Run antctl install again, or reapply your manifests. In a migration, run antctl migrate."
 _DELETED_NODE = "Restart its kubelet to register it again, or wait until Kubernetes deletes its Pods."
 _STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
 COMPUTED_POLICIES = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"

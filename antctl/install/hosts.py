@@ -96,7 +96,7 @@ class Hosts(msgspec.Struct, rename="camel", omit_defaults=True):
         for (flag, path), names in nodes.items():
             yield (
                 f"the container runtime of {abbreviate(names)} uses {path[:100]!r}, which {flag} omits. "
-                f"Unless the directories are linked, run antctl install {flag} {AUTO}."
+                f"Unless the directories are linked, run the command again with {flag} {AUTO}."
             )
 
     def _detect_bin_dirs(self, reports: Mapping[str, Object]) -> None:

@@ -85,6 +85,10 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
     )
     if is_new:
         plan.steps.append(f"Save what a rollback needs in the ConfigMap {NAME}.")
+    if is_installed and record.phase is Phase.MOVING and _has_new_flags(options, record):
+        plan.steps.append(
+            "Apply the changed flags, which can restart the controller and the moved Nodes' agents."
+        )
     method.describe(plan, nodes)
     if not _present(plan, request, terminal, asks=_has_settled(method, nodes)):
         return

@@ -133,6 +133,14 @@ def test_pod_that_runs_to_completion_needs_a_confirmation(cluster: Cluster, kube
     assert "default/job" in losses
 
 
+def test_plan_says_that_a_new_image_restarts_the_moved_agents(kube: Kube, plan: Plan) -> None:
+    add_node(kube, "a", FLANNEL, "10.0.0.0/24")
+    add_daemon_set(kube, "antrea-agent")
+    Record(method="flannel", plugin="Flannel", installed=True, image="a/b:1").create(kube)
+    assert "changed flags" not in plan("--image=a/b:1")
+    assert "changed flags" in plan("--image=a/b:2")
+
+
 def test_rollback_names_the_deleted_objects_of_the_plugin(cluster: Cluster, kube: Kube, plan: Plan) -> None:
     add_node(kube, "a", FLANNEL, "10.0.0.0/24")
     cluster.kubectl("apply", "-f", "-", input=plugins.manifest("flannel.yaml", programs="/", command="[a]"))
@@ -142,6 +150,7 @@ def test_rollback_names_the_deleted_objects_of_the_plugin(cluster: Cluster, kube
     assert "antrea-agent is missing. Restore it with antctl install." in plan("--rollback", fails=True)
     add_daemon_set(kube, "antrea-agent")
     assert "Return a, one at a time" in plan("--rollback")
+    assert "--rollback takes no" in plan("--rollback", "--cni-bin-dir=/bin", fails=True)
     cluster.kubectl("-n", "kube-flannel", "delete", "configmap/kube-flannel-cfg", "clusterrole/flannel")
     assert "without configmaps/kube-flannel-cfg, clusterroles/flannel." in plan("--rollback", fails=True)
 
