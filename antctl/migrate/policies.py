@@ -83,7 +83,7 @@ def describe_abandoned(kube: Kube, plan: Plan) -> None:
 
 
 def withdraw_reports(kube: Kube, node: str, progress: Progress) -> None:
-    """Tell the controller that a Node enforces no policy. It would otherwise keep the agent's last reports."""
+    """Tell the controller that a Node enforces no policy. Otherwise it keeps the agent's reports."""
     try:
         for name in map(name_of, kube.items(COMPUTED_POLICIES, fieldSelector=f"nodeName={node}")):
             report = {"metadata": {"name": name}, "nodes": [{"nodeName": node, "generation": 0}]}
