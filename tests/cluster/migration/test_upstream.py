@@ -108,8 +108,8 @@ class Bed:
         wait_until(lambda: {node: source_of(node) for node in EGRESS_IPS}, equals=EGRESS_IPS)
 
     @contextmanager
-    def guarantees(self, *moving: str) -> Iterator[None]:
-        """Check what must hold while these Nodes move in either direction."""
+    def guarantees(self, *moving: str, handovers: bool = True) -> Iterator[None]:
+        """Check what must hold while these Nodes move. A rollback hands no Egress IP over."""
         began, addresses = time.time(), self.probes.addresses()
         with self.probes.recording() as recording:
             yield
@@ -118,7 +118,7 @@ class Bed:
         assert recording.of("long").failures() == []
         assert recording.of("pod", "service").without(*moving).failures() == []
         assert self.probes.addresses() == addresses
-        assert [pair for pair in self.owners.overlaps(began) if not is_handover(*pair)] == []
+        assert [pair for pair in self.owners.overlaps(began) if not (handovers and is_handover(*pair))] == []
         self.wait_for_egresses()
 
     def wait_until_restored(self) -> None:
@@ -254,10 +254,8 @@ def test_rollback_refuses_to_enforce_a_staged_policy(bed: Bed) -> None:
 
 
 def test_rollback_leaves_nothing_of_antrea_py(bed: Bed) -> None:
-    began = time.time()
-    with bed.guarantees(*EGRESS_IPS):
+    with bed.guarantees(*EGRESS_IPS, handovers=False):
         migrate(bed.cluster, "--rollback", UNCHECKED)
-    assert bed.owners.overlaps(began) == []
     bed.wait_until_restored()
 
 
@@ -266,7 +264,7 @@ def test_commands_of_the_manual(bed: Bed) -> None:
     cluster = bed.cluster
     reader = Reader(cluster.directory / "reader", cluster.plane.admin, [], cluster.plane.machine.run)
     for heading in ("Migrate", "Go back"):
-        with bed.guarantees(*EGRESS_IPS):
+        with bed.guarantees(*EGRESS_IPS, handovers=heading == "Migrate"):
             reader.follow("migrate.md", only=[heading])
     bed.wait_until_restored()
 
@@ -294,7 +292,7 @@ def test_it_recovers_from_deleted_and_stopped_parts(bed: Bed) -> None:
 def test_killed_at_each_step_it_resumes_in_both_directions(bed: Bed) -> None:
     with bed.guarantees(*EGRESS_IPS):
         migrate_with_kills(bed.cluster, IMAGE, UNCHECKED)
-    with bed.guarantees(*EGRESS_IPS):
+    with bed.guarantees(*EGRESS_IPS, handovers=False):
         roll_back_with_kills(bed.cluster)
     bed.wait_until_restored()
 
