@@ -7,8 +7,8 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -157,6 +157,27 @@ class ServiceLab:
     def stream(self, who: str, ip: str) -> Stream:
         """A connection every 50 ms, until it is stopped."""
         return self._prober.stream(Probe("all", self.namespace(who), ip, 80), rate=20, timeout=stretched(1))
+
+    @contextmanager
+    def udp_clients(self, who: str, ip: str) -> Iterator[Callable[[], Awaitable[set[str]]]]:
+        """Open many UDP sockets, and yield a function that sends one datagram from each.
+
+        The function returns the names of the Pods that last answered each socket, with "" for no answer yet.
+        """
+        with ExitStack() as stack:
+            with inside(self.namespace(who)):
+                latest = {stack.enter_context(socket.socket(type=socket.SOCK_DGRAM)): "" for _ in range(MANY)}
+
+            async def ask() -> set[str]:
+                for sock in latest:
+                    sock.sendto(b"?\n", (ip, 80))
+                    await asyncio.sleep(0.002)
+                    with suppress(BlockingIOError):
+                        while answer := sock.recv(100, socket.MSG_DONTWAIT):
+                            latest[sock] = answer.decode().strip().removeprefix("default/")
+                return set(latest.values())
+
+            yield ask
 
     @asynccontextmanager
     async def new_agent(self, node: str) -> AsyncIterator[None]:

@@ -158,26 +158,17 @@ async def test_a_local_service_stays_on_the_node(world: ServiceLab) -> None:
 
 
 @pytest.mark.packets("CleanupStaleUDPSvcConntrack")
-async def test_udp_connection_switches_endpoints_when_its_pod_is_deleted(world: ServiceLab) -> None:
-    """The client goes on sending from one port: conntrack alone would lead it to nobody for ever."""
+@pytest.mark.parametrize(("deleted", "left"), [("one", "two"), ("two", "one")], ids=["local", "remote"])
+async def test_udp_connection_switches_endpoints_when_its_pod_is_deleted(
+    world: ServiceLab, deleted: str, left: str
+) -> None:
+    """The clients keep their source ports, so their conntrack entries would never expire."""
     async with world.service("web", type="ClusterIP") as web:
         await world.expect("client", web.ips, {"one", "two"})
-        with inside(world.namespace("client")):
-            sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        with sock:
-            sock.connect((web.ips[0], 80))
-            sock.setblocking(False)
-
-            async def answer(unlike: str = "") -> str | None:
-                sock.send(b"?\n")
-                await asyncio.sleep(0.02)
-                name = sock.recv(100).decode().strip()
-                return name if name != unlike else None
-
-            before = await eventually(answer, timeout=20, interval=0, ignoring=OSError)
-            await world.client.delete(f"/api/v1/namespaces/default/pods/{before.partition('/')[2]}")
-            after = await eventually(lambda: answer(unlike=before), timeout=20, interval=0, ignoring=OSError)
-        assert {before, after} == {"default/one", "default/two"}
+        with world.udp_clients("client", web.ips[0]) as ask:
+            await eventually(ask, equals={"one", "two"}, interval=0)
+            await world.client.delete(f"/api/v1/namespaces/default/pods/{deleted}")
+            await eventually(ask, equals={left}, interval=0)
 
 
 @pytest.mark.packets("AntreaProxy", "EndpointSlice")
@@ -442,3 +433,28 @@ async def test_tcp_connections_keep_their_translation_when_vswitchd_is_killed(wo
                 except OSError as error:
                     broken[way] = error
             assert broken == {}
+
+
+async def test_udp_connections_end_with_a_service_that_was_deleted_while_the_agent_was_down(
+    world: ServiceLab,
+) -> None:
+    """The previous agent's flows keep balancing until the new agent has synced all its features."""
+    lab, agent = world.lab, "node-1/antrea-agent"
+    with ExitStack() as stack:
+        async with world.service("web", type="ClusterIP") as web:
+            await world.expect("client", web.ips, {"one", "two"})
+            ask = stack.enter_context(world.udp_clients("client", web.ips[0]))
+            await eventually(ask, equals={"one", "two"}, interval=0)
+            await asyncio.to_thread(lab.stop_process, agent)
+
+        async def balanced() -> bool:
+            await ask()
+            dump = await asyncio.to_thread(lab.run_on_node, "node-1", ["ovs-appctl", "dpctl/dump-conntrack"])
+            entries = [line for line in dump.stdout.splitlines() if line.startswith("udp,")]
+            return any(f"dst={web.ips[0]}," in line and f"src={web.ips[0]}," not in line for line in entries)
+
+        try:
+            assert await balanced()
+        finally:
+            await asyncio.to_thread(lab.start_process, agent)
+        await eventually(balanced, equals=False, interval=0)

@@ -2,22 +2,28 @@
 
 Unlike with TCP, a client that keeps sending would keep a dead entry alive forever. Entries are compared with
 the current endpoints, so changes made while the agent was down are covered too.
+
+One scan is not enough. OVS acknowledges a commit before it has revalidated the datapath's cached flows, and
+until then those flows create new entries for the removed endpoint.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from agent.features.proxy.model import BalancedPort, Changes, PortKey
 from agent.net.model import IPAddress
 from runtime import log
 from runtime.backoff import Backoff
-from runtime.workqueue import ReconcileLoop
+from runtime.workqueue import WorkQueue
 
 logger = log.get(__name__)
 
 Place = tuple[IPAddress, int]  # address and port
+
+# Seconds before each further scan. Revalidation usually takes milliseconds, but seconds on a busy Node.
+RESCAN_DELAYS = (0.5, 5.0)
 
 
 class Connection(NamedTuple):
@@ -53,10 +59,13 @@ class StaleConnections:
         self._tracker = tracker
         self._of_ended_services = of_ended_services
         self._ports: dict[PortKey, _Port] = {}  # how packets may have been balanced since the last ``apply``
-        self._suspect = {4, 6}  # IP versions to check; both at startup
-        # Before the first ``apply`` every connection would look stale.
-        self._loop = ReconcileLoop(
-            "service-conntrack", self._clean, expected=(OSError,), backoff=Backoff(0.5, 30), at_start=False
+        self._delays: dict[int, Iterator[float]] = {}  # before the remaining scans, by IP version
+        self._queue = WorkQueue(
+            self._flush,
+            name="service-conntrack",
+            expected=(OSError,),
+            workers=1,
+            patience=lambda: Backoff(0.5, 30),
         )
 
     def expect(self, changes: Changes) -> None:
@@ -73,6 +82,8 @@ class StaleConnections:
 
     def apply(self, changes: Changes) -> None:
         """Record committed changes, and schedule a flush if a UDP frontend or endpoint was removed."""
+        if not self._delays:  # the first call
+            self.schedule_flush()
         for key, port in changes.items():
             before, now = self._ports.pop(key, None), None
             if port and port.protocol == "UDP":
@@ -80,31 +91,27 @@ class StaleConnections:
             if before is not None and (
                 now is None or before.frontends - now.frontends or before.endpoints - now.endpoints
             ):
-                self._suspect.add(key.version)
-        if self._suspect:
-            self._loop.trigger()
+                self.schedule_flush([key.version])
+
+    def schedule_flush(self, versions: Iterable[int] = (4, 6)) -> None:
+        """Schedule a series of scans. Before the first ``apply``, every connection would look stale."""
+        for version in versions:
+            self._delays[version] = iter(RESCAN_DELAYS)
+            self._queue.add_unless_waiting(version)
 
     async def run(self) -> None:
         """Flush stale entries until cancelled."""
-        await self._loop.run()
+        await self._queue.run()
 
-    async def _clean(self) -> None:
-        while self._suspect:
-            await self._look(min(self._suspect))
-
-    async def _look(self, version: int) -> None:
-        self._suspect.discard(version)
-        try:
-            found = await self._tracker.balanced(version)
-            # Compare after the dump, so that every listed connection's endpoint is already known.
-            stale = self._stale(found)
-            if stale:
-                await self._tracker.forget(version, stale)
-        except BaseException:
-            self._suspect.add(version)
-            raise
-        if stale:
+    async def _flush(self, version: int) -> None:
+        delays = self._delays[version]  # a removal during this scan starts its own series
+        found = await self._tracker.balanced(version)
+        # Compare after the dump, so that every listed connection's endpoint is already known.
+        if stale := self._stale(found):
+            await self._tracker.forget(version, stale)
             logger.info("Flushed %d UDP connections to removed Service endpoints", len(stale))
+        if delay := next(delays, None):
+            self._queue.add_after(version, delay)
 
     def _stale(self, connections: Iterable[Connection]) -> list[Connection]:
         answering: dict[tuple[IPAddress | None, int], set[Place]] = {}

@@ -84,6 +84,9 @@ class AntreaProxy(Feature, ServiceProxy):
     def drop_stale_state(self) -> None:
         self._flows.forget_unknown()
 
+    async def after_prune(self) -> None:
+        self._stale.schedule_flush()  # until now, the previous agent's flows could create stale entries
+
 
 def _host(agent: Agent) -> HostServices:
     """Build the component that redirects host and external Service traffic into OVS (``proxyAll``)."""

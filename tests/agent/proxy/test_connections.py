@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 import sys
 from collections.abc import Collection, Iterator
@@ -62,7 +63,7 @@ class Tracker:
 
 
 @pytest.fixture
-async def supervisor() -> Any:
+async def supervisor(virtual_time: None) -> Any:
     supervisor = Supervisor()
     yield supervisor
     await supervisor.close()
@@ -80,13 +81,35 @@ async def test_connections_end_with_their_endpoint(supervisor: Supervisor) -> No
     assert tracker.left == ["10.96.0.1 1", "10.96.0.1 2", "192.0.2.1 2"]
     stale.apply({DNS: port("10.96.0.1", 1, 3), OTHER: port("10.96.0.2", protocol="TCP")})
     await eventually(lambda: tracker.left == ["10.96.0.1 1"], timeout=20)
+    await asyncio.sleep(60)
     # More endpoints, and changes of TCP, are no reason to look.
     looks = tracker.looks
     stale.apply({DNS: port("10.96.0.1", 1, 3, 4), OTHER: None})
+    await asyncio.sleep(60)
+    assert tracker.looks == looks
     tracker.broken = True
     stale.apply({DNS: None})
     await eventually(lambda: tracker.left == [], timeout=20)
-    assert tracker.looks == looks + 1
+    await asyncio.sleep(60)
+    assert tracker.looks == looks + 3
+
+
+@pytest.mark.parametrize(("created", "flushed"), [(0.01, 0.6), (5, 5.6)])
+@pytest.mark.parametrize("since_last_removal", [0.1, 3, 60])
+async def test_entries_that_cached_flows_create_after_the_commit_are_flushed(
+    supervisor: Supervisor, since_last_removal: float, created: float, flushed: float
+) -> None:
+    tracker = Tracker(connection("10.96.0.1", 1))
+    stale = StaleConnections(tracker)
+    supervisor.start("stale", stale.run)
+    stale.apply({DNS: port("10.96.0.1", 1, 2, 3)})
+    stale.apply({DNS: port("10.96.0.1", 1, 2)})
+    await asyncio.sleep(since_last_removal)
+    stale.apply({DNS: port("10.96.0.1", 1)})
+    await asyncio.sleep(created)
+    tracker.connections.append(connection("10.96.0.1", 2))
+    await asyncio.sleep(flushed - created)
+    assert tracker.left == ["10.96.0.1 1"]
 
 
 async def test_without_the_gate_only_endpoints_count(supervisor: Supervisor) -> None:
