@@ -166,9 +166,9 @@ async def test_udp_connection_switches_endpoints_when_its_pod_is_deleted(
     async with world.service("web", type="ClusterIP") as web:
         await world.expect("client", web.ips, {"one", "two"})
         with world.udp_clients("client", web.ips[0]) as ask:
-            await eventually(ask, equals={"one", "two"}, interval=0)
+            await eventually(ask, equals={"one", "two"}, timeout=20, interval=0)
             await world.client.delete(f"/api/v1/namespaces/default/pods/{deleted}")
-            await eventually(ask, equals={left}, interval=0)
+            await eventually(ask, equals={left}, timeout=20, interval=0)
 
 
 @pytest.mark.packets("AntreaProxy", "EndpointSlice")
@@ -444,7 +444,7 @@ async def test_udp_connections_end_with_a_service_that_was_deleted_while_the_age
         async with world.service("web", type="ClusterIP") as web:
             await world.expect("client", web.ips, {"one", "two"})
             ask = stack.enter_context(world.udp_clients("client", web.ips[0]))
-            await eventually(ask, equals={"one", "two"}, interval=0)
+            await eventually(ask, equals={"one", "two"}, timeout=20, interval=0)
             await asyncio.to_thread(lab.stop_process, agent)
 
         async def balanced() -> bool:
