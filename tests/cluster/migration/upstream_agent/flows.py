@@ -49,6 +49,8 @@ class Pipeline:
             "pkt_mark=0x80000000/0x80000000": f"in_port={host.GATEWAY_PORT},nw_ttl={host.LOCAL_TTL}",
         }
         self._policies: dict[str, list[str]] = {}
+        # A Service port keeps its group ID, because the datapath's cached flows still use it after a commit.
+        self._group_ids: dict[tuple[str, str, int], int] = {}
 
     def bundle(
         self,
@@ -84,7 +86,6 @@ class Pipeline:
 
     def _services(self, pods: Sequence[Pod]) -> Iterator[str]:
         """Balance ClusterIPs. NodePorts, and Services without endpoints, are left to kube-proxy."""
-        group = 0
         for service in self._api.items("services"):
             if "." not in (cluster_ip := service["spec"].get("clusterIP", "")):
                 continue
@@ -104,7 +105,8 @@ class Pipeline:
                         "exec(set_field:0x10/0x10->ct_mark))",
                     )  # fmt: skip
                 if buckets:
-                    group += 1
+                    key = cluster_ip, protocol, port["port"]
+                    group = self._group_ids.setdefault(key, len(self._group_ids) + 1)
                     yield f"group add group_id={group},type=select{buckets}"
                     yield self._flow(
                         3, "ServiceLB", 200,
