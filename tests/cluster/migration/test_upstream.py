@@ -179,10 +179,14 @@ def test_dry_run_prints_the_plan_and_changes_nothing(bed: Bed) -> None:
     assert bed.state() == bed.original
 
 
-def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) -> None:
+def test_first_node_moves_while_upstreams_other_agents_keep_running(
+    bed: Bed, request: pytest.FixtureRequest
+) -> None:
     before, node = bed.agents(), bed.owners.current()[EGRESS_IPS["node-1"]]
     pool_pod = POOL_POD.format(node=node, image=images.PAUSE)
     bed.cluster.kubectl("apply", "-f", "-", input=pool_pod)
+    # The deletion is also a check, because the webhook refuses to delete a pool that is in use.
+    request.addfinalizer(lambda: bed.cluster.kubectl("delete", "-f", "-", input=pool_pod))
     bed.cluster.kubectl("-n", "pool", "wait", "--for=condition=Ready", "--timeout=300s", "pod/pooled")
     assert f"{node}, restarted in place: pool/pooled\n" in migrate(bed.cluster, "--dry-run")
     with bed.guarantees(node):
@@ -195,7 +199,6 @@ def test_first_node_moves_while_upstreams_other_agents_keep_running(bed: Bed) ->
         )
         output = migrate(bed.cluster, f"--nodes={node}")
     pods = get(bed.cluster, "pods", "-A", f"--field-selector=spec.nodeName={node},spec.hostNetwork=false")
-    bed.cluster.kubectl("delete", "-f", "-", input=pool_pod)  # the webhook refuses a pool that is in use
     assert f"{node} reaches its {len(pods)} ready Pod(s)" in output  # CoreDNS may be among them
     assert "and a NetworkPolicy closed their other port on node-" in output
     assert stages(bed.cluster) == {node: "moved"}
