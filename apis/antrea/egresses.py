@@ -5,10 +5,17 @@ As in policies, a selector of None is unset and an empty one selects everything.
 
 from __future__ import annotations
 
+from itertools import zip_longest
+from typing import Final, NamedTuple
+
 import msgspec
 
 from apis.kubernetes.meta import Condition, ObjectMeta, TimestampedMeta
+from apis.kubernetes.networking import IPBlock
 from apis.labels import LabelSelector
+
+MAX_ADDRESSES: Final = 16  # of one Egress
+MAX_CIDRS: Final = 100  # in the destinations of one Egress, including their exceptions
 
 
 class AppliedTo(msgspec.Struct, rename="camel", omit_defaults=True):
@@ -25,19 +32,66 @@ class Bandwidth(msgspec.Struct, gc=False, omit_defaults=True):
     burst: str = ""
 
 
+class Address(NamedTuple):
+    """One of an Egress's addresses."""
+
+    ip: str  # empty until it is allocated
+    pool: str  # empty if an administrator configures the IP on a Node
+
+
 class EgressSpec(msgspec.Struct, rename="camel", omit_defaults=True):
     applied_to: AppliedTo = msgspec.field(default_factory=AppliedTo)
     egress_ip: str = msgspec.field(default="", name="egressIP")
     external_ip_pool: str = msgspec.field(default="", name="externalIPPool")
     bandwidth: Bandwidth | None = None
+    egress_ips: tuple[str, ...] | None = msgspec.field(default=None, name="egressIPs")
+    external_ip_pools: tuple[str, ...] | None = msgspec.field(default=None, name="externalIPPools")
+    destinations: tuple[IPBlock, ...] | None = None
+    strict_enforcement: bool = False
+
+    @property
+    def has_lists(self) -> bool:
+        """Whether the addresses are in ``egressIPs`` and ``externalIPPools``, not in the singular fields."""
+        return bool(self.egress_ips or self.external_ip_pools)
+
+    @property
+    def addresses(self) -> tuple[Address, ...]:
+        """All addresses, at least one. The entries of the two lists are paired by index."""
+        ips, pools = self.egress_ips or (self.egress_ip,), self.external_ip_pools or (self.external_ip_pool,)
+        return tuple(Address(*pair) for pair in zip_longest(ips, pools, fillvalue=""))
+
+
+class Assignment(msgspec.Struct, frozen=True, gc=False, rename="camel", omit_defaults=True):
+    """An Egress IP with the Node that holds it, or with the reason why none does."""
+
+    egress_ip: str = msgspec.field(default="", name="egressIP")
+    egress_node: str = ""
+    message: str = ""
 
 
 class EgressStatus(msgspec.Struct, rename="camel"):
-    """The Egress IP and the node that holds it. Both are empty while it is unassigned."""
+    """The Egress IP and the node that holds it. Both are empty while it is unassigned.
+
+    For an Egress with lists, they repeat the first of ``assignments`` that has a Node. Only such an Egress
+    has ``assignments``, which agents write, and ``allocated_ips``, which the controller writes.
+    """
 
     egress_node: str = ""
     egress_ip: str = msgspec.field(default="", name="egressIP")
     conditions: tuple[Condition, ...] | None = None
+    assignments: tuple[Assignment, ...] | None = None
+    allocated_ips: tuple[str, ...] | None = msgspec.field(default=None, name="allocatedIPs")
+
+    def assignment(self, ip: str) -> Assignment:
+        """Return the state of an IP, given as it is written in the spec."""
+        if self.egress_ip == ip:
+            return Assignment(ip, self.egress_node)
+        return next((each for each in self.assignments or () if each.egress_ip == ip), Assignment(ip))
+
+    def is_refused(self, address: Address) -> bool:
+        """Return whether the controller has failed to allocate the address, so that it must not be used."""
+        failed = any(each.type == "IPAllocated" and each.status == "False" for each in self.conditions or ())
+        return failed and bool(address.pool) and address.ip not in (self.allocated_ips or ())
 
 
 class Egress(msgspec.Struct, omit_defaults=True):

@@ -122,7 +122,7 @@ spec:
                 - format: ipv4
                 - format: ipv6
               egressIPs:
-                description: Several source addresses. Not supported.
+                description: Several source addresses, paired by index with externalIPPools.
                 type: array
                 items:
                   type: string
@@ -134,12 +134,12 @@ spec:
                 description: ExternalIPPool that the address belongs to.
                 type: string
               externalIPPools:
-                description: Several ExternalIPPools. Not supported.
+                description: The ExternalIPPool of each address. A pool can be repeated.
                 type: array
                 items:
                   type: string
               bandwidth:
-                description: Limit for the traffic of all Pods that share the address.
+                description: Limit for the traffic of all Pods that share an address.
                 type: object
                 required:
                 - rate
@@ -151,6 +151,28 @@ spec:
                   burst:
                     description: Bits that may pass at once, as a quantity.
                     type: string
+              destinations:
+                description: Destinations that the Egress applies to; all by default. The longest prefix wins.
+                type: array
+                items:
+                  description: A destination network.
+                  type: object
+                  properties:
+                    cidr:
+                      description: The addresses, as address/prefix length.
+                      type: string
+                      format: cidr
+                    except:
+                      description: Ranges inside cidr that are left out.
+                      type: array
+                      items:
+                        type: string
+                        format: cidr
+                  required:
+                  - cidr
+              strictEnforcement:
+                description: Drop the traffic while the Egress has no working address.
+                type: boolean
           status:
             description: Where the traffic leaves.
             type: object
@@ -159,8 +181,29 @@ spec:
                 description: Node that has the address.
                 type: string
               egressIP:
-                description: Address in use.
+                description: Address in use. With egressIPs, the first that is on a Node.
                 type: string
+              assignments:
+                description: The state of each of egressIPs.
+                type: array
+                items:
+                  description: An address.
+                  type: object
+                  properties:
+                    egressIP:
+                      description: The address.
+                      type: string
+                    egressNode:
+                      description: Node that has the address.
+                      type: string
+                    message:
+                      description: Why no Node has the address.
+                      type: string
+              allocatedIPs:
+                description: Those of egressIPs that their pools have allocated to this Egress.
+                type: array
+                items:
+                  type: string
               conditions:
                 description: Latest observations of the state.
                 type: array
@@ -169,7 +212,7 @@ spec:
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: IPAllocated, IPAssigned.'
+                      description: 'Aspect: IPAllocated, IPAssigned, Overruled.'
                       type: string
                     status:
                       description: True, False or Unknown.
@@ -303,7 +346,7 @@ spec:
                 - format: ipv4
                 - format: ipv6
               egressIPs:
-                description: Several source addresses. Not supported.
+                description: Several source addresses, paired by index with externalIPPools.
                 type: array
                 items:
                   type: string
@@ -315,12 +358,12 @@ spec:
                 description: ExternalIPPool that the address belongs to.
                 type: string
               externalIPPools:
-                description: Several ExternalIPPools. Not supported.
+                description: The ExternalIPPool of each address. A pool can be repeated.
                 type: array
                 items:
                   type: string
               bandwidth:
-                description: Limit for the traffic of all Pods that share the address.
+                description: Limit for the traffic of all Pods that share an address.
                 type: object
                 required:
                 - rate
@@ -332,6 +375,28 @@ spec:
                   burst:
                     description: Bits that may pass at once, as a quantity.
                     type: string
+              destinations:
+                description: Destinations that the Egress applies to; all by default. The longest prefix wins.
+                type: array
+                items:
+                  description: A destination network.
+                  type: object
+                  properties:
+                    cidr:
+                      description: The addresses, as address/prefix length.
+                      type: string
+                      format: cidr
+                    except:
+                      description: Ranges inside cidr that are left out.
+                      type: array
+                      items:
+                        type: string
+                        format: cidr
+                  required:
+                  - cidr
+              strictEnforcement:
+                description: Drop the traffic while the Egress has no working address.
+                type: boolean
           status:
             description: Where the traffic leaves.
             type: object
@@ -340,8 +405,29 @@ spec:
                 description: Node that has the address.
                 type: string
               egressIP:
-                description: Address in use.
+                description: Address in use. With egressIPs, the first that is on a Node.
                 type: string
+              assignments:
+                description: The state of each of egressIPs.
+                type: array
+                items:
+                  description: An address.
+                  type: object
+                  properties:
+                    egressIP:
+                      description: The address.
+                      type: string
+                    egressNode:
+                      description: Node that has the address.
+                      type: string
+                    message:
+                      description: Why no Node has the address.
+                      type: string
+              allocatedIPs:
+                description: Those of egressIPs that their pools have allocated to this Egress.
+                type: array
+                items:
+                  type: string
               conditions:
                 description: Latest observations of the state.
                 type: array
@@ -350,7 +436,7 @@ spec:
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: IPAllocated, IPAssigned.'
+                      description: 'Aspect: IPAllocated, IPAssigned, Overruled.'
                       type: string
                     status:
                       description: True, False or Unknown.

@@ -12,6 +12,7 @@ from openapi.definitions.resource import AGE, Column, Definition, Version, depre
 from openapi.definitions.schema import (
     Schema,
     any_of,
+    boolean,
     integer,
     items,
     one_of,
@@ -20,7 +21,7 @@ from openapi.definitions.schema import (
     string,
     strings,
 )
-from openapi.definitions.shapes import conditions, ip, ip_range, selector, usage
+from openapi.definitions.shapes import conditions, ip, ip_block, ip_range, selector, usage
 
 
 def _egress() -> Schema:
@@ -38,19 +39,33 @@ def _egress() -> Schema:
         {
             "appliedTo": required(record("Pods that use this Egress.", applied_to)),
             "egressIP": ip("Source address that the traffic gets."),
-            "egressIPs": strings("Several source addresses. Not supported.", **address),
+            "egressIPs": strings(
+                "Several source addresses, paired by index with externalIPPools.", **address
+            ),
             "externalIPPool": string("ExternalIPPool that the address belongs to."),
-            "externalIPPools": strings("Several ExternalIPPools. Not supported."),
-            "bandwidth": record("Limit for the traffic of all Pods that share the address.", bandwidth),
+            "externalIPPools": strings("The ExternalIPPool of each address. A pool can be repeated."),
+            "bandwidth": record("Limit for the traffic of all Pods that share an address.", bandwidth),
+            "destinations": items(
+                "Destinations that the Egress applies to; all by default. The longest prefix wins.",
+                ip_block("A destination network.") | {"required": ["cidr"]},
+            ),
+            "strictEnforcement": boolean("Drop the traffic while the Egress has no working address."),
         },
         **one_of(any_of("egressIP", "externalIPPool"), any_of("egressIPs", "externalIPPools")),
     )
+    assignment = {
+        "egressIP": string("The address."),
+        "egressNode": string("Node that has the address."),
+        "message": string("Why no Node has the address."),
+    }
     status = record(
         "Where the traffic leaves.",
         {
             "egressNode": string("Node that has the address."),
-            "egressIP": string("Address in use."),
-            "conditions": conditions("IPAllocated", "IPAssigned"),
+            "egressIP": string("Address in use. With egressIPs, the first that is on a Node."),
+            "assignments": items("The state of each of egressIPs.", record("An address.", assignment)),
+            "allocatedIPs": strings("Those of egressIPs that their pools have allocated to this Egress."),
+            "conditions": conditions("IPAllocated", "IPAssigned", "Overruled"),
         },
     )
     return root("The source address with which Pods' traffic leaves the cluster.", required(spec), status)

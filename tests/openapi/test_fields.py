@@ -28,6 +28,11 @@ _RESULT = SCHEMAS["Traceflow", "v1beta1"]["properties"]["status"]["properties"][
 del _RESULT["properties"]["observations"]["items"]["properties"]["details"]
 _CAPTURE = SCHEMAS["PacketCapture", "v1alpha1"]["properties"]["status"]["properties"]
 del _CAPTURE["numberDropped"], _CAPTURE["nodeName"]
+for _version in ("v1beta1", "v1alpha2"):
+    _SPEC, _STATUS = (
+        SCHEMAS["Egress", _version]["properties"][key]["properties"] for key in ("spec", "status")
+    )
+    del _SPEC["destinations"], _SPEC["strictEnforcement"], _STATUS["assignments"], _STATUS["allocatedIPs"]
 
 
 @pytest.mark.parametrize(("kind", "version"), SCHEMAS)
