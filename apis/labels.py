@@ -23,6 +23,8 @@ _SUBDOMAIN: Final = re.compile(
 )
 _INTEGER: Final = re.compile(r"[+-]?[0-9]+", re.ASCII)
 
+ZONE_LABEL: Final = "topology.kubernetes.io/zone"
+
 IN: Final = "in"
 NOT_IN: Final = "notin"
 EXISTS: Final = "exists"

@@ -29,8 +29,16 @@ class UsedEgress(msgspec.Struct, frozen=True):
 
 
 class Egresses(Protocol):
-    def used_by(self, source: IPAddress, mark: int) -> UsedEgress | None:
-        """Return the Egress of a packet, given its source and its mark (0 if it leaves from another Node)."""
+    def used_by(
+        self, source: IPAddress, mark: int, destination: IPAddress | None = None
+    ) -> UsedEgress | None:
+        """Return the Egress of a packet. ``mark`` is 0 if it leaves from another Node.
+
+        The result has no IP if the Egress drops the packet. For a list of IPs, use ``by_number``.
+        """
+
+    def by_number(self, number: int) -> UsedEgress | None:
+        """Return the Egress IP that has this EGRESS_NUMBER in a packet's registers or connection mark."""
 
     async def caught_up(self, timeout: float) -> bool:
         """Wait until all known Egresses are realized on this Node. Return False on timeout."""

@@ -42,6 +42,32 @@ class Bits(msgspec.Struct, frozen=True):
         return a.set_field(self.field, value << self.first, self.mask)
 
 
+class SplitBits(msgspec.Struct, frozen=True):
+    """A value that is stored in two ranges of one field."""
+
+    low: Bits
+    high: Bits
+
+    @property
+    def _low_values(self) -> int:
+        return 2 << self.low.last - self.low.first
+
+    def match(self, value: int) -> bytes:
+        return m.masked(self.low.field, *self._encode(value))
+
+    def load(self, value: int) -> bytes:
+        return a.set_field(self.low.field, *self._encode(value))
+
+    def extract(self, field: int) -> int:
+        """Return the value, given that of the whole field."""
+        low, high = self.low, self.high
+        return ((field & high.mask) >> high.first) * self._low_values + ((field & low.mask) >> low.first)
+
+    def _encode(self, value: int) -> tuple[int, int]:
+        high, low = divmod(value, self._low_values)
+        return high << self.high.first | low << self.low.first, self.high.mask | self.low.mask
+
+
 def _reg(number: int, first: int = 0, last: int = 31) -> Bits:
     return Bits(f.REG[number], first, last)
 
@@ -78,6 +104,10 @@ FROM_LOCAL = _reg(4, 28, 28)
 EGRESS_CONJUNCTION = _reg(5)
 INGRESS_CONJUNCTION = _reg(6)
 VLAN_ID = _reg(8, 0, 11)  # in bridging mode, the VLAN that the packet comes from
+# One of an Egress's several IPs. During TO_CHOOSE, the number of its first IP stands for the Egress.
+EGRESS_NUMBER, EGRESS_STEP = _reg(8, 16, 26), _reg(8, 28, 29)
+EGRESS_NUMBERS = range(1, 2048)
+TO_CHOOSE, TO_REMEMBER, TO_DROP = 1, 2, 3
 SERVICE_GROUP = _reg(7)  # which Service the packet is for: the number of its group
 TC_TARGET = _reg(9)  # the TrafficControl target port that has already seen the packet
 
@@ -118,6 +148,7 @@ L7_INGRESS_MARK, L7_EGRESS_MARK = Bits(f.CT_MARK, 7, 7), Bits(f.CT_MARK, 15, 15)
 PORT_MARK = Bits(f.CT_MARK, 8, 8)  # the connection's port is in STATE_LABEL (see fragments)
 ALLOWED_MARK = Bits(f.CT_MARK, 9, 9)  # it has passed all policies; set for the flow exporter only
 DNS_MARK = Bits(f.CT_MARK, 10, 10)  # userspace datapath: a DNS query over UDP by a Pod with FQDN rules
+EGRESS_NUMBER_MARK = SplitBits(Bits(f.CT_MARK, 16, 22), Bits(f.CT_MARK, 11, 14))  # its EGRESS_NUMBER
 # The flow exporter polls an idle connection less often, until a packet clears these (see flowexport.kernel).
 ASLEEP_MARK, TURN_MARK = Bits(f.CT_MARK, 23, 23), Bits(f.CT_MARK, 24, 31)
 

@@ -28,16 +28,17 @@ from agent.datapath.ovs.database import DatabaseError
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.features.egress.decision import Decision, decide
 from agent.features.egress.exceptions import ExceptCIDRs
-from agent.features.egress.inputs import Egress
-from agent.features.egress.marks import Marks
+from agent.features.egress.inputs import Egress, by_address, claims_of
+from agent.features.egress.marks import AddressNumbers, Marks
 from agent.features.egress.model import Subnet, subnet_for
 from agent.features.egress.parts import Datapath, Groups, Handover
-from agent.features.egress.placement import Claim, Placement, choose_standbys, place
+from agent.features.egress.placement import Placement, choose_standbys, place
 from agent.features.egress.pools import ALL_NODES, JOINING, Pools
 from agent.features.egress.reports import moves, reports
 from agent.features.egress.ring import Ring
 from agent.features.egress.status import Reporter
 from agent.features.egress.unassignable_ips import UnassignableIPReporter
+from agent.features.egress.usage import Usage
 from agent.host.gateway import LinkNotFound
 from agent.host.nft import NftError
 from agent.net.model import IPAddress, IPNetwork
@@ -64,6 +65,7 @@ class EgressController:
         reporter: Reporter,
         *,
         marks: Path | None = None,
+        numbers: Path | None = None,
         default_limit: int = 255,
         separate_subnets: bool = True,
         traffic_shaping: bool = False,
@@ -71,7 +73,7 @@ class EgressController:
         refusals: UnassignableIPReporter | None = None,
         handover: Handover | None = None,
     ) -> None:
-        """Create the reconciler. ``marks`` is the file that persists packet marks.
+        """Create the reconciler. ``marks`` and ``numbers`` are the files that persist those of Egress IPs.
 
         ``joining`` is the timeout for joining the gossip cluster.
         """
@@ -87,6 +89,7 @@ class EgressController:
         self._datapath = datapath
         self._reporter = reporter
         self._marks = Marks(marks)
+        self._numbers = AddressNumbers(numbers)
         self._default_limit = default_limit
         self._separate_subnets = separate_subnets
         self._traffic_shaping = traffic_shaping
@@ -98,7 +101,7 @@ class EgressController:
             handover.sees_majority = pools.sees_majority
         self._placed: tuple[Any, Mapping[str, Placement]] | None = None  # cached inputs and result
         self._done = Decision()
-        self._declared: tuple[Decision, Mapping[str, Placement]] = self._done, {}  # of the newest flows
+        self._usages = [Usage(node)]  # newest first: during a pass, OVS can have the flows of two decisions
         # IPs that may be assigned. Differs from ``_done`` after an interrupted pass.
         self._linked: dict[IPAddress, Subnet | None] = {}
         self._lent: Collection[IPAddress] = frozenset()
@@ -169,19 +172,27 @@ class EgressController:
             interface for pod in pods for interface in self._interfaces.for_pod(*pod) if interface.ofport > 0
         )
 
-    def used_by(self, source: IPAddress, mark: int) -> UsedEgress | None:
+    def may_be_strict(self, pod_uid: str) -> bool:
+        """Return whether an Egress that has strictEnforcement, or is not known yet, selects the Pod."""
+        pods = {each.key for each in self._interfaces if pod_uid in ("", each.pod_uid)}
+        known = self._egresses.objects
+        return any(
+            (name not in known or known[name].strict) and not pods.isdisjoint(group)
+            for name, group in self._groups.egress_groups.items()
+        )
+
+    def used_by(
+        self, source: IPAddress, mark: int, destination: IPAddress | None = None
+    ) -> UsedEgress | None:
         """Return the Egress that a packet from ``source`` uses. ``mark`` is 0 if the Egress IP is remote."""
-        pod, (declared, places) = self._interfaces.by_ip(source), self._declared
-        for decision in declared, self._done:  # during a pass, OVS can have the flows of either
-            if pod is not None:
-                name = decision.chosen.get((pod.key, source.version), "")
-            else:
-                ips = {local.ip for local in decision.ips if local.mark == mark}
-                name = next((name for name, egress in decision.here.items() if egress.ip in ips), "")
-            if (egress := self._egresses.objects.get(name)) is not None:
-                owner = egress.status.egress_node or (places[name].node if name in places else "")
-                return UsedEgress(name, egress.text, self.node if mark else owner, egress.uid)
+        pod = self._interfaces.by_ip(source)
+        for usage in self._usages:
+            if used := usage.of_pod((pod.key, source.version), destination) if pod else usage.of_mark(mark):
+                return used
         return None
+
+    def by_number(self, number: int) -> UsedEgress | None:
+        return next(filter(None, (usage.of_number(number) for usage in self._usages)), None)
 
     async def caught_up(self, timeout: float) -> bool:
         """Wait until all changes seen so far are reconciled; return False on timeout. After a timeout, later
@@ -201,9 +212,9 @@ class EgressController:
         """Run one pass: place the Egress IPs and apply the result. Datapath errors propagate."""
         rings = await self._pools.rings()
         # Take a snapshot: an Egress's IP may change while the placement is computed.
-        egresses = list(self._egresses.objects.values())
+        egresses = list(self._addresses().values())
         places = self._handover.plan(egresses, await self._places(egresses, rings), rings)
-        decision = self._decide(egresses, places)
+        decision = self._decide(egresses, places, rings[ALL_NODES])
         # Other Nodes take these IPs over if this agent dies, so they must expire from the kernel.
         lent = {
             egress.ip
@@ -216,11 +227,14 @@ class EgressController:
         self.synced.set()
         if self._refusals is not None:
             subnets = self._subnets()
-            pooled = (egress for egress in self._egresses.objects.values() if egress.pool)
+            pooled = (egress for egress in self._addresses().values() if egress.pool)
             await self._refusals.review(
                 {ip: subnet_for(ip, subnets.get(egress.pool)) for egress in pooled if (ip := egress.ip)},
                 decision.links,
             )
+
+    def _addresses(self) -> dict[str, Egress]:
+        return by_address(self._egresses.objects.values())
 
     def _subnets(self) -> dict[str, Subnet | None]:
         """Return each pool's subnet by pool name."""
@@ -228,24 +242,20 @@ class EgressController:
         return {name: pool.subnet for name, pool in pools}
 
     async def _places(self, egresses: Iterable[Egress], rings: Mapping[str, Ring]) -> Mapping[str, Placement]:
-        """Choose the Node for each Egress's IP, and return the results by Egress name."""
+        """Choose the Node for each Egress IP, and return the results by ``Egress.key``."""
         if not rings[ALL_NODES].members:
             return self._last_places()
-        claims = [
-            Claim(egress.name, egress.text, egress.pool, egress.created)
-            for egress in egresses
-            if egress.text and egress.pool
-        ]
+        claims, topology = claims_of(egresses), self._pools.topology
         limits, occupied, refused = self._pools.limits(), self._pools.occupied, self._pools.refused
-        given = (claims, rings, limits, occupied, refused)
+        given = (claims, rings, limits, occupied, refused, topology)
         if self._placed is None or self._placed[0] != given:
 
             def limit(node: str) -> int:
                 return limits.get(node, self._default_limit)
 
             def compute() -> tuple[dict[str, Placement], dict[str, str]]:
-                places = place(claims, rings, limit, occupied.bars, refused.by)
-                return places, choose_standbys(claims, places, rings, limit, refused.by)
+                places = place(claims, rings, limit, occupied.bars, refused.by, topology)
+                return places, choose_standbys(claims, places, rings, limit, refused.by, topology)
 
             placed, self._handover.standbys = await asyncio.to_thread(compute)
             self._placed = given, placed
@@ -259,20 +269,23 @@ class EgressController:
         if self._placed is not None:
             return self._placed[1]
         return {
-            name: Placement(egress.status.egress_node)
-            for name, egress in self._egresses.objects.items()
-            if egress.status.egress_node and egress.status.egress_ip == egress.text
+            key: Placement(node)
+            for key, egress in self._addresses().items()
+            if (node := egress.status.assignment(egress.text).egress_node)
         }
 
-    def _decide(self, egresses: Iterable[Egress], places: Mapping[str, Placement]) -> Decision:
+    def _decide(
+        self, egresses: Iterable[Egress], places: Mapping[str, Placement], all_nodes: Ring
+    ) -> Decision:
         # An IP without a Node here may have one beyond a partition. Treat it as remote, or Pods would use
         # the Node's IP until gossip has recovered.
         egresses = list(egresses)
         unplaced = {
-            each.name: each.pool for each in egresses if each.name in places and not places[each.name].node
+            each.key: each.pool for each in egresses if each.key in places and not places[each.key].node
         }
         if cut_off := set(filter(self._pools.is_cut_off_from, set(unplaced.values()))):
             places = {name: found for name, found in places.items() if unplaced.get(name) not in cut_off}
+        self._numbers.retain({each.key for each in egresses if self._groups.egress_groups.get(each.name)})
         if not self._traffic_shaping:
             egresses = (msgspec.structs.replace(egress, bandwidth=None) for egress in egresses)
         return decide(
@@ -285,6 +298,9 @@ class EgressController:
             self._groups.egress_groups,
             self._interfaces.for_pod,
             self._done.chosen,
+            alive=all_nodes.members or self._pools.nodes,
+            zones=self._pools.topology.zones,
+            number_of=self._numbers.get_or_zero,
         )
 
     async def _apply(
@@ -300,6 +316,7 @@ class EgressController:
         moved = whole or (decision.ips, decision.links) != (done.ips, done.links)
         announce, rivals = self._to_announce(decision)
         self._marks.save()
+        self._numbers.save()
         if moved:
             await datapath.source_nat.apply([*ips, *leaving])
             await datapath.crossing.apply([local.mark for local in (*ips, *leaving)])
@@ -314,7 +331,8 @@ class EgressController:
         if datapath.carry is not None:
             await datapath.carry(self._owners(decision.tunnelled, places))
         datapath.flows.apply(ips, decision.pods)
-        self._declared = decision, places
+        numbers = {number: key for key, number in self._numbers.items()}
+        self._usages[:-1] = [Usage(self.node, decision, self._addresses(), places, numbers)]
         if datapath.tunnel_ends is not None and decision.tunnelled - done.tunnelled:
             await datapath.tunnel_ends.found()
         await datapath.programmer.commit()
@@ -334,15 +352,19 @@ class EgressController:
         if leaving and decision.problems:
             self.wake()  # a failed Egress may be able to use a freed mark
         self._done = decision
+        del self._usages[1:]
         handover = self._handover
         handover.applied(decision.links)
         local = {name: ip for name, egress in decision.here.items() if (ip := egress.ip)}
-        self.local_ips.replace({ip: name for name, ip in local.items() if ip not in handover.withdrawn})
-        objects = self._egresses.objects
-        for egress, assigned in moves(objects, done, decision, added):
+        self.local_ips.replace(
+            {ip: decision.here[key].name for key, ip in local.items() if ip not in handover.withdrawn}
+        )
+        for egress, assigned in moves(self._egresses.objects, done, decision, added):
             self._reporter.event(egress, assigned=assigned)
         host = datapath.addresses
-        statuses = reports(self.node, objects, decision, places, all_nodes, host.local, host.refused)
+        statuses = reports(
+            self.node, self._addresses(), decision, places, all_nodes, host.local, host.refused
+        )
         self._reporter.report(
             {name: status for name, status in statuses.items() if local.get(name) not in handover.departing}
         )
@@ -352,9 +374,9 @@ class EgressController:
     ) -> dict[IPAddress, str]:
         """Return the Node of each remote Egress IP, from the placement or else the status."""
         found = {}
-        for name, egress in self._egresses.objects.items():
+        for name, egress in self._addresses().items():
             if (ip := egress.ip) is not None and ip in tunnelled:
-                found[ip] = (places[name].node if name in places else "") or egress.status.egress_node
+                found[ip] = (places[name].node if name in places else "") or egress.holder
         return found
 
     def _to_announce(self, decision: Decision) -> tuple[set[IPAddress], dict[str, str]]:
@@ -368,7 +390,7 @@ class EgressController:
         }
         rivals = {}
         for name, egress in decision.here.items():
-            rival, ip = egress.status.egress_node, egress.ip
+            rival, ip = egress.holder, egress.ip
             if rival in ("", self.node) or ip not in decision.links:
                 continue
             rivals[name] = f"{rival} {ip}"
@@ -383,7 +405,7 @@ class EgressController:
         mine = self._placed[1] if self._placed is not None and self.synced.is_set() else {}
         rings = await self._pools.rings()
         others = {name: ring.changed(ring.members - {self.node}) for name, ring in rings.items()}
-        egresses = list(self._egresses.objects.values())
+        egresses = list(self._addresses().values())
         theirs = await self._places(egresses, others)
         places = {
             name: theirs[name] if theirs[name].node else place
@@ -398,5 +420,7 @@ class EgressController:
         while pending:
             current = self._handover.plan(egresses, places, others)
             lent = frozenset(self._handover.departing)
-            await self._apply(self._decide(egresses, current), current, others[ALL_NODES], lent)
+            await self._apply(
+                self._decide(egresses, current, rings[ALL_NODES]), current, others[ALL_NODES], lent
+            )
             pending = await self._handover.next_step()

@@ -1,37 +1,35 @@
-"""Compute which Egress IPs are local and which Egress each Pod uses. Pure, except for allocating marks.
-
-If several Egresses select a Pod, the oldest wins, so all agents agree without coordination. A Pod keeps its
-current Egress while that still selects it and has an IP, so editing another Egress breaks no connections.
-IPv4 and IPv6 are independent: a Pod can have one Egress for each.
-"""
+"""Compute which Egress IPs are local and which ones each Pod uses. Pure, except for allocating numbers."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from types import MappingProxyType
 
 from agent.features.egress.inputs import Egress
-from agent.features.egress.model import Bandwidth, LocalIP, PodEgress, Subnet, subnet_for
+from agent.features.egress.model import Bandwidth, LocalIP, PodEgress, Subnet, remote_ips, subnet_for
 from agent.features.egress.placement import Placement
+from agent.features.egress.pod_routes import Pod, Router, RoutingTable, UsableIP, Way
 from agent.net.model import IPAddress, PodInterface
-
-Pod = tuple[str, str]  # namespace, name
-Way = tuple[Pod, int]  # a Pod and an IP version
+from apis.egress_routes import EVERYWHERE
 
 
 @dataclass(slots=True)
 class Decision:
+    """The desired state of this Node. ``here`` and ``problems`` are keyed by ``Egress.key``."""
+
     links: dict[IPAddress, Subnet | None] = field(default_factory=dict)  # IPs that the agent assigns
     ips: tuple[LocalIP, ...] = ()  # those, plus Egress IPs configured statically on this Node
     pods: tuple[PodEgress, ...] = ()
-    chosen: dict[Way, str] = field(default_factory=dict)  # the Egress that a pod leaves through
-    here: dict[str, Egress] = field(default_factory=dict)  # Egresses whose IP is on this Node
-    problems: dict[str, str] = field(default_factory=dict)  # Egresses whose address is on no node, and why
+    chosen: dict[Way, str] = field(default_factory=dict)  # the Egress of each Pod's default route
+    here: dict[str, Egress] = field(default_factory=dict)  # the addresses on this Node
+    problems: dict[str, str] = field(default_factory=dict)  # why an address is on no Node
+    tables: dict[Way, RoutingTable] = field(default_factory=dict)
 
     @property
     def tunnelled(self) -> set[IPAddress]:
         """The remote Egress IPs that local Pods use."""
-        return {pod.ip for pod in self.pods if not pod.mark}
+        return remote_ips(self.pods)
 
 
 def decide(
@@ -44,55 +42,70 @@ def decide(
     groups: Mapping[str, Collection[Pod]],
     interfaces: Callable[[str, str], Iterable[PodInterface]],
     before: Mapping[Way, str],
+    *,
+    alive: Collection[str] = (),
+    zones: Mapping[str, str] = MappingProxyType({}),
+    number_of: Callable[[str], int] = lambda key: 0,
 ) -> Decision:
     """Compute this Node's desired Egress state. A pool IP missing from ``places`` is assumed to be remote.
 
-    ``subnets`` is keyed by pool. ``local`` has the Node's IPs except those that the agent assigned.
-    ``before`` is the previous ``Decision.chosen``. ``mark_of`` may raise OverflowError.
+    ``egresses`` has one entry per address. ``subnets`` is keyed by pool, ``zones`` by Node. ``local`` has the
+    Node's IPs except those that the agent assigned. ``before`` is the previous ``Decision.chosen``.
+    ``mark_of`` may raise OverflowError.
     """
     decision = Decision()
-    by_age = sorted((egress for egress in egresses if egress.text), key=lambda egress: egress.age)
-    addresses = {egress.name: address for egress in by_age if (address := egress.ip) is not None}
+    by_age = sorted(egresses, key=lambda egress: egress.age)
+    addresses = {egress.key: address for egress in by_age if (address := egress.ip) is not None}
     for egress in by_age:
-        if egress.pool and (place := places.get(egress.name)) is not None:
+        if egress.text and egress.pool and (place := places.get(egress.key)) is not None:
             if place.node == node:
-                here = addresses[egress.name]
+                here = addresses[egress.key]
                 decision.links.setdefault(here, subnet_for(here, subnets.get(egress.pool)))
             elif not place.node:
-                decision.problems[egress.name] = place.problem
-                del addresses[egress.name]
+                decision.problems[egress.key] = place.problem
+                del addresses[egress.key]
 
     marks: dict[IPAddress, int] = {}
     bandwidths: dict[IPAddress, Bandwidth] = {}
     for egress in by_age:
-        ip = addresses.get(egress.name)
+        ip = addresses.get(egress.key)
         if ip is None or not (ip in decision.links if egress.pool else ip in local or ip in decision.links):
             continue
         if ip not in marks:
             try:
                 marks[ip] = mark_of(ip)
             except OverflowError:
-                decision.problems[egress.name] = f"error allocating mark for IP {ip}: no ID available"
+                decision.problems[egress.key] = f"error allocating mark for IP {ip}: no ID available"
                 continue
-        decision.here[egress.name] = egress
+        decision.here[egress.key] = egress
         if egress.bandwidth is not None:
             bandwidths.setdefault(ip, egress.bandwidth)
     decision.ips = tuple(
         LocalIP(ip, mark, decision.links.get(ip), bandwidths.get(ip)) for ip, mark in marks.items()
     )
 
-    for name, ip in addresses.items():  # the oldest first
-        for pod in groups.get(name, ()):
-            decision.chosen.setdefault((pod, ip.version), name)
-    for (pod, version), name in before.items():
-        if name in addresses and addresses[name].version == version and pod in groups.get(name, ()):
-            decision.chosen[pod, version] = name
     # Unmarked packets are tunneled to the Egress IP. If it is local but marks have run out, they are dropped,
     # which is safer than using the Node IP.
+    def usable(egress: Egress) -> UsableIP:
+        ip = addresses[egress.key]
+        holder = node if ip in marks else egress.holder
+        ready = ip in marks if holder == node else holder in alive
+        nearby = ready and node in zones and zones.get(holder) == zones[node]
+        return UsableIP(egress.key, ip, marks.get(ip, 0), ready or egress.key in places, ready, nearby)
+
+    selecting = [egress for egress in by_age if groups.get(egress.name)]
+    router = Router(
+        selecting, {each.key: usable(each) for each in selecting if each.key in addresses}, number_of
+    )
+    decision.tables = router.tables(groups, before)
+    decision.chosen = {
+        way: name for way, table in decision.tables.items() if (name := table.get(EVERYWHERE[way[1]]))
+    }
     decision.pods = tuple(
-        PodEgress(interface, addresses[name], marks.get(addresses[name], 0))
-        for (pod, _), name in sorted(decision.chosen.items())
+        route
+        for (pod, _), table in decision.tables.items()
         for interface in interfaces(*pod)
         if interface.ofport > 0
+        for route in router.routes(interface, table)
     )
     return decision

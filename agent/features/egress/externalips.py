@@ -19,9 +19,18 @@ from agent.core.services.watches import ServiceWatches
 from agent.features.egress import views
 from agent.features.egress.controller import EgressController
 from agent.features.egress.exceptions import ExceptCIDRs
-from agent.features.egress.inputs import KEY_SECRET, Egress, Pool, read_egress, read_key, read_pool
+from agent.features.egress.inputs import (
+    KEY_SECRET,
+    Egress,
+    Pool,
+    by_address,
+    claims_of,
+    read_egress,
+    read_key,
+    read_pool,
+)
 from agent.features.egress.parts import Datapath, Groups, Handover
-from agent.features.egress.placement import Claim, needs_node
+from agent.features.egress.placement import needs_node
 from agent.features.egress.pools import Memberlist, Nodes, Pools
 from agent.features.egress.services import (
     ExclusionReporter,
@@ -123,6 +132,7 @@ class ExternalIPs:
                 datapath,
                 self._reporter,
                 marks=settings.run_dir / "egress-marks",
+                numbers=settings.run_dir / "egress-numbers",
                 default_limit=settings.config.egress.most_ips,
                 separate_subnets=settings.gates.enabled("EgressSeparateSubnet"),
                 traffic_shaping=settings.gates.enabled("EgressTrafficShaping"),
@@ -137,10 +147,20 @@ class ExternalIPs:
             self.services = ServiceController(node, services, watches.endpoints, pools, host, self._exclusion)
             self.answers["/serviceexternalip"] = views.service_external_ips(self.services)
 
-    async def before_traffic(self, pod_uid: str) -> None:
-        """Wait for Egress to be realized, so that a new Pod's first packet already uses its Egress IP."""
-        if self.egress is not None and not await self.egress.caught_up(PATIENCE):
-            logger.warning("The pod with uid %s starts before its Egress is realized", pod_uid or "(unknown)")
+    async def before_traffic(self, pod_uid: str) -> bool:
+        """Wait for Egress to be realized, so that a new Pod's first packet already uses its Egress IP.
+
+        Return whether the Pod may start.
+        """
+        if self.egress is None or await self.egress.caught_up(PATIENCE):
+            return True
+        if self.egress.may_be_strict(pod_uid):
+            logger.warning(
+                "The Pod with UID %s must wait until its Egress is realized", pod_uid or "(unknown)"
+            )
+            return False
+        logger.warning("The pod with uid %s starts before its Egress is realized", pod_uid or "(unknown)")
+        return True
 
     def _heard(self) -> None:
         """Announce our IPs again when a Node rejoins: it may have taken them over during a partition."""
@@ -217,10 +237,7 @@ class ExternalIPs:
         node = pools.nodes.get(pools.node)
         if self.egress is None or node is None or node.leaving:
             return False
-        egresses = self._egresses.objects.values()
-        claims = [
-            Claim(one.name, one.text, one.pool, one.created) for one in egresses if one.text and one.pool
-        ]
+        claims = claims_of(by_address(self._egresses.objects.values()).values())
         limits, default = pools.limits(), self._settings.config.egress.most_ips
         return await asyncio.to_thread(
             needs_node,
@@ -230,6 +247,7 @@ class ExternalIPs:
             lambda name: limits.get(name, default),
             pools.occupied.bars,
             pools.refused.by,
+            pools.topology,
         )
 
     async def _leave(self) -> None:

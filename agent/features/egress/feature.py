@@ -101,8 +101,7 @@ class Egress(Feature, EgressProvider):
             agent.supervisor.start("no-egress", lambda: cleanup.remove(agent.host, agent.node))
 
     async def before_traffic(self, pod_uid: str) -> bool:
-        await self.ips.before_traffic(pod_uid)
-        return True
+        return await self.ips.before_traffic(pod_uid)
 
 
 def _datapath(agent: Agent, host: HostAddresses, concern: HostSubscription, handover: Handover) -> Datapath:

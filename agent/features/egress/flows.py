@@ -7,13 +7,15 @@
 
 Because the tunnel ends at the address and not at its node's, nothing changes on the other nodes when the
 address moves. Replies come back over the host and go to the pods through the tunnel (see ``replies``).
+
+If the Egress has a list of addresses, the Pod's flow resubmits the packet to the flows that choose one.
 """
 
 from __future__ import annotations
 
 import zlib
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import fields as f
@@ -27,7 +29,7 @@ from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.tables import Stage
-from agent.features.egress.model import LocalIP, PodEgress
+from agent.features.egress.model import Choice, LocalIP, PodEgress, remote_ips
 from agent.host.mac_mark import CARRIERS, CARRIERS_MASK, carrier
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface
 from runtime import log
@@ -36,6 +38,8 @@ logger = log.get(__name__)
 
 STATIC = "egress"
 HELD = f"{STATIC}/held"
+
+_PORT_BUCKETS = 64  # new connections are divided among addresses by six bits of their source port
 
 
 class EgressFlows:
@@ -57,6 +61,7 @@ class EgressFlows:
         self._flows = EgressMarkFlows(programmer.builder(Category.EGRESS), node)
         self._tunnelled = tunnelled
         self._owners: set[str] = set()
+        self._sources: Mapping[str, object] = {}  # what the flows of routes and choices were built from
         self._excepted: set[IPNetwork] = set()
         self._limited: set[int] = set()
         self._keyed = node.ipsec
@@ -88,21 +93,35 @@ class EgressFlows:
             wanted[f"{STATIC}/keys"] = [
                 flow for one in self._distinct(ips) for flow in self._flows.keyed(one)
             ]
-        for pod in pods:
-            flows = list(self._flows.pod(pod, self.ends.get(pod.ip)))
-            wanted[f"{STATIC}/pod/{pod.pod.name}/{pod.ip.version}"] = flows
-        for owner in self._owners - wanted.keys():
+        routes, choices = defaultdict(list), {}
+        for route in pods:
+            owner = f"{STATIC}/pod/{route.pod.name}/{route.version}"
+            end = self.ends.get(route.ip) if route.ip and self.ends else None
+            routes[f"{owner}/{route.egress}" if route.destination else owner].append((route, end))
+            if route.choices:
+                choices[f"{STATIC}/choices/{route.egress}/{route.version}"] = route.choices
+        if any(route.egress and not route.ip for route in pods):
+            wanted[f"{STATIC}/drop"] = [self._flows.drop()]
+        sources: dict[str, object] = dict(routes)
+        for owner, pairs in routes.items():
+            if pairs != self._sources.get(owner):
+                wanted[owner] = [flow for pair in pairs for flow in self._flows.pod(*pair)]
+        for owner, addresses in choices.items():
+            sources[owner] = addresses, [self.ends.get(each.ip) for each in addresses]
+            if sources[owner] != self._sources.get(owner):
+                wanted[owner] = list(self._flows.choose(addresses, self.ends))
+        for owner in self._owners - wanted.keys() - sources.keys():
             self._programmer.remove_owner(owner)
         for owner, flows in wanted.items():
             self._programmer.set_flows(owner, flows)
-        self._owners = set(wanted)
+        self._owners, self._sources = {*wanted, *sources}, sources
         for mark in self._limited:
             self._programmer.forget_meter(mark)
         limited = [local for local in ips if self._flows.limits and local.bandwidth is not None]
         for local in limited:
             self._programmer.want_meter(f"{STATIC}/ip/{local.ip}", limit(local))
         self._limited = {local.mark for local in limited}
-        self._tunnelled({pod.ip for pod in pods if not pod.mark})
+        self._tunnelled(remote_ips(pods))
 
     def _distinct(self, ips: Collection[LocalIP]) -> list[LocalIP]:
         """Return the IPs whose tunnel key is unique. A collision could give a Pod the wrong Egress IP."""
@@ -189,36 +208,91 @@ class EgressMarkFlows:
                 yield self._build.flow(t.EGRESS_MARK, LOW, *tracked, m.in_port(pod.ofport))
 
     def pod(self, egress: PodEgress, end: IPAddress | None = None) -> Iterator[Flow]:
-        """Yield a Pod's flows: mark its traffic if the Egress IP is local, otherwise tunnel it to that IP, or
-        to ``end`` with the IP's tunnel key.
-        """
-        version, port = egress.ip.version, m.in_port(egress.pod.ofport)
+        """Yield the flows of a Pod's route. With IPsec, ``end`` is the address of the Egress IP's Node."""
+        if egress.version not in self._families:
+            return
+        priority, match = NORMAL, [m.ip(egress.version), m.in_port(egress.pod.ofport)]
+        if egress.destination is not None:
+            priority = MISS + 1 + egress.destination.prefixlen
+            match.append(m.nw_dst(egress.destination))
+        again = a.resubmit(self._build.layout.number(t.EGRESS_MARK))
+        if egress.choices:
+            choose = (r.EGRESS_NUMBER.load(egress.choices[0].number), r.EGRESS_STEP.load(r.TO_CHOOSE), again)
+            yield self._build.flow(t.EGRESS_MARK, priority, *match, do=choose)
+        elif egress.mark:
+            for tracked in self._tracked(egress.version, "+trk"):
+                yield self._marked(egress.mark, *tracked, *match, priority=priority)
+        elif egress.ip is not None:
+            yield self._tunneled(egress.ip, end, *match, priority=priority)
+        elif egress.egress:  # in two steps, so that Traceflow can report it
+            yield self._build.flow(t.EGRESS_MARK, priority, *match, do=(r.EGRESS_STEP.load(r.TO_DROP), again))
+        else:
+            yield self._to_host(priority, *match)
+
+    def drop(self) -> Flow:
+        return self._build.flow(t.EGRESS_MARK, NORMAL + 2, r.EGRESS_STEP.match(r.TO_DROP))
+
+    def choose(self, choices: Sequence[Choice], ends: Mapping[IPAddress, IPAddress | None]) -> Iterator[Flow]:
+        """Yield the flows that give a connection one of an Egress's addresses, and keep it there."""
+        version = choices[0].ip.version
         if version not in self._families:
             return
-        if egress.mark:
-            for tracked in self._tracked(version, "+trk"):
-                yield self._marked(egress.mark, *tracked, port)
-            return
-        yield self._build.flow(
-            t.EGRESS_MARK, NORMAL, m.ip(version), port,
-            do=(
-                a.set_mac(f.ETH_SRC, self._node.gateway_mac),
-                a.set_mac(f.ETH_DST, r.VIRTUAL_MAC),
-                a.set_address(_tunnel_field(end or egress.ip), end or egress.ip),
-                *((a.set_field(f.TUN_ID, tunnel_key(egress.ip)),) if end else ()),
-                r.PKT_DESTINATION.load(r.TO_TUNNEL),
-                r.REMOTE_EGRESS.load(1),
-            ),
-            goto=Stage.SWITCHING,
+        egress = (m.ip(version), r.EGRESS_STEP.match(r.TO_CHOOSE), r.EGRESS_NUMBER.match(choices[0].number))
+
+        def use(choice: Choice, priority: int, *match: bytes, step: int = r.TO_REMEMBER) -> Flow:
+            do = (r.EGRESS_NUMBER.load(choice.number), r.EGRESS_STEP.load(step))
+            if choice.mark:
+                return self._marked(choice.mark, *egress, *match, priority=priority, do=do)
+            return self._tunneled(choice.ip, ends.get(choice.ip), *egress, *match, priority=priority, do=do)
+
+        for choice in choices:
+            yield use(choice, NORMAL + 5, r.EGRESS_NUMBER_MARK.match(choice.number), step=0)
+            yield self._remember(choice)
+        # These connections are older than the list, which is expected to begin with the former egressIP.
+        yield use(choices[0], NORMAL + 4, m.ct_state("-new+trk"), r.EGRESS_NUMBER_MARK.match(0))
+        preferred = [choice for choice in choices if choice.preferred]
+        for index, port, mask in port_shares(len(preferred)):
+            for protocol in (f.PROTO_TCP, f.PROTO_UDP) if index else ():
+                yield use(preferred[index], NORMAL + 3, m.tp_src(protocol, port, mask, version))
+        yield use(preferred[0], NORMAL + 2)
+
+    def _remember(self, choice: Choice) -> Flow:
+        """Return the flow that stores the choice in the connection.
+
+        It replaces the usual commit, because the userspace datapath has no recirculation to spare.
+        """
+        marks = r.CONN_SOURCE.load(r.FROM_POD) + r.EGRESS_NUMBER_MARK.load(choice.number)
+        if self._node.flow_export:
+            marks += r.ALLOWED_MARK.load(1)
+        return self._build.flow(
+            t.CONNTRACK_COMMIT, NORMAL + 2, m.ip(choice.ip.version), m.ct_state("-rel+trk"),
+            r.EGRESS_STEP.match(r.TO_REMEMBER), r.EGRESS_NUMBER.match(choice.number),
+            do=(self._build.commit(choice.ip.version, t.OUTPUT, marks),),
         )  # fmt: skip
+
+    def _tunneled(
+        self, ip: IPAddress, end: IPAddress | None, *match: bytes, priority: int, do: tuple[bytes, ...] = ()
+    ) -> Flow:
+        """Return a flow that tunnels packets to the Egress IP, or to ``end`` with the IP's tunnel key."""
+        actions = (
+            *do,
+            a.set_mac(f.ETH_SRC, self._node.gateway_mac),
+            a.set_mac(f.ETH_DST, r.VIRTUAL_MAC),
+            a.set_address(_tunnel_field(end or ip), end or ip),
+            *((a.set_field(f.TUN_ID, tunnel_key(ip)),) if end else ()),
+            r.PKT_DESTINATION.load(r.TO_TUNNEL),
+            r.REMOTE_EGRESS.load(1),
+        )
+        return self._build.flow(t.EGRESS_MARK, priority, *match, do=actions, goto=Stage.SWITCHING)
 
     def _to_host(self, priority: int, *match: bytes) -> Flow:
         to_gateway = r.PKT_DESTINATION.load(r.TO_GATEWAY)
         return self._build.flow(t.EGRESS_MARK, priority, *match, do=(to_gateway,), goto=Stage.SWITCHING)
 
-    def _marked(self, mark: int, *match: bytes, priority: int = NORMAL) -> Flow:
+    def _marked(self, mark: int, *match: bytes, priority: int = NORMAL, do: tuple[bytes, ...] = ()) -> Flow:
         """Return a flow that sends packets to the host with the mark that selects their SNAT IP."""
         actions = (
+            *do,
             r.EGRESS_MARK.load(mark),
             r.PKT_DESTINATION.load(r.TO_GATEWAY),
             a.set_mac(f.ETH_DST, carrier(mark)),
@@ -237,6 +311,23 @@ class EgressMarkFlows:
         yield m.ip(version), m.ct_state("-rpl+trk")
         if self._node.userspace_datapath:
             yield m.protocol(f.PROTO_SCTP, version), r.SCTP_REPLY.match(0)
+
+
+def port_shares(count: int) -> Iterator[tuple[int, int, int]]:
+    """Divide the source ports into ``count`` similar shares. Yield each share's index, port values and masks.
+
+    Low bits count most, so that consecutive ports differ. Bit 0 is ignored, since Linux prefers even ports.
+    """
+
+    def split(first: int, size: int, port: int, bit: int) -> Iterator[tuple[int, int, int]]:
+        index = first * count // _PORT_BUCKETS
+        if index == (first + size - 1) * count // _PORT_BUCKETS:
+            yield index, port, bit - 2
+        else:
+            yield from split(first, size // 2, port, bit * 2)
+            yield from split(first + size // 2, size // 2, port | bit, bit * 2)
+
+    return split(0, _PORT_BUCKETS, 0, 2)
 
 
 def limit(local: LocalIP) -> Meter:

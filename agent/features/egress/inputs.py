@@ -7,24 +7,30 @@ from __future__ import annotations
 
 import base64
 import binascii
+import functools
 import ipaddress
+from collections.abc import Iterable
 
 import msgspec
 
 from agent.features.egress.model import Bandwidth, Subnet
+from agent.features.egress.placement import Claim
 from agent.net.model import IPAddress
 from apis import labels
 from apis.antrea.codec import EGRESSES, EXTERNAL_IP_POOLS
-from apis.antrea.egresses import EgressStatus
+from apis.antrea.egresses import Address, EgressStatus
+from apis.egress_routes import ALL_DESTINATIONS, Destination, parse_destinations
 from apis.quantity import whole
 
 KEY_SECRET = "antrea-memberlist-keys"
 KEY_LENGTHS = (16, 24, 32)  # bytes, of AES-128 to AES-256
 MOST_KBPS = 0xFFFFFFFF  # the maximum rate of a meter
 
+_parse_ip = functools.lru_cache(16384)(ipaddress.ip_address)
+
 
 class Egress(msgspec.Struct, frozen=True, gc=False):
-    """The agent's view of an Egress. The selected Pods come from its EgressGroup."""
+    """An Egress with one of its addresses; see ``by_address``. Its Pods come from its EgressGroup."""
 
     name: str
     uid: str
@@ -34,43 +40,76 @@ class Egress(msgspec.Struct, frozen=True, gc=False):
     pool: str  # empty for a statically configured IP
     bandwidth: Bandwidth | None
     status: EgressStatus
+    listed: tuple[Address, ...] = ()  # all addresses, if the spec has them in lists
+    destinations: tuple[Destination, ...] = ALL_DESTINATIONS
+    strict: bool = False
 
     @property
     def ip(self) -> IPAddress | None:
-        return ipaddress.ip_address(self.text) if self.text else None
+        return _parse_ip(self.text) if self.text else None
+
+    @property
+    def key(self) -> str:
+        """Identifies this address of this Egress."""
+        return f"{self.name}/{self.text}" if self.listed else self.name
+
+    @property
+    def holder(self) -> str:
+        """The Node that the status names for this address."""
+        return self.status.assignment(self.text).egress_node if self.listed else self.status.egress_node
 
     @property
     def age(self) -> tuple[str, str]:
         """Sort key: oldest first, then by name."""
         return self.created, self.name
 
+    @property
+    def is_basic(self) -> bool:
+        """Whether the Egress uses only the fields that Antrea v2.7 implements."""
+        return not self.listed and not self.strict and self.destinations is ALL_DESTINATIONS
+
+
+def by_address(egresses: Iterable[Egress]) -> dict[str, Egress]:
+    """Return one Egress for each address, by key. Addresses are placed, moved and reported one by one."""
+    found = {}
+    for egress in egresses:
+        found[egress.key] = egress
+        for ip, pool in egress.listed:
+            each = msgspec.structs.replace(egress, text=ip, pool=pool)
+            found[each.key] = each
+    return found
+
+
+def claims_of(egresses: Iterable[Egress]) -> list[Claim]:
+    """Return the addresses that need a Node, given one Egress for each address."""
+    return [
+        Claim(each.key, each.text, each.pool, each.created) for each in egresses if each.text and each.pool
+    ]
+
 
 def read_egress(raw: bytes | msgspec.Raw) -> Egress:
+    """Decode an Egress, with its first address. Raises ValueError."""
     egress = EGRESSES.object(raw)
-    metadata, spec = egress.metadata, egress.spec
+    metadata, spec, status = egress.metadata, egress.spec, egress.status or EgressStatus()
     bandwidth = None
     if spec.bandwidth is not None:
         bandwidth = Bandwidth(_kilobits(spec.bandwidth.rate), _kilobits(spec.bandwidth.burst))
-    address = spec.egress_ip
-    if address:
-        ipaddress.ip_address(address)
-    if spec.external_ip_pool and _refused(egress.status):
-        address = ""  # already allocated, or outside the pool
+    for ip, _ in spec.addresses:
+        if ip:
+            _parse_ip(ip)
+    addresses = tuple(Address("", each.pool) if status.is_refused(each) else each for each in spec.addresses)
     return Egress(
         metadata.name,
         metadata.uid,
         metadata.resource_version,
         metadata.creation_timestamp,
-        address,
-        spec.external_ip_pool,
+        *addresses[0],
         bandwidth,
-        egress.status or EgressStatus(),
+        status,
+        addresses if spec.has_lists else (),
+        parse_destinations(spec),
+        spec.strict_enforcement,
     )
-
-
-def _refused(status: EgressStatus | None) -> bool:
-    conditions = status.conditions if status is not None else None
-    return any(each.type == "IPAllocated" and each.status == "False" for each in conditions or ())
 
 
 def _kilobits(text: str) -> int:

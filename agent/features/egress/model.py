@@ -8,9 +8,11 @@ Egress, ExternalIPPool, Node, gossip ─▶ placement of IPs on Nodes
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import msgspec
 
-from agent.net.model import IPAddress, PodInterface
+from agent.net.model import IPAddress, IPNetwork, PodInterface
 
 
 class Subnet(msgspec.Struct, frozen=True):
@@ -42,9 +44,35 @@ class LocalIP(msgspec.Struct, frozen=True):
     bandwidth: Bandwidth | None = None
 
 
+class Choice(msgspec.Struct, frozen=True):
+    """One of several Egress IPs that a connection can have."""
+
+    ip: IPAddress
+    mark: int  # that of the LocalIP; 0: the address is on another node
+    number: int  # stored in the connection; one of EGRESS_NUMBERS
+    preferred: bool  # whether new connections get it
+
+
 class PodEgress(msgspec.Struct, frozen=True):
-    """A local Pod and the Egress IP that it uses."""
+    """A route of a local Pod: the Egress IP that it uses for a destination.
+
+    Without an IP, the traffic is dropped if ``egress`` is set, and otherwise leaves as without an Egress.
+    """
 
     pod: PodInterface
-    ip: IPAddress
+    ip: IPAddress | None
     mark: int = 0  # that of the LocalIP; 0: the address is on another node
+    egress: str = ""
+    destination: IPNetwork | None = None  # None: the Pod has no other route in the IP's family
+    choices: tuple[Choice, ...] = ()  # for an Egress with lists; the first is ``ip``
+
+    @property
+    def version(self) -> int:
+        known = self.ip or self.destination
+        assert known is not None
+        return known.version
+
+
+def remote_ips(routes: Iterable[PodEgress]) -> set[IPAddress]:
+    """Return the Egress IPs to which these routes tunnel traffic."""
+    return {each.ip for route in routes for each in route.choices or (route,) if each.ip and not each.mark}

@@ -7,10 +7,10 @@ from typing import Any, Protocol
 
 import msgspec
 
-from agent.features.egress.decision import Pod
 from agent.features.egress.inputs import Egress
 from agent.features.egress.model import LocalIP, PodEgress, Subnet
 from agent.features.egress.placement import Placement
+from agent.features.egress.pod_routes import Pod
 from agent.features.egress.ring import Ring
 from agent.net.model import IPAddress, IPNetwork, PodInterface
 
@@ -87,7 +87,7 @@ class Handover:
     def __init__(self) -> None:
         self.departing: Collection[IPAddress] = ()  # placed elsewhere, but still served by this Node
         self.withdrawn: Collection[IPAddress] = ()  # those that BGP must no longer advertise
-        self.standbys: Mapping[str, str] | None = None  # by Egress name; set by the controller once known
+        self.standbys: Mapping[str, str] | None = None  # by Egress.key; set by the controller once known
         self.sees_majority: Callable[[], bool] = lambda: False
         self.on_change: Callable[[], None] = lambda: None  # requests another ``plan``
         self.on_loss: Callable[[Egress, str], None] = lambda egress, message: None

@@ -9,15 +9,16 @@ import asyncio
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from agent.core.nodes.objects import EGRESS_LIMIT_ANNOTATION, NodeFacts
 from agent.features.egress.inputs import Pool
+from agent.features.egress.placement import NO_TOPOLOGY, Topology
 from agent.features.egress.reserved_ips import ReservedIPs
 from agent.features.egress.ring import Ring
 from agent.features.egress.unassignable_ips import Refused
 from agent.net.model import IPAddress
-from apis.labels import EVERYTHING, Selector
+from apis.labels import EVERYTHING, ZONE_LABEL, Selector
 from client.table import Table
 from runtime import log
 
@@ -51,6 +52,11 @@ class Memberlist(Protocol):
     def set_key(self, key: bytes | None) -> None: ...
 
 
+class _Rings(NamedTuple):
+    selected: Ring
+    alive: Ring
+
+
 class Pools:
     """Caches the pools' hash rings and updates them incrementally."""
 
@@ -61,7 +67,8 @@ class Pools:
         self.refused = Refused((nodes.known or {}).values())
         self._nodes = nodes
         self._memberlist = memberlist
-        self._rings: dict[Selector, Ring] = {}
+        self.topology = NO_TOPOLOGY  # as of the last call of ``rings``
+        self._rings: dict[Selector, _Rings] = {}
         self._by_name: dict[str, Ring] = {}
         self._stale = True
         self._lock = asyncio.Lock()
@@ -139,15 +146,16 @@ class Pools:
                 return self._by_name
             selectors = {name: pool.selector for name, pool in self.table.objects.items()}
             selectors[ALL_NODES] = EVERYTHING
-            alive = self._memberlist.alive
-            nodes = [node for name, node in (self._nodes.known or {}).items() if name in alive]
+            given = self._rings, set(selectors.values()), list(self.nodes.values()), self._memberlist.alive
             self._stale = False
             try:  # a ring of a thousand nodes takes longer than the event loop may wait
-                self._rings = await asyncio.to_thread(_rings, self._rings, set(selectors.values()), nodes)
+                self._rings, zones = await asyncio.to_thread(_rings_and_zones, *given)
             except BaseException:
                 self._stale = True
                 raise
-            self._by_name = {name: self._rings[selector] for name, selector in selectors.items()}
+            rings = {name: self._rings[selector] for name, selector in selectors.items()}
+            self._by_name = {name: each.alive for name, each in rings.items()}
+            self.topology = Topology(zones, {name: each.selected for name, each in rings.items()})
             return self._by_name
 
     def limits(self) -> dict[str, int]:
@@ -169,15 +177,22 @@ class Pools:
         return limits
 
 
-def _rings(
-    known: dict[Selector, Ring], selectors: set[Selector], nodes: list[NodeFacts]
-) -> dict[Selector, Ring]:
-    """Build the ring of each selector, reusing those whose members are unchanged."""
+def _rings_and_zones(
+    known: dict[Selector, _Rings], selectors: set[Selector], nodes: list[NodeFacts], alive: frozenset[str]
+) -> tuple[dict[Selector, _Rings], dict[str, str]]:
+    """Build the rings of each selector, reusing those whose members are unchanged."""
     described = [(node.name, node.labels) for node in nodes]
     described = [(name, labels) for name, labels in described if labels.get(LINUX[0]) == LINUX[1]]
     rings = {}
     for selector in selectors:
-        ring = known.get(selector) or Ring()
+        old = known.get(selector) or _Rings(Ring(), Ring())
         members = {name for name, labels in described if selector.matches(labels)}
-        rings[selector] = ring if members == ring.members else ring.changed(members)
-    return rings
+        selected = _ring_of(members, old.selected, old.alive)
+        rings[selector] = _Rings(selected, _ring_of(members & alive, selected, old.alive))
+    return rings, {name: zone for name, labels in described if (zone := labels.get(ZONE_LABEL))}
+
+
+def _ring_of(members: set[str], *known: Ring) -> Ring:
+    return next((ring for ring in reversed(known) if ring.members == members), None) or known[0].changed(
+        members
+    )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 
 from agent.features.egress.decision import Decision
 from agent.features.egress.inputs import Egress
@@ -21,7 +22,7 @@ def reports(
     local: Collection[IPAddress],
     refused: Mapping[IPAddress, str],
 ) -> dict[str, Report]:
-    """Return the statuses that this agent should write, by Egress name.
+    """Return the statuses that this agent should write. Addresses are keyed by ``Egress.key``.
 
     It reports local IPs, and unplaced IPs for which the ring of all Nodes elects it. For static IPs, it
     clears a stale status that names this Node or, if elected, a stale error. ``local`` has the host's actual
@@ -40,15 +41,15 @@ def reports(
         ):
             found[name] = Report(problem=problem, wanted=egress.text)
         elif not egress.pool and node == _node_that_clears_status(egress, everybody):
-            found[name] = Report(wanted=egress.text, instead_of=egress.status.egress_node)
-    return found
+            found[name] = Report(wanted=egress.text, instead_of=egress.holder)
+    return {key: replace(report, listed=egresses[key].listed) for key, report in found.items()}
 
 
 def _node_that_clears_status(egress: Egress, everybody: Ring) -> str | None:
     """Return the Node responsible for clearing the stale status of an Egress with a static IP, if any."""
-    if egress.status.egress_node:
-        return egress.status.egress_node
-    return everybody.owner(egress.text) if assignment(egress.status) is not None else None
+    if egress.holder:
+        return egress.holder
+    return everybody.owner(egress.text) if egress.listed or assignment(egress.status) is not None else None
 
 
 def moves(

@@ -12,14 +12,16 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from agent.features.egress.inputs import Egress
-from apis.antrea.egresses import EgressStatus
+import msgspec
+
+from agent.features.egress.inputs import Egress, by_address
+from apis.antrea.egresses import Address, Assignment, EgressStatus
 from apis.kubernetes.meta import Condition
 from client.errors import ApiError, ConnectionFailed
 from client.events import Subject, event
@@ -47,7 +49,7 @@ def assignment(status: EgressStatus) -> Condition | None:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The desired status of an Egress. ``ip`` is empty if ``node`` is."""
+    """The desired status of one address of an Egress. ``ip`` is empty if ``node`` is."""
 
     node: str = ""
     ip: str = ""
@@ -55,6 +57,7 @@ class Report:
     managed: bool = False  # only an IP from a pool gets a condition
     wanted: str | None = field(default=None, compare=False)  # the address that the Egress had at that time
     instead_of: str | None = field(default=None, compare=False)  # only while the status names this node
+    listed: tuple[Address, ...] = ()  # ``Egress.listed`` at that time
 
     @property
     def condition(self) -> Condition | None:
@@ -66,19 +69,30 @@ class Report:
             return Condition(IP_ASSIGNED, "True", None, "Assigned", message)
         return None
 
+    def _merged(self, status: EgressStatus) -> tuple[Assignment, tuple[Assignment, ...], Condition | None]:
+        """Apply this report. Return the first assigned address, all assignments, and IPAssigned."""
+        if not self.listed:
+            return Assignment(self.ip, self.node), (), self.condition
+        entries = tuple(
+            Assignment(ip, self.node, self.problem) if ip == self.wanted else status.assignment(ip)
+            for ip, _ in self.listed
+            if ip
+        )
+        first = next((each for each in entries if each.egress_node), Assignment())
+        return first, entries, _summary(entries, len(self.listed)) if entries else self.condition
+
     def is_in(self, status: EgressStatus) -> bool:
         """Return whether ``status`` already matches this report, ignoring timestamps."""
-        there, wanted = assignment(status), self.condition
-        same = (there is None) == (wanted is None) and (
-            there is None
-            or wanted is None
-            or (there.status, there.reason, there.message) == (wanted.status, wanted.reason, wanted.message)
+        there, (first, entries, wanted) = assignment(status), self._merged(status)
+        return (
+            wanted == (there and msgspec.structs.replace(there, last_transition_time=None))
+            and first == Assignment(status.egress_ip, status.egress_node)
+            and entries == (status.assignments or ())
         )
-        return same and (status.egress_node, status.egress_ip) == (self.node, self.ip)
 
     def patch(self, egress: Egress) -> dict[str, Any]:
         """Return the status patch, conditional on the Egress's resourceVersion."""
-        wanted = self.condition
+        first, entries, wanted = self._merged(egress.status)
         conditions = [] if wanted is None else [wanted]
         for one in egress.status.conditions or ():
             if one.type != IP_ASSIGNED:
@@ -88,10 +102,28 @@ class Report:
                 wanted.last_transition_time = kept
         if wanted is not None and wanted.last_transition_time is None:
             wanted.last_transition_time = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
-        return {
-            "metadata": {"resourceVersion": egress.version},
-            "status": {"egressNode": self.node, "egressIP": self.ip, "conditions": conditions},
+        status: dict[str, Any] = {
+            "egressNode": first.egress_node,
+            "egressIP": first.egress_ip,
+            "conditions": conditions,
         }
+        if entries or egress.status.assignments:
+            status["assignments"] = entries or None
+        return {"metadata": {"resourceVersion": egress.version}, "status": status}
+
+
+def _summary(entries: Sequence[Assignment], total: int) -> Condition:
+    """Return the IPAssigned condition of an Egress with lists."""
+    assigned = sum(bool(each.egress_node) for each in entries)
+    missing = (
+        f"{each.egress_ip}: {each.message or 'on no Node'}" for each in entries if not each.egress_node
+    )
+    message = "; ".join((f"{assigned} of {total} Egress IPs are assigned to Nodes", *missing))
+    if assigned == total:
+        return Condition(IP_ASSIGNED, "True", None, "Assigned", message)
+    return Condition(
+        IP_ASSIGNED, "False", None, "PartiallyAssigned" if assigned else "AssignmentError", message
+    )
 
 
 @dataclass(slots=True)
@@ -133,7 +165,7 @@ class Reporter:
         egresses.on_change(self._loop.trigger)
 
     def report(self, reports: Mapping[str, Report]) -> None:
-        """Replace the statuses that this agent should write, by Egress name."""
+        """Replace the statuses that this agent should write, by ``Egress.key``."""
         self._reports = reports
         self._loop.trigger()
 
@@ -169,6 +201,10 @@ class Reporter:
         """Write statuses and events until cancelled."""
         await self._loop.run()
 
+    def _egress(self, key: str) -> Egress | None:
+        egress = self._egresses.objects.get(key.partition("/")[0])
+        return egress and by_address([egress]).get(key)
+
     def _pause(self, name: str, report: Report) -> float:
         """Return the seconds to wait before repeating a rejected or overwritten status; 0 for a new one."""
         if (refusal := self._refused.get(name)) is not None and refusal.report == report:
@@ -184,7 +220,7 @@ class Reporter:
             self._pause(name, report)
             for name, report in self._reports.items()
             if (name in self._said or name in self._refused)
-            and (egress := self._egresses.objects.get(name)) is not None
+            and (egress := self._egress(name)) is not None
             and not report.is_in(egress.status)
         ]
         return max(0.2, min(waits)) if waits else None
@@ -198,24 +234,24 @@ class Reporter:
             for name in kept.keys() - self._reports.keys():
                 del kept[name]
         for name, report in list(self._reports.items()):
-            egress = self._egresses.objects.get(name)
+            egress = self._egress(name)
             if egress is None or report.is_in(egress.status) or self._written.get(name) == egress.version:
                 continue
-            if report.wanted not in (None, egress.text):
+            if report.wanted not in (None, egress.text) or report.listed != egress.listed:
                 continue  # the IP has changed; a new report will follow
-            if report.instead_of not in (None, egress.status.egress_node):
+            if report.instead_of not in (None, egress.holder):
                 continue  # another node has the address by now
             if self._pause(name, report):
                 continue
             try:
-                path = EGRESSES.path(name, subresource="status")
+                path = EGRESSES.path(egress.name, subresource="status")
                 await self._client.patch(path, report.patch(egress))
-                self._written[name] = egress.version
+                self._written |= dict.fromkeys(by_address([egress]), egress.version)
                 self._said[name] = report, self._clock()
                 self._refused.pop(name, None)
             except ApiError as error:
                 if error.status not in (404, 409):  # the watch will deliver the change
-                    logger.warning("The status of Egress %s cannot be written: %s", name, error)
+                    logger.warning("The status of Egress %s cannot be written: %s", egress.name, error)
                     self._put_off(name, report)
         await self._send_events()
         return self._patience()

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from agent.core.providers import UsedEgress
+from agent.datapath.pipeline.registers import EGRESS_NUMBER_MARK
 from agent.features.flowexport.connection import Connection, Way, reverse
 from agent.features.flowexport.history import Decision, Pod, Pods
 from agent.features.flowexport.places import AddressClassifier, AddressKind
@@ -33,6 +34,7 @@ class Describer:
         egress: Callable[[bytes, bytes], UsedEgress | None] = lambda *_: None,
         node_port_local: Callable[[int, bytes, int], str] = lambda *_: "",
         domain_name: Callable[[Pod, bytes, float], str] = lambda *_: "",
+        egress_by_number: Callable[[int], UsedEgress | None] = lambda _: None,
     ) -> None:
         """Set the sources of flow record metadata.
 
@@ -47,6 +49,7 @@ class Describer:
         self._places = places
         self._host = host
         self._egress = egress
+        self._egress_by_number = egress_by_number
         self._shared = functools.lru_cache(SIMILAR)(self._names)
 
     def refresh(self) -> None:
@@ -60,11 +63,12 @@ class Describer:
         egress: Decision | None,
         from_host: bool = False,
         masked: Way | None = None,
+        mark: int = 0,
     ) -> Flow | None:
         """Return a connection's record template, or None if it is not exported.
 
         ``from_host`` means that it entered through the gateway. ``masked`` is its reply tuple if OVS SNATed
-        it. The template omits the source port unless the source was translated.
+        it. ``mark`` is its ct_mark. The template omits the source port unless the source was translated.
         """
         asked = first = connection.asked
         endpoint, port = connection.endpoint, connection.port
@@ -82,7 +86,7 @@ class Describer:
         names = self._shared(
             protocol, source, frontend, frontend_port, endpoint, port, ingress, egress,
             client, self._pods.at(endpoint, connection.start),
-            self._domain_name(client, frontend, connection.start) if client else "",
+            self._domain_name(client, frontend, connection.start) if client else "", mark,
         )  # fmt: skip
         if from_host and names is not None:
             seen_as = masked[3:] if masked else asked[1:3]
@@ -112,6 +116,7 @@ class Describer:
         client: Pod | None,
         server: Pod | None,
         domain_name: str,
+        mark: int,
     ) -> Flow | None:
         origin = AddressKind.POD if client else self._places.of(source)
         target = AddressKind.POD if server else self._places.of(endpoint)
@@ -149,11 +154,10 @@ class Describer:
                 flow.egress_network_policy_rule_action,
                 flow.egress_network_policy_uid,
             ) = egress
-        # Upstream names the Pod's Egress for connections to Nodes too, although these bypass it.
-        leaves = target in (AddressKind.OUTSIDE, AddressKind.NODE) and (
-            egress is None or egress.action == RuleAction.ALLOW
-        )
-        if leaves and (used := self._egress(source, endpoint)):
+        leaves = target is AddressKind.OUTSIDE and (egress is None or egress.action == RuleAction.ALLOW)
+        if leaves and (
+            used := self._egress_by_number(EGRESS_NUMBER_MARK.extract(mark)) or self._egress(source, endpoint)
+        ):
             flow.egress_name, flow.egress_ip, flow.egress_node_name = used.name, used.ip, used.node
             flow.egress_uid = used.uid
         return flow

@@ -70,7 +70,14 @@ class Exporter:
         domains = DomainNames(retention=self._section.poll + SLOW_POLL)
         self._dns_copies = self._copy_dns(domains) if self._section.domain_names else None
         describer = Describer(
-            node.name, pods, self._places, self._lookups.find, self._egress, self._local_service, domains.at
+            node.name,
+            pods,
+            self._places,
+            self._lookups.find,
+            self._egress,
+            self._local_service,
+            domains.at,
+            self._egresses.by_number if self._egresses else lambda _: None,
         )
         self._tracker = Tracker(describer, rules)
         self._denied = Denied(self._tracker, self._programmer.layout, self._losses)
@@ -232,4 +239,4 @@ class Exporter:
         pod, outside = ipaddress.ip_address(source), ipaddress.ip_address(destination)
         if self._egresses is None or any(outside in network for network in self._no_egress):
             return None
-        return self._egresses.used_by(pod, 0)
+        return self._egresses.used_by(pod, 0, outside)

@@ -51,6 +51,7 @@ class Tracker:
             self.rules.at(label >> 32 & 0xFFFFFFFF, decided),
             mark & _SOURCE == r.FROM_GATEWAY,
             masked[1] if masked else None,
+            mark,
         )
         if self.by_way is not None and connection.names is not None:
             self.by_way.of(asked)[asked] = connection

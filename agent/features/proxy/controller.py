@@ -26,6 +26,7 @@ from agent.features.proxy.metrics import SYNC_SECONDS, family
 from agent.features.proxy.model import BalancedPort, Changes, Frontend, PortKey
 from agent.features.proxy.options import Options
 from agent.features.proxy.parts import Committer, Flows, Host
+from apis.labels import ZONE_LABEL
 from client.table import Table
 from runtime import log
 from runtime.pace import Pace
@@ -36,7 +37,6 @@ logger = log.get(__name__)
 GATHER = 0.02  # seconds to batch changes
 AT_ONCE = 50  # endpoints whose flows are declared in one step
 MANY = 500  # a Service with more endpoints is processed in a thread
-ZONE_LABEL = "topology.kubernetes.io/zone"
 LONGEST_AFFINITY = 65535  # seconds: flows cannot last longer
 
 

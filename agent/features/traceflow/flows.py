@@ -95,6 +95,9 @@ class TraceFlows:
                 if self._node.flow_export:
                     yield from self._not_exported(version, *tagged)
             yield from self._denied(*tagged)
+            if self._node.egress:
+                no_address = r.EGRESS_STEP.match(r.TO_DROP)
+                yield self._build.flow(t.EGRESS_MARK, NORMAL + 3, *tagged, no_address, do=(self._copy,))
             if self.services:
                 yield self._unanswered(trace, *tagged)
             yield from self._leaving(trace, version, *tagged)
@@ -126,7 +129,7 @@ class TraceFlows:
         source = a.move(f.REG[0], f.CT_MARK, (r.PKT_SOURCE.first, r.PKT_SOURCE.last))
         commit = self._build.commit(version, t.OUTPUT, source)
         new = (m.ct_state("+new+trk"), r.SNAT_MARK.match(0))
-        yield flow(t.CONNTRACK_COMMIT, NORMAL + 2, *tagged, *new, do=(commit,))
+        yield flow(t.CONNTRACK_COMMIT, NORMAL + 3, *tagged, *new, do=(commit,))
         denied = (r.OUTPUT.match(r.TO_CONTROLLER), STORE_DENIED.match(1))
         yield flow(t.OUTPUT, HIGH + 70, *tagged, *denied, do=(STORE_DENIED.load(0), a.resubmit(output)))
 

@@ -108,6 +108,8 @@ class Observer:
         """Return the observation for a dropped or rejected packet, or None if it continues."""
         if table is t.ENDPOINT_DNAT:  # no endpoint
             return Observation(Component.LB, table.name, Action.REJECTED)
+        if table is t.EGRESS_MARK:
+            return self._egress(Action.DROPPED, packet, registers)
         if table is t.L2_FORWARDING_CALC:
             return Observation(Component.FORWARDING, TUNNEL_GUARD, Action.DROPPED)
         direction = next(one for one, tables in TABLES.items() if table in (tables.metric, tables.kubernetes))
@@ -140,7 +142,7 @@ class Observer:
         step = Observation(Component.FORWARDING, t.OUTPUT.name)
         if port == node.tunnel_ofport != 0:
             if r.REMOTE_EGRESS.read(registers):
-                yield from self._egress(packet, 0)
+                yield self._egress(Action.TO_EGRESS_NODE, packet, registers)
             end = event.value(f.TUN_DST) or event.value(f.TUN_IPV6_DST)
             step.action, step.tunnel_dst_ip = Action.FORWARDED, address(end)[1] if end else ""
             if packet.frame[:6].hex(":") == r.MULTICLUSTER_MAC:
@@ -159,7 +161,7 @@ class Observer:
         else:
             mark = int.from_bytes(event.value(f.PKT_MARK) or b"", "big") & r.EGRESS_MARK.mask
             if mark:
-                yield from self._egress(packet, mark)
+                yield self._egress(Action.MARKED_FOR_SNAT, packet, registers, mark)
             step.action = Action.FORWARDED if not mark and self._is_pod(target) else Action.OUT_OF_NETWORK
         yield step
 
@@ -169,12 +171,15 @@ class Observer:
             return False
         return packet.protocol == tunnels.protocol_number and tunnels.port in (0, packet.destination_port)
 
-    def _egress(self, packet: Packet, mark: int) -> Iterator[Observation]:
-        """Yield the Egress observation: SNAT on this Node if ``mark`` is set, else forwarding to another."""
-        used = self._egresses.used_by(address(packet.source)[0], mark) if self._egresses is not None else None
-        yield Observation(
+    def _egress(self, action: Action, packet: Packet, registers: list[int], mark: int = 0) -> Observation:
+        used = None
+        if self._egresses is not None and (number := r.EGRESS_NUMBER.read(registers)):
+            used = self._egresses.by_number(number)
+        elif self._egresses is not None:
+            used = self._egresses.used_by(address(packet.source)[0], mark, address(packet.destination)[0])
+        return Observation(
             Component.EGRESS,
-            action=Action.MARKED_FOR_SNAT if mark else Action.TO_EGRESS_NODE,
+            action=action,
             egress=used.name if used is not None else "",
             egress_ip=used.ip if used is not None else "",
             egress_node=used.node if used is not None else "",

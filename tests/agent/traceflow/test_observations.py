@@ -50,7 +50,7 @@ class Policies:
 
 
 class Egresses:
-    def used_by(self, source: IPAddress, mark: int) -> UsedEgress | None:
+    def used_by(self, source: IPAddress, mark: int, destination: IPAddress) -> UsedEgress | None:
         return UsedEgress("out", "192.0.2.9", "up1" if mark else "up2")
 
 

@@ -75,10 +75,10 @@ class Coordinator(Handover):
         self, egresses: Sequence[Egress], places: Mapping[str, Placement], rings: Mapping[str, Ring]
     ) -> Mapping[str, Placement]:
         previous, self._owners, self._egresses = self._owners, {}, {}
-        ips = {egress.name: ip for egress in egresses if egress.name in places and (ip := egress.ip)}
+        ips = {egress.key: ip for egress in egresses if egress.key in places and (ip := egress.ip)}
         for egress in egresses:
-            if (ip := ips.get(egress.name)) and self._owners.get(ip) != self._node.name:
-                self._owners[ip], self._egresses[ip] = places[egress.name].node, egress
+            if (ip := ips.get(egress.key)) and self._owners.get(ip) != self._node.name:
+                self._owners[ip], self._egresses[ip] = places[egress.key].node, egress
         if not previous:  # before a restart, this Node may have substituted for an owner that is back now
             self._assigned = {*self._assigned, *(self._host.local & self._standby_ips(self._node.name))}
         self._track_isolation()
@@ -132,12 +132,12 @@ class Coordinator(Handover):
         if own and not self.sees_majority():
             self._isolated |= own
         else:
-            self._isolated -= {ip for ip in own if self._egresses[ip].status.egress_node == self._node.name}
+            self._isolated -= {ip for ip in own if self._egresses[ip].holder == self._node.name}
 
     def _standby_ips(self, node: str) -> set[IPAddress]:
         """Return the IPs for which a Node is the standby."""
         standbys = self.standbys or {}
-        return {ip for ip, egress in self._egresses.items() if standbys.get(egress.name) == node}
+        return {ip for ip, egress in self._egresses.items() if standbys.get(egress.key) == node}
 
     def _update_standby(self) -> None:
         if self.standbys is None:
@@ -179,7 +179,7 @@ class Coordinator(Handover):
             # An isolated Node takes all IPs, but has neither their status nor their connections.
             # The status alone is not enough: it can be outdated, or already name the returning owner.
             if owner not in ("", self._node.name) and (
-                ip not in self._isolated or self._egresses[ip].status.egress_node == self._node.name
+                ip not in self._isolated or self._egresses[ip].holder == self._node.name
             ):
                 self._departures[ip] = Departure(ip, owner)
                 started[owner].append(self._departures[ip])
@@ -203,7 +203,7 @@ class Coordinator(Handover):
     def _old_owner(self, ip: IPAddress, previous: str) -> str | None:
         """Return the Node from which to fetch an IP's connections; None for a new IP or after a failure."""
         egress = self._egresses[ip]
-        recorded = egress.status.egress_node if egress.status.egress_ip == egress.text else ""
+        recorded = egress.status.assignment(egress.text).egress_node
         candidates = [name for name in (recorded, previous) if name not in ("", self._node.name)]
         for name in candidates:
             if self._has_offered(name, ip):
@@ -218,7 +218,7 @@ class Coordinator(Handover):
         others = (
             name for name in rings.get(egress.pool, Ring()).walk(egress.text) if name != self._node.name
         )
-        candidates = egress.status.egress_node, next(others, "")
+        candidates = egress.holder, next(others, ""), (self.standbys or {}).get(egress.key, "")
         return next((name for name in candidates if self._has_offered(name, ip)), None)
 
     def _has_offered(self, peer: str, ip: IPAddress) -> bool:
