@@ -1,4 +1,4 @@
-"""The ConfigMap ``antrea-policy-subjects``: selectors for all Pods that an enforced policy applies to.
+"""The ConfigMap ``antrea-policy-subjects``: selectors for the Pods of enforced policies and strict Egresses.
 
 The leading controller writes it. An agent reads it only while no controller is reachable, to decide whether a
 new Pod may start. It holds no rules and no policy names. ``binaryData["subjects.v1.json.gz"]`` is a gzipped

@@ -8,22 +8,26 @@ Upstream does not update the group while the Egress has no IP. This implementati
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Container, Generator, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from apis.antrea.egresses import Egress
 from apis.controlplane.records import EgressGroupDelta, EgressGroupRecord, Member
 from apis.controlplane.wire import references
 from apis.labels import SelectorError
+from apis.policy_subjects import Subject
 from computation.errors import MalformedObject
 from computation.flushing import Pending, Step
 from computation.groups import AppliedToGroup
+from computation.namespaces import LabelSet
 from computation.pods import Endpoint
 from computation.populations import Populations, Selected
 from computation.reading import SelectorCache
-from computation.steps import chunks
+from computation.steps import Work, chunks
 
 EGRESS: Final = "egress"  # the `Union.purpose` of Egress groups
+
+Overlap = tuple[str, ...]  # the sorted names of all Egresses that select one Pod
 
 
 class EgressGroup(AppliedToGroup):
@@ -64,6 +68,7 @@ class EgressGroup(AppliedToGroup):
 class _Definition(NamedTuple):
     uid: str
     selected: tuple[Selected, ...]  # one or none
+    strict: bool
 
 
 class Egresses:
@@ -81,7 +86,7 @@ class Egresses:
         meta = egress.metadata
         if not (meta.name and meta.uid):
             raise MalformedObject("Egress", "", meta.name, "metadata", "name and uid must be set")
-        new = _Definition(meta.uid, self._read(egress))
+        new = _Definition(meta.uid, self._read(egress), egress.spec.strict_enforcement)
         if self._egresses.get(meta.name) != new:
             self._egresses[meta.name] = new
             self.changed[meta.name] = None
@@ -89,6 +94,20 @@ class Egresses:
     def delete(self, name: str) -> None:
         if self._egresses.pop(name, None) is not None:
             self.changed[name] = None
+
+    def subjects(self) -> Iterator[Subject]:
+        """Yield selectors for the Pods of the Egresses that have strictEnforcement."""
+        for definition in list(self._egresses.values()):
+            for each in definition.selected if definition.strict else ():
+                yield Subject("", str(each.namespaces or ""), str(each.pods or ""))
+
+    def label_sets(self) -> Generator[None, None, dict[str, list[LabelSet]]]:
+        """Return a snapshot of the label sets that each Egress selects, yielding periodically."""
+        found = {}
+        for name in self._egresses:
+            found[name] = list(self._populations.unions.living[EGRESS, name].label_sets)
+            yield
+        return found
 
     def _read(self, egress: Egress) -> tuple[Selected, ...]:
         written = egress.spec.applied_to
@@ -123,3 +142,31 @@ class Egresses:
                 union.applied_to = EgressGroup(union, union.name)
                 self._pending.applied_to[union.applied_to] = None
             yield from self._populations.compose(union, wanted.selected)
+
+
+def find_overlaps(
+    selected: Mapping[str, list[LabelSet]], previous: Container[Overlap] = ()
+) -> Generator[None, None, set[Overlap]]:
+    """Return each distinct set of two or more Egresses that select a Pod, yielding periodically.
+
+    ``selected`` is from `Egresses.label_sets`, and the graph may change meanwhile. A ``previous`` result
+    whose Pods were deleted since then is kept, because the snapshot lacks the Pods that replace them.
+    """
+    work = Work()
+    egresses: dict[LabelSet, Overlap] = {}
+    for name in sorted(selected):
+        extended: dict[int, Overlap] = {}  # label sets share their tuples; hashing a long one is slow
+        for label_set in selected[name]:
+            names = egresses.get(label_set, ())
+            egresses[label_set] = extended.get(id(names)) or extended.setdefault(id(names), (*names, name))
+            if work.done():
+                yield
+    found: set[Overlap] = set()
+    for label_set, names in egresses.items():
+        if len(names) > 1 and names not in found:
+            pods = label_set.pods.values()
+            if any(pod.target for pod in pods) if pods else names in previous:
+                found.add(names)
+        if work.done():
+            yield
+    return found

@@ -304,15 +304,21 @@ class Graph:
     def delete_egress(self, name: str) -> None:
         self._egresses.delete(name)
 
+    def egress_label_sets(self) -> Generator[None, None, dict[str, list[LabelSet]]]:
+        """Return the label sets that each Egress selects. Pending changes must have been flushed."""
+        return self._egresses.label_sets()
+
     # --- output ---
 
     def subjects(self, namespace: str | None) -> Iterator[Subject]:
         """Yield selectors for the Pods that a Namespace's enforced Kubernetes NetworkPolicies apply to.
 
-        With None, yield those of all other kinds of policy. The graph may change during the iteration.
+        With None, yield those of all other kinds of policy, and of Egresses with strictEnforcement.
+        The graph may change during the iteration.
         """
         if namespace is None:
             yield from self._native.subjects()
+            yield from self._egresses.subjects()
         elif found := self._pods.namespaces.get(namespace):
             for policy in list(found.policies.values()):
                 if policy.targets and not policy.staged:
@@ -362,7 +368,7 @@ class Graph:
 
     def _steps(self) -> Iterator[Step]:
         yield from self._populations.catch_up()
-        if self._native.stale:
+        if self._native.stale or self._egresses.changed:
             self.on_subjects(None)
         yield from self._native.build()
         yield from self._egresses.build()

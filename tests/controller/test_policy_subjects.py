@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from dataclasses import replace
+from functools import partial
 
 import pytest
 from msgspec import structs
@@ -13,11 +14,12 @@ from agent.core.cni.offline import OfflineGate
 from agent.core.policies.readiness import PolicyReadiness
 from apis import policy_subjects
 from apis.policy_subjects import Subject
-from client.resources import CONFIG_MAPS, NETWORK_POLICIES
+from client.resources import CONFIG_MAPS, EGRESSES, NETWORK_POLICIES
 from tests.agent.policies.test_disk import policy as stored_policy
 from tests.computation.meanings import SERVICE_ACCOUNT
 from tests.computation.test_generated_sets import ADDRESSES, KEYS, Cluster
 from tests.controller.control_plane import ControlPlane
+from tests.controller.test_egress_groups import egress
 from tests.controller.test_native_policies import node, pod
 from tests.e2e import policysets
 from tests.e2e.nativesets import NativeGenerator
@@ -74,7 +76,7 @@ async def test_the_gate_follows_what_the_controller_published(tmp_path):
             return not await waits(name)
 
         await plane.create(node("n1"))  # the Pods of an unknown Node are deleted after 40 s
-        for name in ("web", "other"):
+        for name in ("web", "other", "billing"):
             manifest = pod(name, "n1")
             manifest["metadata"] |= {"namespace": "default", "labels": {"app": name}}
             await plane.create(manifest)
@@ -94,7 +96,15 @@ async def test_the_gate_follows_what_the_controller_published(tmp_path):
         await plane.create(policy)
         await eventually(lambda: waits("web"), "the policy is published again", ignoring=API_ERRORS)
 
+        await plane.create(
+            *(egress(name, podSelector={"matchLabels": {"app": name}}) for name in ("other", "billing"))
+        )
+        for strict, check in ((True, waits), (False, starts), (True, waits)):
+            await plane.kube.patch(EGRESSES.path("billing"), {"spec": {"strictEnforcement": strict}})
+            await eventually(partial(check, "billing"), "the Egress is published", ignoring=API_ERRORS)
+
         await plane.kill("controller")
+        assert "a strict Egress" in await waits("billing")
         assert "a network policy selects it" in await waits("web")
         assert "has no Pod unknown" in await waits("unknown")
         assert await starts("other")

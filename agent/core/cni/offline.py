@@ -1,6 +1,7 @@
 """Decide whether a new Pod may start while no controller is reachable.
 
-Only the controller can compute a new Pod's policies. So the Pod waits, unless no known policy selects it.
+Only the controller can compute a new Pod's policies and Egresses. So the Pod waits if a known policy, or an
+Egress with strictEnforcement, selects it.
 """
 
 from __future__ import annotations
@@ -60,14 +61,15 @@ class OfflineGate:
                 if not await self._is_selected(namespace, name):
                     self._readiness.note_unconfirmed(uid)
                     return
-            reason = "a network policy selects it"
+            reason = "a strict Egress or a network policy selects it"
         except (ApiError, ConnectionFailed, TimeoutError, ValueError, msgspec.DecodeError) as error:
-            reason = f"a network policy may select it ({str(error) or 'the Kubernetes API does not respond'})"
+            cause = str(error) or "the Kubernetes API does not respond"
+            reason = f"a strict Egress or a network policy may select it ({cause})"
         raise CNIError(
             TRY_AGAIN_LATER,
             f"Pod {namespace}/{name} waits for antrea-controller, which is not reachable: {reason}. "
             "Restore the controller, or set newPodsWithoutController: Start in antrea-agent.conf "
-            "to start Pods without their policies",
+            "to start Pods without their policies and Egresses",
         )
 
     async def _is_selected(self, namespace: str, name: str) -> bool:

@@ -15,6 +15,7 @@ from controller.core.informers.inputs import Key
 from controller.core.informers.watches import Watches
 from controller.features.egress.admission import EgressRules
 from controller.features.egress.externalips.feature import ExternalIPs
+from controller.features.egress.overruled import OverruledReporter
 
 
 class Egress(Feature):
@@ -34,16 +35,23 @@ class Egress(Feature):
         assert addresses is not None  # the Egress gate also enables ExternalIPs
         return EgressRules(addresses.tables.pools, addresses.now)
 
+    async def _report_overruled(self) -> None:
+        addresses = self.controller.find(ExternalIPs)
+        assert addresses is not None
+        assert addresses.tables.egresses is not None
+        await OverruledReporter(self.controller, addresses.tables.egresses).run()
+
     def leader_tasks(self) -> Mapping[str, Work]:
         controller, aws = self.controller, self.controller.settings.config.egress_aws
+        tasks: dict[str, Work] = {"egress-overruled": self._report_overruled}
         if not aws.enable:
-            return {}
+            return tasks
         from controller.features.egress.aws.reconciler import AWSReconciler
 
         def is_leader() -> bool:
             return controller.leadership.left() > 0
 
         namespace = controller.environment.namespace
-        return {
+        return tasks | {
             "egress-aws": lambda: AWSReconciler(controller.leader, namespace, aws.region, is_leader).run()
         }
